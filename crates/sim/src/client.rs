@@ -569,6 +569,7 @@ impl Clients {
             {
                 1
             }
+            Operation::Get { .. } if env.sabotage == Some(Sabotage::SurvivorsCounted) => 1,
             Operation::Get { level, .. }
             | Operation::Put { level, .. }
             | Operation::Delete { level, .. } => {

@@ -334,7 +334,7 @@ impl SimConfig {
 
     /// The most replicas that a key has at times: one more where nodes come and go.
     pub(crate) fn most_replicas(&self) -> u8 {
-        let grows = self.scenario == Some(Scenario::Growth);
+        let grows = self.grows();
         self.replication + u8::from(grows && usize::from(self.replication) < self.nodes)
     }
 
@@ -389,7 +389,7 @@ impl SimConfig {
     /// takes effect twice.
     pub(crate) fn judges_linearizability(&self) -> bool {
         let is_one_replica = self.replication == 1 && self.consistency == Consistency::Strict;
-        let stays = self.scenario != Some(Scenario::Growth);
+        let stays = !self.grows();
         self.mode == Mode::Lww && is_one_replica && stays && self.mix.expiring_put == 0
     }
 

@@ -49,6 +49,8 @@ pub(crate) struct Disk {
     /// How many troubles make it slow, and how many full.
     slow: u32,
     full: u32,
+    /// Whether it refuses the file of the cluster's state, and nothing else.
+    pub(crate) refuses_state: bool,
     backups: BTreeMap<u32, Backup>,
 }
 
@@ -137,6 +139,7 @@ impl Disk {
             stored: 0,
             slow: 0,
             full: 0,
+            refuses_state: false,
             backups: BTreeMap::new(),
         }
     }
@@ -294,6 +297,7 @@ impl Disk {
             File::State { .. } | File::Ceiling(_) => ControlInput::SaveFailed { version, error },
         };
         let input = match outcome {
+            _ if self.refuses_state && version.is_some() => failed,
             Saving::Done => self.replace(file),
             Saving::Failed => failed,
             Saving::DoneAllTheSame => {
@@ -346,7 +350,7 @@ impl Disk {
 
     /// Nothing is wrong with it any more.
     pub(crate) fn calm(&mut self) {
-        (self.slow, self.full) = (0, 0);
+        (self.slow, self.full, self.refuses_state) = (0, 0, false);
         self.store.set_full(false);
         self.store.withdraw();
     }

@@ -58,6 +58,8 @@ pub enum Fault {
     LostDisk(HostIndex),
     /// The disk is copied. In the end the process dies, and starts again from the old copy.
     RestoredDisk(HostIndex),
+    /// What the cluster agrees on cannot be saved, so the node goes on by the rows that it knows.
+    StuckState(HostIndex),
 }
 
 /// How often each kind of trouble comes: the weights of the kinds among each other. All zero is a
@@ -349,6 +351,7 @@ impl fmt::Display for Trouble {
             }
             Fault::FailedSync(host) => write!(f, "a sync of n{host} fails, then restarted"),
             Fault::FailedWrite(host) => write!(f, "a write of n{host} fails, then restarted"),
+            Fault::StuckState(host) => write!(f, "n{host} cannot save what is agreed on"),
             Fault::LostDisk(host) => write!(f, "n{host} dead, its data lost"),
             Fault::RestoredDisk(host) => write!(f, "n{host} copied, then restarted from that copy"),
         }

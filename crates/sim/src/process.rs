@@ -6,6 +6,7 @@
 mod engine;
 mod perform;
 
+use core::num::NonZeroU8;
 use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -214,6 +215,14 @@ impl Process {
         {
             *level = Some(Level::One);
         }
+        if env.sabotage == Some(Sabotage::SurvivorsCounted)
+            && !env.is_calm
+            && let Some(partition) = partition_of_request(&request, self.view())
+            && let Operation::Get { level, .. } = &mut request.operation
+        {
+            let survivors = self.view().replicas(partition).filter(|it| !it.silent).count();
+            *level = NonZeroU8::new(survivors as u8 / 2 + 1).map(Level::Number);
+        }
         if env.sabotage == Some(Sabotage::StrictIgnored)
             && !env.is_calm
             && let Operation::Get { consistency, .. }
@@ -250,14 +259,24 @@ impl Process {
         &mut self,
         from: PeerShard,
         to: PeerShard,
-        row: RowVersion,
+        mut row: RowVersion,
         timeout: Duration,
-        message: Message,
+        mut message: Message,
         disk: &mut Disk,
         env: &mut Environment,
     ) {
-        let owner = self.shard_of(partition_of_message(&message, self.shards[0].view()));
-        let shard = owner.unwrap_or(usize::from(to.shard.0) % self.shards.len());
+        let partition = partition_of_message(&message, self.shards[0].view());
+        let shard = self.shard_of(partition).unwrap_or(usize::from(to.shard.0) % self.shards.len());
+        if let (Some(Sabotage::RowsIgnored), Some(partition)) = (env.sabotage, partition) {
+            row = self.shards[shard].view().row_version(partition);
+        }
+        if env.sabotage == Some(Sabotage::SourcesSkipped)
+            && self.host < 3
+            && let Message::Scan { range, fetches: true, .. } | Message::Fetch { range, .. } =
+                &mut message
+        {
+            range.end = Some(range.start.clone());
+        }
         let until = self.now(env).elapsed.saturating_add(timeout);
         if env.sabotage == Some(Sabotage::CountTwice)
             && matches!(message, Message::WriteReply { .. })
@@ -339,7 +358,11 @@ impl Process {
             merges = matches!(&input, Input::Peer { message: Message::Write { .. }, .. });
             env.trace.record(env.now, format_args!("n{}.{shard} <- {input:?}", self.host));
             let now = self.now(env);
+            let is_view = matches!(input, Input::View(_));
             self.shards[shard].handle(now, input, &mut effects);
+            if is_view {
+                env.stats.sent_again += effects.iter().filter(|it| is_new_write(it)).count() as u64;
+            }
         }
         self.end_turn(shard, disk, env);
     }
@@ -408,4 +431,9 @@ impl Process {
             env.local(self.host, at - env.now, Local::Timer { machine, due: at });
         }
     }
+}
+
+/// Whether it takes a client's write to a replica, and not a hint or a repair.
+fn is_new_write(effect: &Effect) -> bool {
+    matches!(effect, Effect::Send { message: Message::Write { minted: Some(_), .. }, .. })
 }

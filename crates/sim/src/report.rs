@@ -79,6 +79,8 @@ pub struct Stats {
     pub changes: u64,
     /// How often other nodes came to hold something.
     pub layouts: u64,
+    /// Copies of writes under way that were sent because the view of the cluster had changed.
+    pub sent_again: u64,
     /// How often a node came to be in doubt.
     pub doubts: u64,
     /// How often a doubt ended because the node had pulled what it lacked.
@@ -131,6 +133,7 @@ impl Stats {
             restored_disks,
             changes,
             layouts,
+            sent_again,
             doubts,
             pulled,
             hints,
@@ -171,6 +174,7 @@ impl Stats {
         self.restored_disks += restored_disks;
         self.changes += changes;
         self.layouts += layouts;
+        self.sent_again += sent_again;
         self.doubts += doubts;
         self.pulled += pulled;
         self.hints += hints;
@@ -231,6 +235,9 @@ impl fmt::Display for Stats {
         )?;
         if self.changes > 0 {
             write!(f, "\ncluster   {} changes made, {} layouts", self.changes, self.layouts)?;
+        }
+        if self.sent_again > 0 {
+            write!(f, "\nrows      {} copies of writes sent again", self.sent_again)?;
         }
         if self.context_entries > 0 {
             write!(

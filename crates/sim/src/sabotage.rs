@@ -67,6 +67,12 @@ pub enum Sabotage {
     /// Whoever gets a message counts the time that it is waited for from then, however long it was
     /// on its way.
     DeadlinesStretched,
+    /// A replica is told that whoever asks it goes by the row that it knows itself.
+    RowsIgnored,
+    /// A read asks a majority of the replicas that have lost nothing, instead of one of all.
+    SurvivorsCounted,
+    /// Who fetches what it may lack gets nothing from the first three nodes.
+    SourcesSkipped,
 }
 
 impl Sabotage {

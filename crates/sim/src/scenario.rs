@@ -8,7 +8,7 @@ use kvorum_quorum::Level;
 
 use crate::config::{Clocks, Levels, SimConfig};
 use crate::faults::{Fault, FaultRates, LosableDisks};
-use crate::network::{Cut, HostSet};
+use crate::network::{Cut, HostSet, Weather};
 use crate::retries::Retries;
 use crate::workload::Mix;
 
@@ -42,6 +42,12 @@ pub enum Scenario {
     /// A node misses what the two others acknowledge, and its clock is some seconds behind theirs.
     /// Then one of them hangs, and the other one loses its disk.
     LostWitness,
+    /// Replicas lose their disks and are back at once, while writes that they have answered for
+    /// are still on their way to the others.
+    LostVote,
+    /// Three replicas of five take writes that the others miss. Then two of the three lose their
+    /// disks and fill slowly, while the third is still cut off from those others.
+    TwoLostDisks,
     /// All machines go down at once, with logs that are synced only now and then: what was
     /// acknowledged last may be lost everywhere. They go on by themselves with what is left.
     Blackout,
@@ -50,6 +56,8 @@ pub enum Scenario {
     Agreement,
     /// Operators have nodes come and go all the time, through any node.
     Growth,
+    /// As in `Growth`, while one node after the other learns of no change for some seconds.
+    StaleRows,
     /// Clients ask again for writes of which they do not know what became, by the names of these,
     /// and requests are often lost.
     RetriedWrites,
@@ -73,35 +81,13 @@ impl Scenario {
     pub(crate) fn victims(self, nodes: usize) -> usize {
         match self {
             Self::HintedHandoff | Self::InterruptedHandoff => nodes / 2,
-            Self::ClocksAtTheBound
-            | Self::ClockBeyondTheBound
-            | Self::Repair
-            | Self::Agreement
-            | Self::Bank
-            | Self::LostDisk
-            | Self::LostWitness
-            | Self::Blackout
-            | Self::Growth
-            | Self::RetriedWrites
-            | Self::Copies => 0,
+            _ => 0,
         }
     }
 
     /// Whether hints alone must bring every acknowledged write to all of its replicas.
     pub(crate) fn rests_on_hints(self) -> bool {
-        match self {
-            Self::HintedHandoff | Self::InterruptedHandoff | Self::Bank => true,
-            Self::Repair
-            | Self::Agreement
-            | Self::ClocksAtTheBound
-            | Self::ClockBeyondTheBound
-            | Self::LostDisk
-            | Self::LostWitness
-            | Self::Blackout
-            | Self::Growth
-            | Self::RetriedWrites
-            | Self::Copies => false,
-        }
+        matches!(self, Self::HintedHandoff | Self::InterruptedHandoff | Self::Bank)
     }
 
     /// What happens: when, and for how long, reckoned from when the faults begin, which goes on for
@@ -149,6 +135,31 @@ impl Scenario {
                     (3 * SECOND, 5 * SECOND, Fault::Pause(hangs)),
                     (3 * SECOND, SECOND / 4, Fault::LostDisk(2)),
                 ]
+            }
+            Self::LostVote => {
+                let late = Fault::Storm(Weather { drop: 0, repeat: 0, late: 100 });
+                let loss = |turn: u32| {
+                    (turn * SECOND, SECOND / 100, Fault::LostDisk(turn as usize % config.nodes))
+                };
+                (1..10).map(loss).chain([(Duration::ZERO, ticks, late)]).collect()
+            }
+            Self::TwoLostDisks => {
+                let from = HostSet::first(3);
+                let to = HostSet::first(config.nodes).without(from);
+                let cut = Cut { from, to, both_ways: true, reset: true };
+                vec![
+                    (SECOND, 2 * SECOND, Fault::Cut(cut)),
+                    (SECOND, left, Fault::Cut(Cut { from: HostSet::single(2), ..cut })),
+                    (3 * SECOND, SECOND / 4, Fault::LostDisk(0)),
+                    (3 * SECOND, SECOND / 4, Fault::LostDisk(1)),
+                ]
+            }
+            Self::StaleRows => {
+                let stuck = |turn: u32| {
+                    let host = config.seed.wrapping_add(turn.into()) % config.nodes as u64;
+                    (turn * 5 * SECOND, 5 * SECOND, Fault::StuckState(host as usize))
+                };
+                (0..2).map(stuck).collect()
             }
             Self::LostDisk => {
                 vec![
@@ -241,7 +252,7 @@ impl SimConfig {
                     Self { faults, ticks: 5000, ..config }
                 }
             }
-            Scenario::Growth => {
+            Scenario::Growth | Scenario::StaleRows => {
                 let replication = self.replication.min(3);
                 let config = self.with_replication(replication, 7);
                 let config = Self { rough_start: false, scenario: Some(scenario), ..config };
@@ -284,6 +295,23 @@ impl SimConfig {
                 let (limits, skews) = (Limits::default(), Some(vec![-6_000, 4_000, 4_000, 0, 0]));
                 Self { mix, limits, skews, ticks: 10_000, ..config }
             }
+            Scenario::LostVote => {
+                let config = alone.with_replication(3, 5).with_levels(Levels::QUORUM);
+                let losable_disks = LosableDisks { known: 1, unknown: 0 };
+                let faults = FaultRates { losable_disks, ..FaultRates::NONE };
+                let mix = Mix { get: 40, put: 60, ..Mix::ORDINARY };
+                let limits = Limits::default();
+                Self { faults, mix, limits, clients: 16, syncs_late: false, ..config }
+            }
+            Scenario::TwoLostDisks => {
+                let config = alone.with_consistency(Consistency::Strict).with_replication(5, 5);
+                let config = config.with_levels(Levels::QUORUM);
+                let losable_disks = LosableDisks { known: 2, unknown: 0 };
+                let faults = FaultRates { losable_disks, ..FaultRates::NONE };
+                let mix = Mix { get: 40, put: 60, scan: 0, ..Mix::ORDINARY };
+                let limits = Limits { transfer_rate: Some(4 << 10), ..Limits::default() };
+                Self { faults, mix, limits, keys: 60, repairs: false, syncs_late: false, ..config }
+            }
             Scenario::RetriedWrites => {
                 let mode = self.mode;
                 let retries = Retries {
@@ -308,6 +336,11 @@ impl SimConfig {
             }
         };
         Self { scenario: Some(scenario), ..config }
+    }
+
+    /// Whether nodes come and go.
+    pub(crate) fn grows(&self) -> bool {
+        matches!(self.scenario, Some(Scenario::Growth | Scenario::StaleRows))
     }
 
     /// Whether an old copy of a voter's disk comes back, where nodes agree on something.

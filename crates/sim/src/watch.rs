@@ -19,7 +19,6 @@ use kvorum_vclock::{Dot, Timestamp};
 use crate::clock::exact_unix_ms;
 use crate::config::SimConfig;
 use crate::event::HostIndex;
-use crate::scenario::Scenario;
 use crate::workload::operation_of;
 
 /// A shard of a host.
@@ -85,7 +84,7 @@ impl Watch {
             tenures: Tenures::default(),
             most_context_entries: 0,
             oversized_contexts: 0,
-            besides: if config.scenario == Some(Scenario::Growth) { 2 } else { 1 },
+            besides: if config.grows() { 2 } else { 1 },
             stored: BTreeSet::new(),
             pruned: BTreeMap::new(),
             minted: Minted::new(),

@@ -217,7 +217,7 @@ impl World {
             }
         }
         self.clients.start(&mut self.env);
-        if matches!(self.config.scenario, Some(Scenario::Agreement | Scenario::Growth)) {
+        if self.config.scenario == Some(Scenario::Agreement) || self.config.grows() {
             self.env.queue.push(self.env.now, Event::Operator);
         }
         self.run_to(until);
@@ -304,7 +304,7 @@ impl World {
                     process.local(local, disk, env);
                 }
             }
-            Event::Operator if self.config.scenario == Some(Scenario::Growth) => self.rearrange(),
+            Event::Operator if self.config.grows() => self.rearrange(),
             Event::Operator => self.operate(),
             Event::Decided { host } => self.silence(host),
             Event::Begins(trouble) => self.begin(trouble),

@@ -59,7 +59,7 @@ impl World {
             self.violations.push(Violation::Restless);
         }
         self.end_doubts();
-        if self.config.scenario == Some(Scenario::Growth) {
+        if self.config.grows() {
             self.end_moves();
         }
         if rests_on_hints {
@@ -83,7 +83,7 @@ impl World {
         self.run_to(self.env.now + QUIET);
         self.deliver_hints();
         self.expect_nothing_left();
-        if self.config.scenario == Some(Scenario::Growth) {
+        if self.config.grows() {
             self.expect_cleared();
         }
         self.expect_convergence();

@@ -96,7 +96,7 @@ impl World {
     /// All nodes know the same in the end, and what they were told was right.
     pub(super) fn judge_agreement(&mut self) {
         // While partitions move, nodes also agree on what nobody has asked for, and may be at it.
-        let grows = self.config.scenario == Some(Scenario::Growth);
+        let grows = self.config.grows();
         let patience = if grows { AGREED_WITHIN } else { Duration::ZERO };
         let know_the_same = self.run_until(patience, |world| world.versions().len() == 1);
         let mut wrong = self.env.agreement.wrong();

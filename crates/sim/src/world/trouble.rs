@@ -60,6 +60,7 @@ impl World {
             }
             Fault::LostDisk(_) => drop(self.spared.insert(id)),
             Fault::RestoredDisk(host) => self.hosts[host].disk.back_up(id),
+            Fault::StuckState(host) => self.hosts[host].disk.refuses_state = true,
         }
     }
 
@@ -102,6 +103,7 @@ impl World {
                 self.let_up(host);
             }
             Fault::RestoredDisk(_) => {}
+            Fault::StuckState(host) => self.hosts[host].disk.refuses_state = false,
         }
     }
 

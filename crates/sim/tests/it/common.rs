@@ -1,9 +1,22 @@
 //! What tests of whole runs share: a run that found nothing, and a broken one that is found out.
 
-use kvorum_sim::{Report, Sabotage, SimConfig, run};
+use core::ops::Range;
+
+use kvorum_sim::{Report, Sabotage, Scenario, SimConfig, Stats, run};
 
 pub(crate) fn assert_clean(report: &Report) {
     assert!(report.violations.is_empty(), "{}", report.complaint());
+}
+
+/// Plays a scenario with these seeds, in which nothing may be found. Gives what happened in all.
+pub(crate) fn clean_runs(seeds: Range<u64>, scenario: Scenario) -> Stats {
+    let mut total = Stats::default();
+    for seed in seeds {
+        let report = run(SimConfig::from_seed(seed).with_scenario(scenario));
+        assert_clean(&report);
+        total.add(&report.stats);
+    }
+    total
 }
 
 /// Breaks the system, and wants to see it found out within so many seeds, by a checker of one of

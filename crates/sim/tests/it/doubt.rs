@@ -9,7 +9,7 @@ use kvorum_sim::{
     FaultRates, Levels, LosableDisks, Mix, Sabotage, Scenario, SimConfig, Stats, run,
 };
 
-use crate::common::{assert_clean, is_found_out, lie};
+use crate::common::{assert_clean, clean_runs, is_found_out, lie};
 
 /// Three replicas, writes to all, reads of one: all disks but one may be lost at a time, if their
 /// nodes answer no reads.
@@ -46,12 +46,7 @@ fn nodes_in_doubt_cost_no_acknowledged_write() {
 
 #[test]
 fn nodes_that_all_lose_their_last_writes_at_once_go_on_by_themselves() {
-    let mut total = Stats::default();
-    for seed in 0..20 {
-        let report = run(SimConfig::from_seed(seed).with_scenario(Scenario::Blackout));
-        assert_clean(&report);
-        total.add(&report.stats);
-    }
+    let total = clean_runs(0..20, Scenario::Blackout);
     assert!(total.power_losses >= 40 && total.pulled > 20, "{total}");
 }
 
@@ -86,6 +81,33 @@ fn a_pull_that_fetches_nothing_is_found_out() {
 fn a_node_whose_doubt_the_others_do_not_know_of_is_found_out() {
     is_found_out(60, &["quorum"], |config| {
         lie(Sabotage::DoubtHidden)(config.with_scenario(Scenario::LostWitness))
+    });
+}
+
+#[test]
+fn a_write_is_sent_again_when_a_replica_that_had_answered_loses_its_disk() {
+    let total = clean_runs(0..10, Scenario::LostVote);
+    assert!(total.lost_disks >= 10 && total.sent_again > 10, "{total}");
+}
+
+#[test]
+fn with_two_disks_of_five_lost_reads_need_all_three_others() {
+    let total = clean_runs(0..10, Scenario::TwoLostDisks);
+    assert_eq!((total.lost_disks, total.pulled), (20, 20), "{total}");
+    assert!(total.failed_reads > 100, "{total}");
+}
+
+#[test]
+fn a_majority_of_the_survivors_is_found_out() {
+    is_found_out(10, &["quorum", "causality"], |config| {
+        lie(Sabotage::SurvivorsCounted)(config.with_scenario(Scenario::TwoLostDisks))
+    });
+}
+
+#[test]
+fn who_fetches_from_only_some_of_the_others_is_found_out() {
+    is_found_out(10, &["durability", "quorum", "causality"], |config| {
+        lie(Sabotage::SourcesSkipped)(config.with_scenario(Scenario::TwoLostDisks))
     });
 }
 

@@ -1,9 +1,11 @@
 //! Nodes come and go while everything else goes wrong: nothing is lost or stale, and everything
 //! ends up where it is wanted. Each rule that this rests on is needed.
 
-use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
+use kvorum_node::Consistency;
+use kvorum_quorum::Level;
+use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, run};
 
-use crate::common::{assert_clean, is_found_out, lie};
+use crate::common::{assert_clean, clean_runs, is_found_out, lie};
 
 fn config(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).with_scenario(Scenario::Growth)
@@ -11,12 +13,7 @@ fn config(seed: u64) -> SimConfig {
 
 #[test]
 fn partitions_move_and_no_write_is_lost() {
-    let mut total = Stats::default();
-    for seed in 0..18 {
-        let report = run(config(seed));
-        assert_clean(&report);
-        total.add(&report.stats);
-    }
+    let total = clean_runs(0..18, Scenario::Growth);
     assert!(total.layouts > 100 && total.crashes > 100 && total.acknowledged > 5000, "{total}");
 }
 
@@ -45,4 +42,26 @@ fn who_does_not_know_of_newcomers_is_found_out() {
     is_found_out(20, &["durability", "quorum", "causality"], |config| {
         lie(Sabotage::NewcomersHidden)(config.with_scenario(Scenario::Growth))
     });
+}
+
+#[test]
+fn a_node_that_goes_by_old_rows_costs_no_write() {
+    let total = clean_runs(0..8, Scenario::StaleRows);
+    assert!(total.layouts > 20 && total.sent_again > 0, "{total}");
+}
+
+/// Nothing else goes wrong, and a node that has lost its place would answer reads all by itself.
+fn stale_reads_of_one(config: SimConfig) -> SimConfig {
+    let levels = Levels { read: Level::One, write: Level::All };
+    let config = config.with_consistency(Consistency::Strict).with_levels(levels);
+    let config = config.with_scenario(Scenario::StaleRows);
+    SimConfig { faults: FaultRates::NONE, mix: Mix::ORDINARY, ..config }
+}
+
+#[test]
+fn replicas_that_answer_under_any_row_are_found_out() {
+    let found = is_found_out(40, &["durability", "quorum", "causality"], |config| {
+        lie(Sabotage::RowsIgnored)(stale_reads_of_one(config))
+    });
+    assert_clean(&run(SimConfig { sabotage: None, ..found.config }));
 }

@@ -8,7 +8,7 @@ use kvorum_quorum::Level;
 
 use super::bench::*;
 use super::pull::{answer_all, progress};
-use crate::shard::Input;
+use crate::shard::{Effect, Input};
 use crate::{
     Failure, FailureKind, Layout, LayoutChange, LayoutMember, Message, NodeId, Op, PeerShard,
     Record, Response, RowVersion, ShardIndex, StoredKey,
@@ -177,6 +177,53 @@ fn what_a_node_holds_is_erased_when_it_has_no_place_any_more_and_not_before() {
     bench.sync();
     bench.wait(ms(3000));
     assert_eq!(bench.pairs().len(), 1);
+}
+
+/// The partition is back at every step of the removal: before a page is read, while it is, and
+/// while what was erased is not durable.
+#[test]
+fn a_slow_removal_takes_nothing_that_a_partition_gets_when_it_is_back() {
+    const BACK: RowVersion = RowVersion(4);
+    for steps in 0..3 {
+        let mut bench = Bench::node(3);
+        bench.tell(Input::Started);
+        for (slot, name) in (0..).zip(["deleted", "kept", "written"]) {
+            bench.peer(1, their_write(slot, key(name), record(0, "old")));
+        }
+        bench.sync();
+        bench.move_begins();
+        bench.move_ends();
+        bench.hold_reads = true;
+        bench.wait(ms(6000));
+        let reads_the_pairs = |bench: &Bench| {
+            let Some(Effect::Scan { range, .. }) = bench.held.front() else { return false };
+            range.place().is_some_and(|(keyspace, _)| keyspace == crate::DEFAULT_KEYSPACE)
+        };
+        while !reads_the_pairs(&bench) {
+            bench.release();
+            bench.wait(ms(100));
+        }
+        (0..steps).for_each(|_| bench.release());
+        assert_eq!(bench.erased.len(), if steps == 2 { 3 } else { 0 });
+
+        bench.hold_reads = false;
+        bench.sees(|sight| (sight.layout, sight.row) = (Some(layout(3, false)), BACK));
+        let present = [
+            (key("deleted"), Record::lww(dot(9), None, None)),
+            (key("kept"), record(0, "old")),
+            (key("written"), record(9, "new")),
+        ];
+        for (slot, (key, record)) in (10..).zip(present.clone()) {
+            bench.says_under(1, BACK, their_write(slot, key, record));
+        }
+        bench.sync();
+        while !bench.held.is_empty() {
+            bench.release();
+        }
+        bench.wait(ms(8000));
+        bench.sync();
+        assert_eq!(bench.pairs(), present, "back after {steps} steps");
+    }
 }
 
 #[test]
