@@ -79,6 +79,9 @@ pub(crate) struct File {
     pub(crate) meta: FileMeta,
     home: Arc<Home>,
     reader: OnceLock<Table>,
+    /// Held by who opens it. A second reader would take the table's blocks out of the cache when it
+    /// is dropped.
+    opening: Mutex<()>,
     removed: AtomicBool,
 }
 
@@ -88,6 +91,7 @@ impl File {
             meta,
             home: home.clone(),
             reader: OnceLock::new(),
+            opening: Mutex::default(),
             removed: AtomicBool::new(false),
         })
     }
@@ -101,6 +105,10 @@ impl File {
     /// # Errors
     /// If the file cannot be read or is damaged.
     pub(crate) fn table(&self) -> Result<&Table> {
+        if let Some(table) = self.reader.get() {
+            return Ok(table);
+        }
+        let _alone = self.opening.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(table) = self.reader.get() {
             return Ok(table);
         }

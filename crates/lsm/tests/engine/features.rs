@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Barrier, Mutex};
 
 use kvorum_lsm::disk::Disk;
 use kvorum_lsm::disk::sim::SimDisk;
@@ -191,6 +191,26 @@ fn what_is_in_memory_is_told_without_the_disk() {
         let _ = db.try_get(format!("a{at:04}")).unwrap();
     }
     assert_eq!(db.metrics().block_reads, reads);
+}
+
+#[test]
+fn readers_that_come_upon_a_new_table_together_leave_its_blocks_in_the_cache() {
+    const READERS: usize = 4;
+    for round in 0..20 {
+        // Many blocks, so that opening takes a while.
+        let options = Options::default().cache_bytes(128 << 20).block_bytes(256);
+        let options = options.durability(Durability::Never);
+        let db = Db::open_on(SimDisk::new(3), "db", options, Runner::Manual).unwrap();
+        put_many(&db, "a", 3000, &"v".repeat(256));
+        db.flush().unwrap();
+        let together = Barrier::new(READERS);
+        let read = || {
+            together.wait();
+            db.get("a0001").unwrap();
+        };
+        std::thread::scope(|scope| (0..READERS).for_each(|_| drop(scope.spawn(read))));
+        assert!(matches!(db.try_get("a2000").unwrap(), TryGet::Found(_)), "round {round}");
+    }
 }
 
 #[test]
