@@ -12,7 +12,9 @@ pub enum RequestPhase {
     Read,
     /// A write, from its begin to the answer.
     Write,
-    /// What is appended waits until the log thread takes it.
+    /// What is appended waits for the shard's batch before it.
+    LogBatch,
+    /// Its own batch waits until the log thread takes it.
     LogQueue,
     /// It is written to the log.
     LogWrite,
@@ -30,8 +32,9 @@ pub enum RequestPhase {
 
 impl RequestPhase {
     /// All of them, in the order in which a write meets them.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Begin,
+        Self::LogBatch,
         Self::LogQueue,
         Self::LogWrite,
         Self::LogSync,
@@ -50,6 +53,7 @@ impl RequestPhase {
             Self::Begin => "begin",
             Self::Read => "read",
             Self::Write => "write",
+            Self::LogBatch => "log_batch",
             Self::LogQueue => "log_queue",
             Self::LogWrite => "log_write",
             Self::LogSync => "log_sync",

@@ -62,8 +62,6 @@ pub enum Submitted {
 pub trait Completions: Send + Sync {
     /// Everything this shard submitted up to `seq` is durable, and reads see it.
     fn durable(&self, shard: ShardIndex, seq: LogSeq);
-    /// Waits until these shards have taken up what they were told, for a short time at most.
-    fn wait_until_heard(&self, _: &[ShardIndex]) {}
     /// The log failed; nothing more will become durable, for any shard.
     fn failed(&self, error: &StoreError);
     /// Somebody has come upon a damaged table; may be told again and again.

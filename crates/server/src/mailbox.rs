@@ -48,9 +48,6 @@ struct State {
     mail: Vec<Mail>,
     /// The weight of what [`Mailbox::post_heavy`] has posted.
     heavy_bytes: usize,
-    /// How often it was taken, and whether somebody waits for that.
-    taken: u64,
-    is_waited_for: bool,
 }
 
 impl Mailbox {
@@ -70,18 +67,6 @@ impl Mailbox {
         let (mut state, _) = room.unwrap_or_else(PoisonError::into_inner);
         state.heavy_bytes += bytes;
         self.post_into(state, [mail]);
-    }
-
-    /// Waits until the mail that is here has been taken, or until then.
-    pub(crate) fn wait_until_taken(&self, until: Instant) {
-        let mut state = self.state();
-        let before = state.taken;
-        while !state.mail.is_empty() && state.taken == before {
-            let Some(left) = until.checked_duration_since(Instant::now()) else { return };
-            state.is_waited_for = true;
-            let waited = self.taken.wait_timeout(state, left);
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
-        }
     }
 
     fn post_into(&self, mut state: MutexGuard<'_, State>, mail: impl IntoIterator<Item = Mail>) {
@@ -106,9 +91,7 @@ impl Mailbox {
 
     fn take_what_is_here(&self) -> Vec<Mail> {
         let mut state = self.state();
-        let heavy_bytes = std::mem::take(&mut state.heavy_bytes);
-        state.taken += 1;
-        if std::mem::take(&mut state.is_waited_for) || heavy_bytes > HEAVY_BYTES {
+        if std::mem::take(&mut state.heavy_bytes) > HEAVY_BYTES {
             self.taken.notify_all();
         }
         std::mem::take(&mut state.mail)
@@ -131,30 +114,6 @@ mod tests {
         assert_eq!(mailbox.take().await.len(), 2);
         assert_eq!(mailbox.take().await.len(), 1);
         poster.join().unwrap();
-    }
-
-    #[tokio::test]
-    async fn who_waits_until_mail_is_taken_does_not_wait_for_what_comes_later() {
-        let mailbox = Arc::new(Mailbox::default());
-        let wait = |mailbox: &Mailbox, time| {
-            let begin = Instant::now();
-            mailbox.wait_until_taken(begin + time);
-            begin.elapsed()
-        };
-        let long = Duration::from_secs(60);
-        assert!(wait(&mailbox, long) < long, "there is nothing to wait for");
-        mailbox.post([Mail::Drain]);
-        assert!(wait(&mailbox, Duration::from_millis(5)) >= Duration::from_millis(5));
-        mailbox.take().await;
-        mailbox.post([Mail::Drain]);
-        let other = Arc::clone(&mailbox);
-        let waiter = std::thread::spawn(move || wait(&other, long));
-        while !mailbox.state().is_waited_for {
-            std::thread::yield_now();
-        }
-        mailbox.take().await;
-        mailbox.post([Mail::Drain]);
-        assert!(waiter.join().unwrap() < long);
     }
 
     #[test]

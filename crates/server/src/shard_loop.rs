@@ -1,8 +1,7 @@
 //! A shard thread's loop: the whole shell of a shard. It hands inputs to the shard and performs its
 //! effects; what it performs at once (a memory hit, a batch that is durable on return) becomes the
 //! next input of the same turn, and what leaves is collected until the turn ends: one push for each
-//! outbox. What is to be stored is collected a little longer, until all that is ready has had its
-//! turn: then it goes to the engine as one batch.
+//! outbox. What is to be stored is collected a little longer (`next_batch.rs`).
 //!
 //! A shard thread is one current-thread runtime on which the shard, its sessions and its peer
 //! connections live, so the loop is reached through [`with`], thread-locally: no lock, task or hop
@@ -12,11 +11,11 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvorum_node::{
-    ControlInput, DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, PeerShard, Record,
-    RequestPhase, Shard, ShardIndex, StoredKey,
+    ControlInput, DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, PeerShard, RequestPhase,
+    Shard, ShardIndex,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::{Notify, mpsc};
@@ -24,14 +23,16 @@ use tokio::sync::{Notify, mpsc};
 use crate::clock::Clock;
 use crate::control_loop::ControlEvent;
 use crate::disk_pool::{DiskPool, Job, Read};
-use crate::engine::{Batch, Engine, Submitted, TryGet};
+use crate::engine::{Engine, Submitted, TryGet};
 use crate::mailbox::{Mail, Mailbox};
 use crate::peer::seal::Seal;
 
+mod next_batch;
 mod peers;
 mod sessions;
 mod unread;
 
+use next_batch::NextBatch;
 use peers::Peers;
 pub(crate) use sessions::SESSION_BYTES;
 use sessions::Sessions;
@@ -61,10 +62,7 @@ pub(crate) struct ShardLoop {
     shared: Shared,
     inputs: VecDeque<Input>,
     effects: Vec<Effect>,
-    /// What goes to the engine next, and how its task is told that there is something.
-    changes: Vec<(StoredKey, Option<Record>)>,
-    last_seq: LogSeq,
-    changed: Arc<Notify>,
+    next_batch: NextBatch,
     /// What leaves for other threads when the turn ends.
     mail: BTreeMap<ShardIndex, Vec<Mail>>,
     pub(crate) sessions: Sessions,
@@ -99,9 +97,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
         shared,
         inputs: VecDeque::new(),
         effects: Vec::new(),
-        changes: Vec::new(),
-        last_seq: LogSeq(0),
-        changed: Arc::clone(&changed),
+        next_batch: NextBatch::new(index, Arc::clone(&changed)),
         mail: BTreeMap::new(),
         sessions: Sessions::new(index),
         peers,
@@ -120,12 +116,7 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
             with(|this| this.read(mail));
         }
     });
-    tokio::spawn(async move {
-        loop {
-            changed.notified().await;
-            with(ShardLoop::submit);
-        }
-    });
+    tokio::spawn(submit_batches(changed));
     tokio::spawn(async move {
         loop {
             let at = with(|this| this.armed);
@@ -135,6 +126,22 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
             }
         }
     });
+}
+
+/// Hands the engine each batch when it is due.
+async fn submit_batches(changed: Arc<Notify>) {
+    loop {
+        match with(|this| this.next_batch.wait(Instant::now())) {
+            None => changed.notified().await,
+            Some(Duration::ZERO) => {
+                // Copies for peers have the longer way, and leave first. What has come meanwhile
+                // shares the sync.
+                tokio::task::yield_now().await;
+                with(ShardLoop::submit);
+            }
+            Some(wait) => drop(tokio::time::timeout(wait, changed.notified()).await),
+        }
+    }
 }
 
 /// Takes the loop off its thread, so that what it shares is let go.
@@ -183,7 +190,7 @@ impl ShardLoop {
                 Mail::Input(input) => self.inputs.push_back(input),
                 Mail::Durable(seq, since) => {
                     self.shard.phases().add(RequestPhase::LogReport, since.elapsed());
-                    self.inputs.push_back(Input::Durable(seq));
+                    self.durable(seq);
                 }
                 Mail::Request(from, request, until) => {
                     self.begin_request(from, request, until, now);
@@ -233,8 +240,8 @@ impl ShardLoop {
                         self.inputs.push_back(Input::Unsent { to: to.node, op });
                     }
                 }
-                Effect::Append { seq, key, record } => self.store(seq, key, Some(record)),
-                Effect::Erase { seq, key } => self.store(seq, key, None),
+                Effect::Append { seq, key, record } => self.next_batch.push(seq, key, Some(record)),
+                Effect::Erase { seq, key } => self.next_batch.push(seq, key, None),
                 Effect::Load { op, key, until } => match self.shared.engine.try_get(&key) {
                     TryGet::Hit(record) => {
                         self.inputs.push_back(Input::Loaded { op, result: Ok(Some(record)) });
@@ -268,28 +275,20 @@ impl ShardLoop {
         self.shared.disks.submit(Job { op, read, until, to });
     }
 
-    /// Keeps a change for the engine.
-    fn store(&mut self, seq: LogSeq, key: StoredKey, record: Option<Record>) {
-        if self.changes.is_empty() {
-            self.changed.notify_one();
-        }
-        self.last_seq = seq;
-        self.changes.push((key, record));
-    }
-
     /// Hands the engine what is to be stored.
     pub(crate) fn submit(&mut self) {
-        if self.changes.is_empty() {
-            return;
-        }
-        let changes = std::mem::take(&mut self.changes);
-        let seq = self.last_seq;
-        if self.shared.engine.submit(Batch { shard: self.index, seq, changes })
-            == Submitted::Durable
-        {
-            self.inputs.push_back(Input::Durable(seq));
+        let Some((batch, waited)) = self.next_batch.take() else { return };
+        self.shard.phases().add(RequestPhase::LogBatch, waited);
+        let seq = batch.seq;
+        if self.shared.engine.submit(batch) == Submitted::Durable {
+            self.durable(seq);
             self.run();
         }
+    }
+
+    fn durable(&mut self, seq: LogSeq) {
+        self.next_batch.durable(seq);
+        self.inputs.push_back(Input::Durable(seq));
     }
 
     /// What the turn has for others leaves: one push for each outbox and mailbox.

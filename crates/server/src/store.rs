@@ -2,7 +2,7 @@
 //! is closed.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use kvorum_node::{Input, MAX_DRIFT, ShardIndex, StoreError};
 
@@ -18,9 +18,6 @@ use crate::server::ServerError;
 use crate::store_failure::StoreFailure;
 
 const DISK_THREADS: usize = 4;
-/// How long the log waits at most for shards that are busy, and what it does not pause for.
-const PATIENCE: Duration = Duration::from_millis(1);
-const LEAST_PAUSE: Duration = Duration::from_micros(200);
 
 #[derive(Clone)]
 pub(crate) struct Store {
@@ -75,18 +72,6 @@ struct PostCompletions {
 impl Completions for PostCompletions {
     fn durable(&self, shard: ShardIndex, seq: kvorum_node::LogSeq) {
         self.mailboxes[usize::from(shard.0)].post([Mail::Durable(seq, Instant::now())]);
-    }
-
-    fn wait_until_heard(&self, shards: &[ShardIndex]) {
-        let begin = Instant::now();
-        for shard in shards {
-            self.mailboxes[usize::from(shard.0)].wait_until_taken(begin + PATIENCE);
-        }
-        // Who was busy for so long has much to do now, and will have more to store.
-        let waited = begin.elapsed();
-        if waited > LEAST_PAUSE {
-            std::thread::sleep(waited.min(PATIENCE));
-        }
     }
 
     fn failed(&self, error: &StoreError) {

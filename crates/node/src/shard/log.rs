@@ -107,6 +107,9 @@ impl Log {
         assert!(seq > self.durable, "what is durable need not be waited for");
         assert!(self.failure.is_none(), "a log that failed is not waited for");
         self.answers += usize::from(then.is_for_others(self.me));
+        if seq == self.appended {
+            return self.waiting.push_back((seq, then));
+        }
         let at = self.waiting.partition_point(|(waiting, _)| *waiting <= seq);
         self.waiting.insert(at, (seq, then));
     }

@@ -95,8 +95,8 @@ pub(super) enum Base {
     Known(Option<Record>, LogSeq),
     /// The waiter was queued behind a read that is under way.
     Waiting,
-    /// The waiter was queued, and the caller must have the record read.
-    Unknown,
+    /// The waiter was queued, and the caller must have the record of this detached key read.
+    Unknown(StoredKey),
 }
 
 impl Overlay {
@@ -135,8 +135,9 @@ impl Overlay {
             waiters.push(waiter);
             Base::Waiting
         } else {
-            self.slots.insert(key.detached(), Slot::Loading(vec![waiter]));
-            Base::Unknown
+            let key = key.detached();
+            self.slots.insert(key.clone(), Slot::Loading(vec![waiter]));
+            Base::Unknown(key)
         }
     }
 
@@ -224,7 +225,7 @@ mod tests {
     fn writers_queue_behind_one_read_of_the_stored_record() {
         let mut overlay = Overlay::new(1, NodeId(1));
         let waiter = |slot| move || Waiter::Operation(Op { slot, generation: 0 });
-        assert!(matches!(overlay.base_for(&key("k"), waiter(1)), Base::Unknown));
+        assert!(matches!(overlay.base_for(&key("k"), waiter(1)), Base::Unknown(_)));
         assert!(matches!(overlay.base_for(&key("k"), waiter(2)), Base::Waiting));
         assert!(overlay.newest(&key("k")).is_none());
         assert_eq!(overlay.loaded(&key("k")).len(), 2);

@@ -57,11 +57,11 @@ impl Common {
             matches!(then, Merged::Answer(asker) if asker.shard.node != self.me.node);
         let waiter = || Waiter::Merge { record: record.clone(), then };
         if let Some(newest) = self.newest_or_wait(key, waiter, !is_asked_for) {
-            self.merge_into(newest, key, record, then);
+            self.merge_into(newest, &key.detached(), record, then);
         }
     }
 
-    /// Merges the record into a base that is known.
+    /// Merges the record into a base that is known. The key is kept, so it must be detached.
     pub(super) fn merge_into(
         &mut self,
         (newest, durable_at): Newest,
@@ -76,7 +76,7 @@ impl Common {
         match durable_at {
             _ if newest.as_ref().is_none_or(|newest| *newest != merged) => {
                 let before = self.trees.before(key, newest.as_ref());
-                self.append(&key.detached(), before, &merged.detached(), then);
+                self.append(key, before, &merged.detached(), then);
             }
             Some(seq) => self.log.wait(seq, then),
             None => self.then(Next::Due(then)),
@@ -94,7 +94,7 @@ impl Common {
         match self.overlay.base_for(key, waiter) {
             Base::Known(newest, seq) => return Some((newest, Some(seq))),
             Base::Waiting => {}
-            Base::Unknown => self.then(Next::Load(BaseLoad { key: key.detached(), quietly })),
+            Base::Unknown(key) => self.then(Next::Load(BaseLoad { key, quietly })),
         }
         None
     }

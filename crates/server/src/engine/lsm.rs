@@ -39,8 +39,6 @@ use crate::memory::Shares;
 
 /// What the system may have that the disk has not, with durability `interval`.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
-/// So few operations in a group come from clients that hardly meet.
-const FEW: u64 = 4;
 /// Keys and values are accompanied by their kind and lengths.
 const OPERATION_BYTES: usize = 11;
 
@@ -96,14 +94,8 @@ impl Reports {
         }
         let durable = std::mem::take(&mut group.durable);
         drop(group);
-        for (shard, seq) in &durable {
-            self.completions.durable(*shard, *seq);
-        }
-        // A shard that has no time to hear of one group gains nothing from the next: what gathers
-        // meanwhile shares a sync, and wakes everybody once. Whoever writes alone is never busy.
-        if times.synced.is_some() && times.operations > FEW {
-            let shards: Vec<_> = durable.into_iter().map(|(shard, _)| shard).collect();
-            self.completions.wait_until_heard(&shards);
+        for (shard, seq) in durable {
+            self.completions.durable(shard, seq);
         }
     }
 
