@@ -51,6 +51,13 @@ when it serves.")]
  appendfsync always, and WAIT 1 after each write. A ratio is the median over the rounds, each
  against the floor of its own round. Everything is on the loopback device.")]
     Compare(CompareArgs),
+    /// Measure what larger values, more records and more nodes cost, in alternating rounds
+    #[command(after_help = "Examples:
+  floors scale --engine lsm
+  floors scale --engine lsm --to-records 10000000 --to-value-size --to-nodes
+
+ Clients share one connection to each node. A list without values is left out.")]
+    Scale(ScaleArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -147,8 +154,9 @@ pub(crate) enum Workload {
     Get,
 }
 
+/// Which Kvorum is measured, and how.
 #[derive(Debug, clap::Args)]
-pub(crate) struct CompareArgs {
+pub(crate) struct Trial {
     #[command(flatten)]
     pub(crate) load: Load,
     /// What the nodes keep their data in
@@ -166,6 +174,27 @@ pub(crate) struct CompareArgs {
     /// The kvbench program [default: the one in target/release]
     #[arg(long, value_name = "FILE")]
     pub(crate) kvbench: Option<PathBuf>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ScaleArgs {
+    #[command(flatten)]
+    pub(crate) trial: Trial,
+    /// Other lengths of values
+    #[arg(long, value_name = "BYTES", num_args = 0.., default_values_t = [1024])]
+    pub(crate) to_value_size: Vec<u16>,
+    /// Other numbers of records
+    #[arg(long, value_name = "N", num_args = 0.., default_values_t = [1_000_000])]
+    pub(crate) to_records: Vec<u64>,
+    /// Other numbers of nodes
+    #[arg(long, value_name = "N", num_args = 0.., default_values_t = [6, 12])]
+    pub(crate) to_nodes: Vec<usize>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct CompareArgs {
+    #[command(flatten)]
+    pub(crate) trial: Trial,
     /// Also write what was measured as JSON
     #[arg(long, value_name = "FILE.json")]
     pub(crate) report: Option<PathBuf>,

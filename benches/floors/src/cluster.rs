@@ -1,5 +1,4 @@
-//! Owns a cluster of three kvnodes under test, on free ports and in a directory that goes away with
-//! it.
+//! Owns a cluster of kvnodes under test, on free ports and in a directory that goes away with it.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -10,6 +9,9 @@ use tempfile::TempDir;
 
 use crate::args::Engine;
 use crate::cpu;
+
+/// How many nodes a usual cluster has.
+pub(crate) const NODES: usize = 3;
 
 /// A running cluster; it stops when this is dropped.
 #[derive(Debug)]
@@ -25,13 +27,13 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts it; it serves when this returns.
-    pub(crate) fn start(kvnode: &Path, engine: Engine) -> Result<Cluster> {
+    pub(crate) fn start(kvnode: &Path, engine: Engine, nodes: usize) -> Result<Cluster> {
         let directory = tempfile::tempdir().context("cannot make a directory")?;
         let mut command = Command::new(kvnode);
         command.args([
             "dev",
             "--nodes",
-            "3",
+            &nodes.to_string(),
             "--base-port",
             "0",
             "--engine",
@@ -66,7 +68,7 @@ impl Cluster {
             }
             endpoints.extend(client_address(&line).map(str::to_owned));
         }
-        if cluster.processes.len() != 3 || endpoints.len() != 3 {
+        if cluster.processes.len() != nodes || endpoints.len() != nodes {
             bail!("the cluster did not form: try `{} dev` by hand", kvnode.display());
         }
         Ok(cluster)

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::args::{CompareArgs, Engine, Load, Target, Workload};
-use crate::cluster::Cluster;
+use crate::args::{CompareArgs, Engine, Load, Target, Trial, Workload};
+use crate::cluster::{Cluster, NODES};
 use crate::compare_report::Comparison;
 use crate::kvbench::Kvbench;
 use crate::redis::{self, Redis};
@@ -103,7 +103,7 @@ impl Round {
     }
 }
 
-pub(crate) fn compare(args: &CompareArgs) -> Result<()> {
+pub(crate) fn compare(CompareArgs { trial: args, report }: &CompareArgs) -> Result<()> {
     let kvnode = program("kvnode", args.kvnode.as_deref())?;
     let kvbench =
         Kvbench { program: program("kvbench", args.kvbench.as_deref())?, records: args.records };
@@ -131,10 +131,10 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<()> {
     }
     let comparison = Comparison::new(&args.load, args.records, args.engine.cells(), &rounds)?;
     print!("{}", comparison.text());
-    args.report.as_deref().map_or(Ok(()), |path| write(&comparison, path))
+    report.as_deref().map_or(Ok(()), |path| write(&comparison, path))
 }
 
-fn round(args: &CompareArgs, kvnode: &Path, kvbench: &Kvbench, with_redis: bool) -> Result<Round> {
+fn round(args: &Trial, kvnode: &Path, kvbench: &Kvbench, with_redis: bool) -> Result<Round> {
     let alone = Load { clients: NonZeroUsize::MIN, ..args.load.clone() };
     let floor = measure(Target::QuorumEcho, Workload::Put, &args.load)?;
     let redis = if with_redis {
@@ -143,7 +143,7 @@ fn round(args: &CompareArgs, kvnode: &Path, kvbench: &Kvbench, with_redis: bool)
     } else {
         None
     };
-    let cluster = Cluster::start(kvnode, args.engine)?;
+    let cluster = Cluster::start(kvnode, args.engine, NODES)?;
     kvbench.load(&cluster, &args.load)?;
     let run = |cell: &Cell| {
         let load = if cell.alone { &alone } else { &args.load };
@@ -154,7 +154,7 @@ fn round(args: &CompareArgs, kvnode: &Path, kvbench: &Kvbench, with_redis: bool)
 }
 
 /// A program of the workspace, as given or where cargo puts it.
-fn program(name: &str, given: Option<&Path>) -> Result<PathBuf> {
+pub(crate) fn program(name: &str, given: Option<&Path>) -> Result<PathBuf> {
     if let Some(given) = given {
         return Ok(given.to_owned());
     }

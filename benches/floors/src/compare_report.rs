@@ -190,7 +190,7 @@ fn cpu(report: &Report) -> f64 {
 }
 
 /// Of an even number, the mean of the middle two.
-fn median(values: impl Iterator<Item = f64>) -> f64 {
+pub(crate) fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;

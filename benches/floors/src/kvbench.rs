@@ -24,7 +24,8 @@ pub(crate) struct Kvbench {
 impl Kvbench {
     /// Loads the records.
     pub(crate) fn load(&self, cluster: &Cluster, load: &Load) -> Result<()> {
-        let status = self.command("load", cluster, load).stdout(Stdio::null()).status();
+        let mut command = self.command("load", cluster, load);
+        let status = command.args(["--clients", "1024"]).stdout(Stdio::null()).status();
         if !status.with_context(|| format!("cannot start {}", self.program.display()))?.success() {
             bail!("the records could not be loaded");
         }

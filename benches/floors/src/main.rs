@@ -16,6 +16,7 @@ mod quorum;
 mod redis;
 mod report;
 mod run;
+mod scale;
 mod serve;
 mod waiters;
 
@@ -30,6 +31,7 @@ fn main() -> ExitCode {
         Command::Serve(args) => serve::serve(&args),
         Command::Run(args) => run::run(&args),
         Command::Compare(args) => compare::compare(&args),
+        Command::Scale(args) => scale::scale(&args),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
