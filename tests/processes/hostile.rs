@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kvorum_wire::v1;
+use kvorum_wire::{plain, v1};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -336,6 +336,45 @@ fn clients_that_ask_for_much_and_never_read_hold_bounded_memory_and_delay_nobody
     runtime.block_on(async { drop(held) });
     drop(runtime);
     victim.assert_holds_less_than(SESSIONS_GROWTH, "sessions that never read have ended");
+}
+
+/// A plain session that the node has accepted.
+fn plain_session(address: &str) -> TcpStream {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.write_all(&[&plain::SESSION[..], &[1, 0, 0, 0, 0]].concat()).unwrap();
+    let mut answer = plain::Preface::default();
+    stream.read_exact(&mut answer).unwrap();
+    assert_eq!(&answer, plain::SESSION);
+    stream
+}
+
+#[test]
+fn plain_sessions_that_never_read_or_never_end_a_message_hold_bounded_memory() {
+    let mut victim = Victim::start(&["--memory", "64MiB"]);
+    load(&victim, 200);
+    victim.settle();
+    let address = victim.cluster.node("n1").client.clone();
+    let header = |length: usize| [&[0][..], &(length as u32).to_be_bytes()].concat();
+    let mut held: Vec<TcpStream> = (0..200).map(|_| plain_session(&address)).collect();
+    for stream in &mut held {
+        stream.write_all(&header(kvorum_wire::MAX_REQUEST_BYTES)).unwrap();
+    }
+    victim.assert_unharmed("messages that claim 4 MiB");
+
+    let get = |id: u64| {
+        let get = v1::GetRequest { key: format!("large-{id}").into(), ..Default::default() };
+        v1::Request { id, operation: Some(Operation::Get(get)) }
+    };
+    let message = v1::SessionRequest { requests: (0..200).map(get).collect() };
+    let message = prost::Message::encode_to_vec(&message);
+    // Each asks for 40 MB.
+    let asked = [header(message.len()), message].concat().repeat(20);
+    for _ in 0..16 {
+        let mut stream = plain_session(&address);
+        stream.write_all(&asked).unwrap();
+        held.push(stream);
+    }
+    victim.assert_holds_less_than(SESSIONS_GROWTH, "plain sessions that never read");
 }
 
 #[test]

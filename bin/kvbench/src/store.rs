@@ -73,7 +73,7 @@ impl Store {
                 Ok(got.value().cloned())
             }
             Store::Redis(redis) => redis.get(key).await,
-            Store::Etcd(etcd) => etcd.get(key).await,
+            Store::Etcd(etcd) => Box::pin(etcd.get(key)).await,
         }
     }
 
@@ -83,7 +83,7 @@ impl Store {
                 client.put_with(key, value, &manner.writing).await.map(drop_written)
             }
             Store::Redis(redis) => redis.put(key, value, manner.ttl).await,
-            Store::Etcd(etcd) => etcd.put(key, value).await,
+            Store::Etcd(etcd) => Box::pin(etcd.put(key, value)).await,
         }
     }
 
@@ -93,7 +93,7 @@ impl Store {
                 client.delete_with(key, &manner.deleting).await.map(drop_written)
             }
             Store::Redis(redis) => redis.delete(key).await,
-            Store::Etcd(etcd) => etcd.delete(key).await,
+            Store::Etcd(etcd) => Box::pin(etcd.delete(key)).await,
         }
     }
 
@@ -120,7 +120,7 @@ impl Store {
                 Ok(found)
             }
             Store::Redis(_) => Err(Error::Config("Redis has no scan in the order of keys".into())),
-            Store::Etcd(etcd) => etcd.scan(key, most).await,
+            Store::Etcd(etcd) => Box::pin(etcd.scan(key, most)).await,
         }
     }
 }

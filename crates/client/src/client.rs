@@ -126,7 +126,7 @@ impl Client {
             consistency: consistency::to_wire(options.consistency),
             asked_ms: None,
         };
-        match self.perform(Target::Key(&key), Operation::Get(get), timeout).await? {
+        match perform(&self.core, Target::Key(&key), Operation::Get(get), timeout).await? {
             Answer::Get(get) => Ok(get.into()),
             _ => unreachable!("{ANSWERS_FIT}"),
         }
@@ -172,7 +172,7 @@ impl Client {
             asked_ms: None,
             copy: options.copy.map(|(number, at)| v1::Copied { number, at }),
         };
-        match self.perform(Target::Key(&key), Operation::Put(put), timeout).await? {
+        match perform(&self.core, Target::Key(&key), Operation::Put(put), timeout).await? {
             Answer::Put(put) => Ok(put.into()),
             _ => unreachable!("{ANSWERS_FIT}"),
         }
@@ -229,7 +229,7 @@ impl Client {
             attempt: self.attempt()?,
             asked_ms: None,
         };
-        match self.perform(Target::Key(key), Operation::Delete(delete), timeout).await? {
+        match perform(&self.core, Target::Key(key), Operation::Delete(delete), timeout).await? {
             Answer::Delete(delete) => Ok(delete.into()),
             _ => unreachable!("{ANSWERS_FIT}"),
         }
@@ -290,7 +290,7 @@ impl Client {
         scan: v1::ScanRequest,
         timeout: Duration,
     ) -> Result<v1::ScanResponse, Error> {
-        match self.perform(target, Operation::Scan(scan), timeout).await? {
+        match perform(&self.core, target, Operation::Scan(scan), timeout).await? {
             Answer::Scan(page) => Ok(page),
             _ => unreachable!("{ANSWERS_FIT}"),
         }
@@ -306,15 +306,6 @@ impl Client {
 
     pub(crate) fn timeout_of(&self, own: Option<Duration>) -> Result<Duration, Error> {
         own.map_or(Ok(self.core.config.timeout), |own| check_timeout(own).map(|()| own))
-    }
-
-    async fn perform(
-        &self,
-        target: Target<'_>,
-        operation: Operation,
-        timeout: Duration,
-    ) -> Result<Answer, Error> {
-        perform(&self.core, target, operation, timeout).await
     }
 
     /// What a write carries so that it can be asked for again when nobody knows what became of it.

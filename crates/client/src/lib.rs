@@ -30,6 +30,7 @@ mod scan;
 mod session;
 mod table;
 mod trace;
+mod upgrade;
 mod verify;
 mod watch;
 mod why;

@@ -11,7 +11,8 @@ use tonic::transport::Endpoint;
 
 use crate::Error;
 use crate::backoff::Backoff;
-use crate::session::{CONNECT_TIMEOUT, Failure, Session};
+use crate::session::{CONNECT_TIMEOUT, Failure, Session, Way};
+use crate::upgrade::Upgrade;
 
 const STREAM_WINDOW: u32 = 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
@@ -40,7 +41,7 @@ pub(crate) struct Node {
 /// One of the connections.
 #[derive(Debug)]
 struct Link {
-    session: Option<Arc<Session>>,
+    session: Option<(Arc<Session>, Upgrade)>,
     /// Not before this time, because of this failure.
     closed: Option<(Instant, Failure)>,
     backoff: Backoff,
@@ -92,8 +93,12 @@ impl Node {
             if self.links.len() == 1 { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
         let mut link =
             self.links[turn % self.links.len()].lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(session) = &link.session {
+        if let Some((session, upgrade)) = &mut link.session {
             let Some((failure, was_open)) = session.failure() else {
+                let open = || self.open(Way::Plain(self.address.clone()));
+                if let Some(successor) = upgrade.count(session, open) {
+                    *session = Arc::new(successor);
+                }
                 return Ok(Arc::clone(session));
             };
             link.session = None;
@@ -111,9 +116,13 @@ impl Node {
             }
             link.closed = None;
         }
-        let session = Arc::new(Session::open(self.endpoint.clone(), Arc::clone(&self.ended)));
-        link.session = Some(Arc::clone(&session));
+        let session = Arc::new(self.open(Way::Grpc(Box::new(self.endpoint.clone()))));
+        link.session = Some((Arc::clone(&session), Upgrade::new()));
         Ok(session)
+    }
+
+    fn open(&self, way: Way) -> Session {
+        Session::open(way, Arc::clone(&self.ended))
     }
 
     /// The node left a call without an answer: ask others first for a while.

@@ -68,7 +68,8 @@ pub(crate) async fn perform(
             let session = node.session();
             (node, session)
         } else {
-            let first = opening.first(next, Instant::now() + patience.unwrap_or(left)).await;
+            let until = Instant::now() + patience.unwrap_or(left);
+            let first = Box::pin(opening.first(next, until)).await;
             left = deadline.saturating_duration_since(Instant::now());
             let in_time = |(_, session): &Opened| session.is_err() || !left.is_zero();
             let Some(first) = first.filter(in_time) else { return Err(failures.into_error()) };

@@ -1,7 +1,7 @@
 //! Owns one session with one node: a stream on which the requests of many tasks travel, many to a
 //! message. It never tries anything again and does not reconnect: once over, it stays over.
 //!
-//! A call puts its request in the outbox and waits for its slot. The outgoing gRPC stream *is* the
+//! A call puts its request in the outbox and waits for its slot. The outgoing stream *is* the
 //! outbox: when polled it yields what is queued. One lock guards both, held for as long as it takes
 //! to move a request; a call takes it twice, a message once.
 //!
@@ -9,6 +9,7 @@
 //! the node does not exist, refuses, or is stopped while its kernel still accepts connections.
 
 mod calls;
+mod connection;
 mod failure;
 mod outbox;
 
@@ -20,25 +21,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_core::Stream;
 use kvorum_wire::MAX_REQUEST_BYTES;
-use kvorum_wire::v1::kv_client::KvClient;
 use kvorum_wire::v1::request::Operation;
 use kvorum_wire::v1::response::Result as Answer;
 use kvorum_wire::v1::{Request, SessionRequest, SessionResponse};
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout, timeout_at};
-use tonic::transport::Endpoint;
+use tokio::time::{Instant, timeout_at};
 
 use calls::Calls;
+pub(crate) use connection::Way;
+use connection::{Connection, Welcome};
 pub(crate) use failure::{Failure, Lost, wrong_port};
 use outbox::Outbox;
 
 /// How long a node may take to accept a session, connection and name lookup included.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The header by which a node tells which process of it this is.
-const PROCESS_HEADER: &str = "kvorum-process";
-/// The longest message that is accepted from a node.
-const RECEIVE_BYTES: usize = 64 * 1024 * 1024;
 
 /// A session. It ends when this is dropped.
 #[derive(Debug)]
@@ -67,8 +64,7 @@ struct State {
     /// time since.
     asked: Option<Instant>,
     open: bool,
-    /// Which process it is with, if that was told.
-    process: Option<u64>,
+    welcome: Welcome,
     over: Option<Failure>,
     /// The outgoing stream, when it found nothing to send.
     sender: Option<Waker>,
@@ -83,7 +79,7 @@ enum Progress {
 
 impl Session {
     /// Begins to connect; requests may be queued at once. `ended` is told when the session is over.
-    pub(crate) fn open(endpoint: Endpoint, ended: Arc<Notify>) -> Session {
+    pub(crate) fn open(way: Way, ended: Arc<Notify>) -> Session {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
             room: Notify::new(),
@@ -94,7 +90,7 @@ impl Session {
         let task = {
             let shared = Arc::clone(&shared);
             async move {
-                let failure = shared.converse(endpoint).await;
+                let failure = shared.converse(way).await;
                 shared.end(failure);
                 ended.notify_one();
             }
@@ -119,14 +115,15 @@ impl Session {
         let mut call = match self.shared.push(operation, begin)? {
             Ok(call) => call,
             Err(operation) => {
-                match timeout_at(deadline, self.push_when_room(operation, begin)).await {
+                // What is seldom waited for is boxed: every call would carry and copy its state.
+                match Box::pin(timeout_at(deadline, self.push_when_room(operation, begin))).await {
                     Ok(call) => call?,
                     Err(_) => return Err(Lost::Unsent(self.shared.hindrance())),
                 }
             }
         };
-        if let Some(by) = accepted_by.filter(|_| !self.shared.open.load(Ordering::Acquire))
-            && timeout_at(by.min(deadline), self.opened()).await.is_err()
+        if let Some(by) = accepted_by.filter(|_| !self.is_accepted())
+            && Box::pin(timeout_at(by.min(deadline), self.opened())).await.is_err()
             && call.withdraw()
         {
             return Err(Lost::Unsent(Failure::Unaccepted));
@@ -157,7 +154,17 @@ impl Session {
 
     /// Which process of the node it is with; not known before the node has accepted it.
     pub(crate) fn process(&self) -> Option<u64> {
-        self.shared.lock().process
+        self.shared.lock().welcome.process
+    }
+
+    /// Whether the node has accepted it; it may be over since.
+    pub(crate) fn is_accepted(&self) -> bool {
+        self.shared.open.load(Ordering::Acquire)
+    }
+
+    /// Whether it goes by gRPC, to a node that serves plain streams.
+    pub(crate) fn offers_plain(&self) -> bool {
+        self.shared.lock().welcome.offers_plain
     }
 
     async fn push_when_room(
@@ -188,28 +195,15 @@ impl Drop for Session {
 
 impl Shared {
     /// The whole life of the session; returns why it is over.
-    async fn converse(self: &Arc<Self>, endpoint: Endpoint) -> Failure {
-        let accepted = timeout(CONNECT_TIMEOUT, async {
-            let channel = endpoint.connect().await.map_err(Failure::from)?;
-            let mut node = KvClient::new(channel).max_decoding_message_size(RECEIVE_BYTES);
-            let outgoing = Outgoing { shared: Arc::clone(self), greeted: false };
-            self.lock().asked = Some(Instant::now());
-            let answers = node.session(outgoing).await.map_err(Failure::from)?;
-            let process = answers
-                .metadata()
-                .get(PROCESS_HEADER)
-                .and_then(|value| value.to_str().ok()?.parse().ok());
-            Ok((answers.into_inner(), process))
-        });
-        let (mut answers, process) = match accepted.await {
-            Ok(Ok(accepted)) => accepted,
-            Ok(Err(failure)) => return failure,
-            Err(_) => return Failure::Unaccepted,
+    async fn converse(self: &Arc<Self>, way: Way) -> Failure {
+        let (mut connection, welcome) = match Connection::open(self, way).await {
+            Ok(accepted) => accepted,
+            Err(failure) => return failure,
         };
-        self.accepted(process);
+        self.accepted(welcome);
         let mut wakers = Vec::new();
         loop {
-            match answers.message().await {
+            match connection.answers().await {
                 Ok(Some(message)) => self.receive(message, &mut wakers),
                 Ok(None) => return Failure::Ended,
                 Err(status) => return Failure::from(status),
@@ -217,10 +211,16 @@ impl Shared {
         }
     }
 
-    fn accepted(&self, process: Option<u64>) {
+    /// The node is about to be asked for the session. Gives what is to be sent on it.
+    fn ask(self: &Arc<Self>) -> Outgoing {
+        self.lock().asked = Some(Instant::now());
+        Outgoing { shared: Arc::clone(self), greeted: false }
+    }
+
+    fn accepted(&self, welcome: Welcome) {
         let sender = {
             let mut state = self.lock();
-            (state.open, state.process) = (true, process);
+            (state.open, state.welcome) = (true, welcome);
             state.sender.take()
         };
         self.open.store(true, Ordering::Release);

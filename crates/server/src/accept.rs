@@ -1,7 +1,7 @@
 //! Taking connections in: a bounded number of them, and only those that begin as HTTP/2
-//! connections do, soon. Whoever connects and says nothing, or something else, costs a socket for
-//! a few seconds and nothing more. What is said to those who find no room is in
-//! `accept/refusals.rs`.
+//! connections or the port's plain streams do, soon. Whoever connects and says nothing, or
+//! something else, costs a socket for a few seconds and nothing more. What is said to those who
+//! find no room is in `accept/refusals.rs`.
 
 mod refusals;
 
@@ -9,13 +9,17 @@ use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use kvorum_wire::plain::Preface;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::{Stream, StreamExt};
 use tonic::transport::server::{Connected, TcpConnectInfo};
 
 use crate::descriptors::Bound;
@@ -23,7 +27,7 @@ use crate::descriptors::Bound;
 pub(crate) use refusals::Refusals;
 
 /// What an HTTP/2 client sends first (RFC 9113, section 3.4).
-const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const PREFACE: &Preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// How long it may take to send it.
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
 /// What somebody gets who speaks HTTP/1 to a gRPC port: an answer that a browser or `curl` shows.
@@ -35,6 +39,8 @@ const WRONG_PROTOCOL: &[u8] =
 pub(crate) struct Accepted {
     stream: std::net::TcpStream,
     permit: OwnedSemaphorePermit,
+    /// What it has begun with.
+    preface: &'static Preface,
 }
 
 /// How many connections are let in at a time.
@@ -49,13 +55,17 @@ pub(crate) struct Limits {
 /// those who say nothing cannot keep others out.
 pub(crate) async fn accept(
     listener: TcpListener,
+    plain: &'static Preface,
     threads: Vec<mpsc::Sender<Accepted>>,
     limits: Limits,
     refusals: Arc<Refusals>,
 ) {
     let permits = Arc::new(Semaphore::new(limits.connections));
     let mut arriving: VecDeque<JoinHandle<()>> = VecDeque::new();
-    for turn in 0_usize.. {
+    let threads: Arc<[_]> = threads.into();
+    // A client opens one of each kind. With one turn for both, the busy ones would meet.
+    let turns = Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]);
+    loop {
         match listener.accept().await {
             Ok((stream, _)) => {
                 let is_short = !limits.descriptors.allows(&stream);
@@ -76,12 +86,11 @@ pub(crate) async fn accept(
                         continue;
                     }
                 };
-                let (thread, permits) =
-                    (threads[turn % threads.len()].clone(), Arc::clone(&permits));
-                let refusals = Arc::clone(&refusals);
+                let (threads, turns) = (Arc::clone(&threads), Arc::clone(&turns));
+                let (permits, refusals) = (Arc::clone(&permits), Arc::clone(&refusals));
                 arriving.push_back(tokio::spawn(async move {
-                    let Ok(Some(stream)) =
-                        tokio::time::timeout(PREFACE_TIMEOUT, greet(stream)).await
+                    let Ok(Some((stream, preface))) =
+                        tokio::time::timeout(PREFACE_TIMEOUT, greet(stream, plain)).await
                     else {
                         return;
                     };
@@ -89,8 +98,10 @@ pub(crate) async fn accept(
                         return refusals.refuse(&stream);
                     };
                     let Ok(stream) = stream.into_std() else { return };
+                    let turn = turns[usize::from(preface == plain)].fetch_add(1, Ordering::Relaxed);
+                    let thread = &threads[turn % threads.len()];
                     // The thread has gone when the node is stopping.
-                    let _ = thread.send(Accepted { stream, permit }).await;
+                    let _ = thread.send(Accepted { stream, permit, preface }).await;
                 }));
             }
             Err(error) => {
@@ -103,20 +114,26 @@ pub(crate) async fn accept(
 }
 
 /// Takes the preface from the stream; none when something else comes.
-async fn greet(mut stream: TcpStream) -> Option<TcpStream> {
-    let mut first = [0; PREFACE.len()];
+async fn greet(
+    mut stream: TcpStream,
+    plain: &'static Preface,
+) -> Option<(TcpStream, &'static Preface)> {
+    let mut first = Preface::default();
     let mut seen = 0;
-    while seen < PREFACE.len() {
+    loop {
         let more = stream.read(&mut first[seen..]).await.ok()?;
         seen += more;
-        if more == 0 || first[..seen] != PREFACE[..seen] {
+        let fits = |preface: &&Preface| more > 0 && preface.starts_with(&first[..seen]);
+        let Some(preface) = [PREFACE, plain].into_iter().find(fits) else {
             // Best effort, for people: a program that speaks something else will not read it.
             let _ = stream.try_write(WRONG_PROTOCOL);
             return None;
+        };
+        if seen == preface.len() {
+            stream.set_nodelay(true).ok()?;
+            return Some((stream, preface));
         }
     }
-    stream.set_nodelay(true).ok()?;
-    Some(stream)
 }
 
 /// A connection at its shard thread. While it lives it counts against the limit.
@@ -127,11 +144,29 @@ pub(crate) struct Connection {
     _permit: OwnedSemaphorePermit,
 }
 
+/// The connections that speak HTTP/2. Each of the others is served by a task of its own.
+pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
+    connections: mpsc::Receiver<Accepted>,
+    serve_plain: impl Fn(TcpStream) -> F,
+) -> impl Stream<Item = io::Result<Connection>> {
+    ReceiverStream::new(connections).filter_map(move |accepted| match Connection::open(accepted) {
+        Ok(Connection { stream, preface, _permit: permit }) if preface != PREFACE => {
+            let serving = serve_plain(stream);
+            tokio::spawn(async move {
+                serving.await;
+                drop(permit);
+            });
+            None
+        }
+        other => Some(other),
+    })
+}
+
 impl Connection {
-    pub(crate) fn open(accepted: Accepted) -> io::Result<Self> {
+    fn open(accepted: Accepted) -> io::Result<Self> {
         Ok(Self {
             stream: TcpStream::from_std(accepted.stream)?,
-            preface: PREFACE,
+            preface: accepted.preface,
             _permit: accepted.permit,
         })
     }

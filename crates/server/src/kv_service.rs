@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kvorum_node::ActorId;
-use kvorum_wire::v1;
+use kvorum_wire::{plain, v1};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -24,10 +24,6 @@ use crate::shard_loop::{self, Answered, Unread};
 const MAX_SCANS: usize = 32;
 /// A streamed scan whose pages nobody reads for so long ends.
 const SCAN_PATIENCE: Duration = Duration::from_secs(30);
-
-/// The header by which a session tells which process it is with, in decimal: see `Attempt` in
-/// `kv.proto`.
-const PROCESS_HEADER: &str = "kvorum-process";
 
 pub(crate) struct KvService {
     scans: Arc<Semaphore>,
@@ -176,9 +172,8 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<Streaming<v1::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let stream: Self::SessionStream = Box::pin(SessionStream::open(request.into_inner()));
-        let mut response = Response::new(stream);
-        response.metadata_mut().insert(PROCESS_HEADER, self.process.0.into());
-        Ok(response)
+        let mut session = SessionStream::open(request.into_inner(), self.process);
+        session.metadata_mut().insert(plain::OFFER_HEADER, 1.into());
+        Ok(session.map(|answers| Box::pin(answers) as Self::SessionStream))
     }
 }

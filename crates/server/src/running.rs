@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kvorum_node::{Address, Control, HintsConfig, Limits, Shard, ShardIndex, View};
+use kvorum_wire::plain;
 use tokio::sync::{Barrier, mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -347,11 +348,11 @@ fn take_in(
     let queues = threads.iter().map(|thread| (thread.clients.clone(), thread.peers.clone()));
     let (client_queues, peer_queues) = queues.unzip();
     let limits = accept::Limits { connections: MAX_CLIENTS, descriptors: descriptors.clients };
-    let clients = accept(client.listener, client_queues, limits, of_clients);
+    let clients = accept(client.listener, plain::SESSION, client_queues, limits, of_clients);
     // Each has two lanes for each of its shards, and one for control; one more while it reconnects.
     let connections = MAX_PEERS * (2 * threads.len() + 2);
     let limits = accept::Limits { connections, descriptors: descriptors.peers };
-    let peers = accept(peer.listener, peer_queues, limits, of_peers);
+    let peers = accept(peer.listener, plain::LANE, peer_queues, limits, of_peers);
     [tokio::spawn(clients), tokio::spawn(peers)]
 }
 

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_core::Stream;
+use kvorum_node::ActorId;
 use kvorum_wire::v1;
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Response, Status};
 
 use crate::outbox::Outbox;
 use crate::shard_loop;
@@ -40,9 +41,14 @@ impl Turns {
     }
 }
 
-pub(crate) struct SessionStream {
+/// The header by which a session tells which process it is with, in decimal: see `Attempt` in
+/// `kv.proto`.
+const PROCESS_HEADER: &str = "kvorum-process";
+
+/// The answers to the requests that come by `R`: by gRPC, or by a plain stream.
+pub(crate) struct SessionStream<R> {
     id: u64,
-    incoming: Streaming<v1::SessionRequest>,
+    incoming: R,
     outbox: Arc<Outbox<v1::Response>>,
     /// The weight of the message that the transport took last. It takes the next when that one is
     /// on its way.
@@ -55,15 +61,15 @@ pub(crate) struct SessionStream {
     too_long: Option<Status>,
 }
 
-impl SessionStream {
-    pub(crate) fn open(incoming: Streaming<v1::SessionRequest>) -> Self {
+impl<R: Stream<Item = Result<v1::SessionRequest, Status>> + Unpin> SessionStream<R> {
+    pub(crate) fn open(incoming: R, process: ActorId) -> Response<Self> {
         // Bounded by the requests in flight rather than by bytes: a reply is never refused.
         let outbox = Outbox::new(usize::MAX);
         let id = shard_loop::with(|shard_loop| {
             let now = shard_loop.elapsed();
             shard_loop.sessions.open(Arc::clone(&outbox), now)
         });
-        Self {
+        let mut response = Response::new(Self {
             id,
             incoming,
             outbox,
@@ -71,7 +77,9 @@ impl SessionStream {
             turns: Turns::default(),
             ended: false,
             too_long: None,
-        }
+        });
+        response.metadata_mut().insert(PROCESS_HEADER, process.0.into());
+        response
     }
 
     /// Hands over the requests that have come, a message at a time: what is refused is answered
@@ -107,7 +115,7 @@ impl SessionStream {
     }
 }
 
-impl Stream for SessionStream {
+impl<R: Stream<Item = Result<v1::SessionRequest, Status>> + Unpin> Stream for SessionStream<R> {
     type Item = Result<v1::SessionResponse, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -118,13 +126,16 @@ impl Stream for SessionStream {
         if let Err(status) = self.take_in(cx) {
             return Poll::Ready(Some(Err(status)));
         }
-        let waits = shard_loop::with(|shard_loop| shard_loop.sessions.waits(self.id));
+        let mut waits = shard_loop::with(|shard_loop| shard_loop.sessions.waits(self.id));
         let answers_wait = self.outbox.bytes() > 0;
         if self.turns.begins(waits, answers_wait) {
-            shard_loop::with(|shard_loop| shard_loop.session_proceed(self.id, PART));
+            waits = shard_loop::with(|shard_loop| {
+                shard_loop.session_proceed(self.id, PART);
+                shard_loop.sessions.waits(self.id)
+            });
         }
         if waits {
-            // There may be more, which comes after what others have to do.
+            // The rest comes after what others have to do.
             cx.waker().wake_by_ref();
         }
         let waiting = self.outbox.bytes();
@@ -140,7 +151,7 @@ impl Stream for SessionStream {
     }
 }
 
-impl Drop for SessionStream {
+impl<R> Drop for SessionStream<R> {
     fn drop(&mut self) {
         shard_loop::with(|shard_loop| shard_loop.sessions.close(self.id));
     }

@@ -7,9 +7,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use kvorum_node::{ActorId, Shard, ShardIndex};
-use kvorum_wire::v1;
+use kvorum_wire::{MAX_REQUEST_BYTES, plain, v1};
 use tokio::sync::{Barrier, mpsc, watch};
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Server as TonicServer;
@@ -20,7 +19,7 @@ use v1::kv_server::KvServer;
 use v1::maintenance_server::MaintenanceServer;
 use v1::peer_server::PeerServer;
 
-use crate::accept::{Accepted, Connection};
+use crate::accept::{Accepted, for_grpc};
 use crate::admin_service::AdminService;
 use crate::call_time;
 use crate::clock::Clock;
@@ -32,6 +31,7 @@ use crate::peer::lane::MAX_MESSAGE;
 use crate::peer::seal::Seal;
 use crate::peer::traffic::Traffic;
 use crate::server::ServerError;
+use crate::session::SessionStream;
 use crate::shard_loop::{self, ShardLoop, Shared, keep_until_read};
 use crate::wrong_port::WrongPort;
 
@@ -50,11 +50,14 @@ const STREAMS_PER_CONNECTION: u32 = 256;
 /// that are ready, and each may take a millisecond: what has come meanwhile, and is to be refused,
 /// must not wait for many of them.
 const EVENT_INTERVAL: u32 = 8;
+/// So many run before one that another thread has woken: the log is idle until the shard has heard.
+const MAIL_INTERVAL: u32 = 2;
 
 pub(crate) fn runtime(name: &str) -> Result<tokio::runtime::Runtime, ServerError> {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .event_interval(EVENT_INTERVAL)
+        .global_queue_interval(MAIL_INTERVAL)
         .thread_name(name)
         .build()
         .map_err(|error| ServerError::System { what: "a runtime", why: error.to_string() })
@@ -151,8 +154,18 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         stopped: stopped.clone(),
     };
     let kv = KvServer::new(KvService::new(process))
-        .max_decoding_message_size(kvorum_wire::MAX_REQUEST_BYTES)
+        .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_CLIENT_ANSWER);
+    // Each plain session holds a receiver until its last answer has left.
+    let (plain_sessions, is_open) = watch::channel(());
+    let clients = for_grpc(clients, move |socket| {
+        let is_open = is_open.clone();
+        async move {
+            let open = |_: &_, requests| Ok(SessionStream::open(requests, process));
+            plain::serve(socket, plain::SESSION, MAX_REQUEST_BYTES, open).await;
+            drop(is_open);
+        }
+    });
     let client_server = builder()
         .layer(MapResponseLayer::new(keep_until_read))
         .add_service(InterceptedService::new(kv, call_time::note))
@@ -163,14 +176,21 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         .add_service(reflection().build_v1().expect(COMPILED))
         // What grpc_cli, Postman and others still speak.
         .add_service(reflection().build_v1alpha().expect(COMPILED))
-        .serve_with_incoming_shutdown(incoming(clients), until(stopped.clone()));
+        .serve_with_incoming_shutdown(clients, until(stopped.clone()));
     let peer_service =
         PeerService { protocols, process, control, snapshot: snapshot.clone(), seal, traffic };
-    let peer_service = PeerServer::new(peer_service)
+    let peer_service = Arc::new(peer_service);
+    let lanes = Arc::clone(&peer_service);
+    let peers = for_grpc(peers, move |socket| {
+        let lanes = Arc::clone(&lanes);
+        let open = move |metadata: &_, frames| lanes.open_lane(metadata, frames);
+        plain::serve(socket, plain::LANE, MAX_MESSAGE, open)
+    });
+    let peer_service = PeerServer::from_arc(peer_service)
         .max_decoding_message_size(MAX_MESSAGE)
         .max_encoding_message_size(MAX_MESSAGE);
     let peer_routes = wrong_port.explain(Routes::new(peer_service).into_axum_router(), "peer");
-    let peer_server = builder().add_routes(peer_routes.into()).serve_with_incoming(incoming(peers));
+    let peer_server = builder().add_routes(peer_routes.into()).serve_with_incoming(peers);
     let peers_task = tokio::spawn(peer_server);
     let health_task = tokio::spawn(health::follow(reporter, snapshot, stopped.clone()));
     let clients_task = tokio::spawn(client_server);
@@ -180,6 +200,7 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         let _ = clients_task.await;
+        plain_sessions.closed().await;
     };
     let until = tokio::time::Instant::now() + DRAIN_TIME;
     if tokio::time::timeout_at(until, drained).await.is_err() {
@@ -198,13 +219,6 @@ fn builder() -> TonicServer {
         .max_concurrent_streams(STREAMS_PER_CONNECTION)
         .http2_keepalive_interval(Some(Duration::from_secs(20)))
         .http2_keepalive_timeout(Some(Duration::from_secs(10)))
-}
-
-fn incoming(
-    connections: Connections,
-) -> impl tokio_stream::Stream<Item = std::io::Result<Connection>> {
-    use tokio_stream::StreamExt;
-    ReceiverStream::new(connections).map(Connection::open)
 }
 
 async fn until(mut stopped: watch::Receiver<bool>) {

@@ -4,6 +4,8 @@
     reason = "generated from the .proto files, whose comments are the documentation"
 )]
 
+pub mod plain;
+
 /// Protocol version 1, package `kvorum.v1`.
 #[allow(clippy::all, clippy::pedantic, unreachable_pub, reason = "generated code")]
 pub mod v1 {

@@ -11,7 +11,7 @@ use crate::error::Root;
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum Failure {
     #[error("{}", Root(&**.0))]
-    Connect(Arc<tonic::transport::Error>),
+    Connect(Cause),
     #[error("it did not answer in time")]
     Unaccepted,
     /// Shared, since a status is large and every call that it fails gets a copy.

@@ -46,7 +46,7 @@ fn a_message_that_leaves_makes_room_again() {
     let mut outgoing = Outgoing { shared: Arc::clone(&shared), greeted: false };
     assert_eq!(poll(&mut outgoing), Poll::Ready(Some(0)), "the greeting");
     assert_eq!(poll(&mut outgoing), Poll::Pending, "the node has not accepted yet");
-    shared.accepted(None);
+    shared.accepted(Welcome::default());
     let sent = MESSAGE_BYTES / (VALUE + FRAME_BYTES);
     assert_eq!(poll(&mut outgoing), Poll::Ready(Some(sent)));
     assert!(fill(&shared).len() >= sent);
@@ -57,7 +57,7 @@ fn what_is_given_up_makes_room_too() {
     let shared = shared();
     drop(fill(&shared));
     let mut outgoing = Outgoing { shared: Arc::clone(&shared), greeted: true };
-    shared.accepted(None);
+    shared.accepted(Welcome::default());
     assert_eq!(poll(&mut outgoing), Poll::Pending, "nobody waits for any of it");
     assert_eq!(fill(&shared).len(), OUTBOX_BYTES.div_ceil(VALUE + FRAME_BYTES));
 }
@@ -84,7 +84,7 @@ fn a_request_tells_since_when_it_is_waited_for_and_does_not_leave_when_its_time_
         [1_000, 60_000].map(|timeout_ms| shared.push(put(timeout_ms), begin).unwrap().unwrap());
     shared.lock().asked = Some(after(100));
     let _after = shared.push(put(60_000), after(150)).unwrap().unwrap();
-    shared.accepted(None);
+    shared.accepted(Welcome::default());
     let polled = Pin::new(&mut outgoing).poll_next(&mut Context::from_waker(Waker::noop()));
     let Poll::Ready(Some(message)) = polled else { panic!("{polled:?}") };
     let told = message.requests.into_iter().map(|request| match request.operation {

@@ -85,6 +85,7 @@ struct Inner {
     reversed: Mutex<bool>,
     /// As what process it introduces itself.
     process: Mutex<Option<u64>>,
+    offers_plain: Mutex<bool>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -111,6 +112,7 @@ impl Fake {
             breaks: watch::Sender::new(0),
             reversed: Mutex::new(false),
             process: Mutex::new(None),
+            offers_plain: Mutex::new(false),
         });
         let fake = Fake { address, inner };
         let server = tonic::transport::Server::builder()
@@ -127,6 +129,11 @@ impl Fake {
 
     pub(crate) fn script(&self, script: impl FnMut(&Operation) -> Reply + Send + 'static) {
         *self.inner.script.lock().unwrap() = Box::new(script);
+    }
+
+    /// It says that it serves plain streams, which is left to whoever stands before it.
+    pub(crate) fn offer_plain(&self) {
+        *self.inner.offers_plain.lock().unwrap() = true;
     }
 
     pub(crate) fn door(&self, door: Door) {
@@ -316,6 +323,9 @@ impl Kv for Fake {
         let mut response = Response::new(Channel(receiver));
         if let Some(process) = *self.inner.process.lock().unwrap() {
             response.metadata_mut().insert("kvorum-process", process.into());
+        }
+        if *self.inner.offers_plain.lock().unwrap() {
+            response.metadata_mut().insert(kvorum_wire::plain::OFFER_HEADER, 1.into());
         }
         Ok(response)
     }

@@ -12,3 +12,4 @@ mod retries;
 mod routing;
 mod scans;
 mod sessions;
+mod upgrade;

@@ -15,6 +15,7 @@ async fn listening_within(
     let refusals = Arc::new(Refusals::new("client"));
     tokio::spawn(accept(
         listener,
+        kvorum_wire::plain::SESSION,
         vec![send],
         Limits { connections: 1, descriptors },
         Arc::clone(&refusals),

@@ -121,8 +121,20 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<v1::Frames>>,
     ) -> Result<Response<Self::LaneStream>, Status> {
-        let Caller { from, cluster } = caller(request.metadata(), &self.protocols())?;
-        let seal = request.metadata().get("kvorum-seal").and_then(|seal| seal.to_str().ok());
+        let (metadata, _, incoming) = request.into_parts();
+        self.open_lane(&metadata, incoming)
+    }
+}
+
+impl PeerService {
+    /// Takes on a lane, which comes by gRPC or by a plain stream.
+    pub(crate) fn open_lane(
+        &self,
+        metadata: &MetadataMap,
+        incoming: impl Stream<Item = Result<v1::Frames, Status>> + Send + Unpin + 'static,
+    ) -> Result<Response<ResponseStream<v1::Nothing>>, Status> {
+        let Caller { from, cluster } = caller(metadata, &self.protocols())?;
+        let seal = metadata.get("kvorum-seal").and_then(|seal| seal.to_str().ok());
         self.seal.check_lane(cluster, from.node, from.shard, seal).map_err(|refusal| {
             let view = self.snapshot.borrow().view.clone();
             let address = view.members.get(&from.node).map_or("", |member| &*member.peer);
@@ -158,18 +170,20 @@ impl v1::peer_server::Peer for PeerService {
                 Ok(())
             })
         };
-        let stream: Self::LaneStream =
-            Box::pin(Inbound { incoming: request.into_inner(), deliver });
-        Ok(Response::new(stream))
+        Ok(Response::new(Box::pin(Inbound { incoming, deliver })))
     }
 }
 
-struct Inbound<M, D> {
-    incoming: Streaming<M>,
+struct Inbound<S, D> {
+    incoming: S,
     deliver: D,
 }
 
-impl<M, D: FnMut(M) -> Result<(), Status> + Unpin> Stream for Inbound<M, D> {
+impl<M, S, D> Stream for Inbound<S, D>
+where
+    S: Stream<Item = Result<M, Status>> + Unpin,
+    D: FnMut(M) -> Result<(), Status> + Unpin,
+{
     type Item = Result<v1::Nothing, Status>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {

@@ -1,13 +1,16 @@
-//! An outbound lane: the connection that carries one outbox to one peer. Each lane is an HTTP/2
-//! connection of its own, since streams of one connection share its window; answers come on the
-//! peer's own lanes, so the only thing a lane hears is its end.
+//! An outbound lane: the connection that carries one outbox to one peer. Each lane is a connection
+//! of its own, so that none holds up another: a plain stream, or gRPC where the other side speaks
+//! only that. Answers come on the peer's own lanes, so the only thing a lane hears is its end.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_core::Stream;
 use kvorum_node::{Address, ClusterId, Lane, NodeId, ShardIndex};
+use kvorum_wire::plain::{self, Call};
 use kvorum_wire::v1;
+use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
@@ -208,10 +211,10 @@ async fn keep_connected(
     let mut told = false;
     loop {
         let began = Instant::now();
-        match connect(&address).await {
-            Ok(client) => {
+        match plain::connect(&address, CONNECT_TIMEOUT).await {
+            Ok(socket) => {
                 outbox.open();
-                let ended = carry(client, &metadata, &outbox, clock, &mut backoff).await;
+                let ended = carry(socket, &address, &metadata, &outbox, clock, &mut backoff).await;
                 tracing::debug!(peer = %address, ?lane, ?ended, "the lane ended");
                 if matches!(&ended, Err(status) if status.code() == tonic::Code::Unavailable) {
                     backoff.at_most(STRANGERS_BACKOFF);
@@ -228,7 +231,10 @@ async fn keep_connected(
                     );
                 }
             }
-            Err(error) => tracing::debug!(peer = %address, ?lane, error, "cannot connect"),
+            Err(error) => {
+                let error = describe(&*error);
+                tracing::debug!(peer = %address, ?lane, error, "cannot connect");
+            }
         }
         let unsent = outbox.close();
         shard_loop::with(|shard_loop| shard_loop.lane_lost(node, lane, unsent));
@@ -238,31 +244,92 @@ async fn keep_connected(
 
 /// Lets the outbox stream out until the connection ends.
 async fn carry(
-    mut client: PeerClient<Channel>,
+    socket: TcpStream,
+    address: &str,
     metadata: &MetadataMap,
     outbox: &Arc<Outbox<Outgoing>>,
     clock: Clock,
     backoff: &mut Backoff,
 ) -> Result<(), Status> {
-    let asked = clock.now().elapsed;
-    let leave = move |waiting: Vec<Outgoing>| {
-        let now = clock.now().elapsed;
-        let when = codec::leaving(now - asked);
-        let frames = waiting.into_iter().filter_map(|it| it.leave(now));
-        v1::Frames { frames: core::iter::once(when).chain(frames).collect() }
+    let mut accepted = || {
+        outbox.accept();
+        backoff.reset();
     };
-    let mut request = Request::new(outbox.stream(leave));
-    *request.metadata_mut() = metadata.clone();
-    let mut nothing = client.lane(request).await?.into_inner();
-    outbox.accept();
-    backoff.reset();
-    while nothing.message().await?.is_some() {}
+    let mut frames = messages(outbox, clock);
+    if let Some(call) = Call::open(socket, plain::LANE, metadata, MAX_MESSAGE).await? {
+        let mut call: Call<v1::Nothing> = call.into_inner();
+        accepted();
+        while call.answer(&mut frames).await?.is_some() {}
+    } else {
+        let mut client = connect(address).await.map_err(Status::unknown)?;
+        let mut request = Request::new(messages(outbox, clock));
+        *request.metadata_mut() = metadata.clone();
+        let mut nothing = client.lane(request).await?.into_inner();
+        tracing::info!(peer = %address, "the peer takes no plain streams; a lane goes by gRPC");
+        accepted();
+        while nothing.message().await?.is_some() {}
+    }
     Ok(())
+}
+
+/// What leaves on a lane that is asked for now.
+fn messages(
+    outbox: &Arc<Outbox<Outgoing>>,
+    clock: Clock,
+) -> impl Stream<Item = v1::Frames> + Unpin + use<> {
+    let asked = clock.elapsed();
+    outbox.stream(move |waiting: Vec<Outgoing>| {
+        let now = clock.elapsed();
+        let mut frames = Vec::with_capacity(1 + waiting.len());
+        frames.push(codec::leaving(now - asked));
+        frames.extend(waiting.into_iter().filter_map(|it| it.leave(now)));
+        v1::Frames { frames }
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use tonic::transport::server::TcpIncoming;
+    use tonic::{Response, Streaming};
+
     use super::*;
+    use crate::outbox::ResponseStream;
+
+    /// A peer that speaks only gRPC, and ends a lane by naming its first operation.
+    struct OnlyGrpc;
+
+    type Opened = Result<Response<ResponseStream<v1::Nothing>>, Status>;
+
+    #[tonic::async_trait]
+    impl v1::peer_server::Peer for OnlyGrpc {
+        type ControlStream = ResponseStream<v1::Nothing>;
+        type LaneStream = ResponseStream<v1::Nothing>;
+
+        async fn control(&self, _: Request<Streaming<v1::ControlFrames>>) -> Opened {
+            Err(Status::unimplemented("only lanes"))
+        }
+
+        async fn lane(&self, request: Request<Streaming<v1::Frames>>) -> Opened {
+            let name =
+                |it: Result<v1::Frames, _>| Err(Status::aborted(it?.frames[1].op.to_string()));
+            Ok(Response::new(Box::pin(tokio_stream::StreamExt::map(request.into_inner(), name))))
+        }
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_takes_no_plain_streams_gets_what_waited_by_grpc() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let peer = v1::peer_server::PeerServer::new(OnlyGrpc);
+        let server = tonic::transport::Server::builder().add_service(peer);
+        tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
+        let (outbox, frame) = (Outbox::new(100), v1::Frame { op: 7, ..Default::default() });
+        outbox.push([(1, Outgoing { until: Duration::MAX, frame })]);
+        let socket = plain::connect(&address, CONNECT_TIMEOUT).await.unwrap();
+        let (metadata, mut backoff) = (MetadataMap::new(), Backoff::new());
+        let ended = carry(socket, &address, &metadata, &outbox, Clock::start(), &mut backoff).await;
+        assert_eq!(ended.unwrap_err().message(), "7");
+    }
 
     #[test]
     fn attempts_begin_within_a_second_of_each_other_however_they_end() {

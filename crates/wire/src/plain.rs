@@ -1,0 +1,177 @@
+//! Plain streams: one streaming call of gRPC, alone on a TCP connection, without HTTP/2. Messages,
+//! metadata and statuses are those of gRPC, so one handler serves both.
+//!
+//! A session and a lane have a connection to themselves and number their own requests. HTTP/2 adds
+//! nothing for them but processor time.
+//!
+//! Each side sends the preface of the call, its metadata, any messages, and the end:
+//!
+//! ```text
+//! preface (24 bytes) | { kind (1) | length (4, big-endian) | content }
+//!
+//! kind 0, message    protobuf
+//! kind 1, metadata   a line `name:value` for each; a server that refuses sends the end instead
+//! kind 2, heartbeat  nothing; every two seconds, whatever else is sent
+//! kind 3, end        the code of a gRPC status (1) | its message
+//! ```
+//!
+//! The preface is as long as that of HTTP/2, so both are served on one port. Whoever answers it
+//! with anything else, such as an older node or a proxy for gRPC, is to be called by gRPC.
+
+mod frame;
+mod incoming;
+mod outgoing;
+#[cfg(test)]
+mod tests;
+
+use core::future::poll_fn;
+use core::pin::Pin;
+use core::task::{Context, Poll, ready};
+use core::time::Duration;
+use std::io;
+
+use futures_core::Stream;
+use hyper_util::client::legacy::connect::HttpConnector;
+use prost::Message;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tonic::codegen::{Service, StdError};
+use tonic::metadata::MetadataMap;
+use tonic::{Response, Status};
+
+pub use incoming::Incoming;
+use outgoing::Outgoing;
+
+/// The first bytes of a connection, which name the call.
+pub type Preface = [u8; 24];
+/// Of `Kv.Session`.
+pub const SESSION: &Preface = b"KVORUM PLAIN SESSION\r\n\r\n";
+/// Of `Peer.Lane`.
+pub const LANE: &Preface = b"KVORUM PLAIN LANE   \r\n\r\n";
+
+/// The header with which a node answers `Kv.Session` if it serves that by a plain stream, too.
+pub const OFFER_HEADER: &str = "kvorum-plain";
+
+/// The time between heartbeats.
+const HEARTBEAT: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 2000 });
+/// For how many of them a caller waits to hear anything, and a server. Either waits as long as a
+/// server for the other side to read on.
+const CALLER_PATIENCE: u32 = 4;
+const SERVER_PATIENCE: u32 = 15;
+
+/// Connects to `HOST:PORT`. An address of the host that does not answer leaves time for the others.
+///
+/// # Errors
+/// Why none of them was reached in time.
+pub async fn connect(address: &str, timeout: Duration) -> Result<TcpStream, StdError> {
+    let mut connector = HttpConnector::new();
+    connector.set_connect_timeout(Some(timeout));
+    connector.set_nodelay(true);
+    let connecting = connector.call(format!("http://{address}").parse()?);
+    Ok(tokio::time::timeout(timeout, connecting).await??.into_inner())
+}
+
+/// A call that the server has accepted. Requests leave while answers are waited for.
+#[derive(Debug)]
+pub struct Call<A> {
+    incoming: Incoming<A>,
+    outgoing: Outgoing,
+    /// No more can be sent. Why, reading tells, after all that the server has said before.
+    has_sent: bool,
+}
+
+impl<A: Message + Default> Call<A> {
+    /// Calls on a new connection. No answer may be longer than `limit_bytes`. None if the other
+    /// side does not speak plain streams.
+    ///
+    /// # Errors
+    /// The server's refusal or silence, or how the connection broke.
+    pub async fn open(
+        socket: TcpStream,
+        preface: &Preface,
+        metadata: &MetadataMap,
+        limit_bytes: usize,
+    ) -> Result<Option<Response<Self>>, Status> {
+        let (reading, writing) = socket.into_split();
+        let mut incoming = Incoming::new(reading, limit_bytes, CALLER_PATIENCE);
+        let mut outgoing = Outgoing::new(writing, preface);
+        outgoing.begin(metadata);
+        if outgoing.flush().await.is_err() || !incoming.begins_with(preface).await? {
+            return Ok(None);
+        }
+        let metadata = incoming.metadata().await?;
+        let call = Self { incoming, outgoing, has_sent: false };
+        Ok(Some(Response::from_parts(metadata, call, tonic::Extensions::new())))
+    }
+
+    /// Sends `requests` until the next answer comes. None when the server has ended the call in
+    /// good order.
+    ///
+    /// # Errors
+    /// The status with which the server has ended it, or how the connection broke.
+    pub async fn answer(
+        &mut self,
+        requests: &mut (impl Stream<Item: Message> + Unpin),
+    ) -> Result<Option<A>, Status> {
+        poll_fn(|cx| {
+            if let Poll::Ready(answer) = Pin::new(&mut self.incoming).poll_next(cx) {
+                return Poll::Ready(answer.transpose());
+            }
+            let next = |cx: &mut Context<'_>| {
+                Pin::new(&mut *requests).poll_next(cx).map(|request| request.map(Ok))
+            };
+            if !self.has_sent {
+                match ready!(self.outgoing.poll_send(cx, next)) {
+                    Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                        return Poll::Ready(Err(broken(error)));
+                    }
+                    _ => self.has_sent = true,
+                }
+            }
+            Poll::Pending
+        })
+        .await
+    }
+}
+
+/// Serves the call on a connection whose preface has been read, to its end. No request may be
+/// longer than `limit_bytes`. The next answer is asked for when the last has left, so a handler
+/// that reads requests only then holds little for a caller who does not read.
+pub async fn serve<R, A, S>(
+    socket: TcpStream,
+    preface: &Preface,
+    limit_bytes: usize,
+    handler: impl FnOnce(&MetadataMap, Incoming<R>) -> Result<Response<S>, Status>,
+) where
+    A: Message,
+    S: Stream<Item = Result<A, Status>> + Unpin,
+{
+    let (reading, writing) = socket.into_split();
+    let mut incoming = Incoming::new(reading, limit_bytes, SERVER_PATIENCE);
+    let mut outgoing = Outgoing::new(writing, preface);
+    let sent = match incoming.metadata().await.and_then(|metadata| handler(&metadata, incoming)) {
+        Ok(response) => {
+            outgoing.begin(response.metadata());
+            let mut answers = response.into_inner();
+            poll_fn(|cx| outgoing.poll_send(cx, |cx| Pin::new(&mut answers).poll_next(cx))).await
+        }
+        Err(refusal) => {
+            outgoing.end(&refusal);
+            outgoing.flush().await
+        }
+    };
+    if sent.is_ok() {
+        outgoing.linger().await;
+    }
+}
+
+/// Patience is counted in these ticks. So a process that stood still blames nobody for that time.
+fn heartbeats() -> Interval {
+    let mut ticks = tokio::time::interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
+}
+
+fn broken(error: io::Error) -> Status {
+    Status::unknown(error.to_string())
+}

@@ -1,0 +1,76 @@
+//! The frames of a plain stream, to and from bytes. It knows no socket.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use tonic::metadata::{AsciiMetadataKey, KeyAndValueRef, MetadataMap};
+use tonic::{Code, Status};
+
+pub(super) const MESSAGE: u8 = 0;
+pub(super) const METADATA: u8 = 1;
+pub(super) const HEARTBEAT: u8 = 2;
+pub(super) const END: u8 = 3;
+
+/// Kind and length.
+const HEADER: usize = 5;
+/// The longest frame that is no message.
+const SHORT_BYTES: usize = 16 << 10;
+
+/// Appends a frame with what `content` appends.
+pub(super) fn put(buffer: &mut Vec<u8>, kind: u8, content: impl FnOnce(&mut Vec<u8>)) {
+    buffer.extend_from_slice(&[kind, 0, 0, 0, 0]);
+    let start = buffer.len();
+    content(buffer);
+    let length = u32::try_from(buffer.len() - start).expect("no message has 4 GiB");
+    buffer[start - 4..start].copy_from_slice(&length.to_be_bytes());
+}
+
+/// Takes the kind and the content of the first frame, if all of it is there.
+pub(super) fn take(
+    buffer: &mut BytesMut,
+    limit_bytes: usize,
+) -> Result<Option<(u8, Bytes)>, Status> {
+    let Some(&[kind, length @ ..]) = buffer.first_chunk::<HEADER>() else { return Ok(None) };
+    let length = u32::from_be_bytes(length) as usize;
+    let limit = if kind == MESSAGE { limit_bytes } else { SHORT_BYTES };
+    if length > limit {
+        return Err(Status::out_of_range(format!(
+            "a message has {length} bytes, and at most {limit} are taken; send less at a time"
+        )));
+    }
+    if buffer.len() - HEADER < length {
+        return Ok(None);
+    }
+    buffer.advance(HEADER);
+    Ok(Some((kind, buffer.split_to(length).freeze())))
+}
+
+/// Binary metadata does not travel.
+pub(super) fn put_metadata(buffer: &mut Vec<u8>, metadata: &MetadataMap) {
+    for entry in metadata.iter() {
+        if let KeyAndValueRef::Ascii(name, value) = entry {
+            buffer.extend([name.as_str().as_bytes(), b":", value.as_bytes(), b"\n"].concat());
+        }
+    }
+}
+
+pub(super) fn metadata(content: &[u8]) -> Option<MetadataMap> {
+    let mut metadata = MetadataMap::new();
+    for line in str::from_utf8(content).ok()?.lines() {
+        let (name, value) = line.split_once(':')?;
+        metadata.insert(name.parse::<AsciiMetadataKey>().ok()?, value.parse().ok()?);
+    }
+    Some(metadata)
+}
+
+pub(super) fn put_status(buffer: &mut Vec<u8>, status: &Status) {
+    buffer.put_u8(status.code() as u8);
+    buffer.extend(status.message().bytes().take(SHORT_BYTES - 1));
+}
+
+pub(super) fn status(content: &[u8]) -> Status {
+    let Some((code, message)) = content.split_first() else { return malformed() };
+    Status::new(Code::from_i32(i32::from(*code)), String::from_utf8_lossy(message))
+}
+
+pub(super) fn malformed() -> Status {
+    Status::internal("the stream has a frame that cannot be understood")
+}

@@ -1,0 +1,135 @@
+//! What comes on a plain stream, and when the other side has been silent for too long.
+
+use core::future::poll_fn;
+use core::marker::PhantomData;
+use core::pin::Pin;
+use core::task::{Context, Poll, ready};
+
+use bytes::{Buf, Bytes, BytesMut};
+use futures_core::Stream;
+use prost::Message;
+use tokio::net::tcp::OwnedReadHalf;
+use tokio::time::Interval;
+use tonic::metadata::MetadataMap;
+use tonic::{Code, Status};
+
+use super::{HEARTBEAT, Preface, broken, frame, heartbeats};
+
+/// When the buffer has less room than the first, it gets at least the second. It grows with the
+/// bytes that come, and not with the length that a frame claims.
+const LEAST_ROOM: usize = 2 << 10;
+const ROOM: usize = 8 << 10;
+/// After so many bytes in a row the other tasks of the thread have a turn.
+const TURN_BYTES: usize = 256 << 10;
+
+/// The messages of the other side. They end without an error only if it said that it was done.
+#[derive(Debug)]
+pub struct Incoming<M> {
+    socket: OwnedReadHalf,
+    buffer: BytesMut,
+    limit_bytes: usize,
+    /// What was read since the last wait.
+    turn_bytes: usize,
+    ticks: Interval,
+    /// For how many ticks nothing has come, and for how many that may be.
+    silence: u32,
+    patience: u32,
+    is_over: bool,
+    message: PhantomData<fn() -> M>,
+}
+
+impl<M> Incoming<M> {
+    pub(super) fn new(socket: OwnedReadHalf, limit_bytes: usize, patience: u32) -> Self {
+        Self {
+            socket,
+            buffer: BytesMut::new(),
+            limit_bytes,
+            turn_bytes: 0,
+            ticks: heartbeats(),
+            silence: 0,
+            patience,
+            is_over: false,
+            message: PhantomData,
+        }
+    }
+
+    /// Takes the preface. Says no at the first byte that differs, or if the other side hangs up.
+    /// Silence says nothing of what it speaks, and is an error.
+    pub(super) async fn begins_with(&mut self, preface: &Preface) -> Result<bool, Status> {
+        while !self.buffer.starts_with(preface) {
+            match poll_fn(|cx| self.poll_read(cx)).await {
+                Ok(()) if self.buffer.iter().zip(preface).all(|(a, b)| a == b) => {}
+                Err(silence) if self.silence > self.patience => return Err(silence),
+                _ => return Ok(false),
+            }
+        }
+        self.buffer.advance(preface.len());
+        Ok(true)
+    }
+
+    /// The first frame.
+    pub(super) async fn metadata(&mut self) -> Result<MetadataMap, Status> {
+        match poll_fn(|cx| self.poll_frame(cx)).await? {
+            (frame::METADATA, content) => frame::metadata(&content).ok_or_else(frame::malformed),
+            (frame::END, content) => Err(frame::status(&content)),
+            _ => Err(frame::malformed()),
+        }
+    }
+
+    fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<Result<(u8, Bytes), Status>> {
+        loop {
+            match frame::take(&mut self.buffer, self.limit_bytes)? {
+                Some((frame::HEARTBEAT, _)) => {}
+                Some(frame) => return Poll::Ready(Ok(frame)),
+                None => ready!(self.poll_read(cx))?,
+            }
+        }
+    }
+
+    fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        let before = core::mem::take(&mut self.turn_bytes);
+        if before >= TURN_BYTES {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        if self.buffer.capacity() - self.buffer.len() < LEAST_ROOM {
+            self.buffer.reserve(ROOM.max(self.buffer.len()));
+        }
+        let read = tokio_util::io::poll_read_buf(Pin::new(&mut self.socket), cx, &mut self.buffer);
+        if let Poll::Ready(read) = read {
+            let bytes = read.map_err(broken)?;
+            (self.silence, self.turn_bytes) = (0, before + bytes);
+            return Poll::Ready(match bytes {
+                0 => Err(Status::unknown("the connection was closed")),
+                _ => Ok(()),
+            });
+        }
+        while self.silence <= self.patience {
+            ready!(self.ticks.poll_tick(cx));
+            self.silence += 1;
+        }
+        let silence = HEARTBEAT * self.patience;
+        Poll::Ready(Err(Status::unknown(format!("nothing has come for {silence:?}"))))
+    }
+}
+
+impl<M: Message + Default> Stream for Incoming<M> {
+    type Item = Result<M, Status>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        if self.is_over {
+            return Poll::Ready(None);
+        }
+        let end = match ready!(self.poll_frame(cx)) {
+            Ok((frame::MESSAGE, content)) => match M::decode(content) {
+                Ok(message) => return Poll::Ready(Some(Ok(message))),
+                Err(error) => Status::internal(error.to_string()),
+            },
+            Ok((frame::END, content)) => frame::status(&content),
+            Ok(_) => frame::malformed(),
+            Err(status) => status,
+        };
+        self.is_over = true;
+        Poll::Ready((end.code() != Code::Ok).then_some(Err(end)))
+    }
+}

@@ -1,0 +1,113 @@
+//! What leaves on a plain stream: one message at a time, heartbeats, and the end.
+
+use core::future::poll_fn;
+use core::pin::Pin;
+use core::task::{Context, Poll, ready};
+use std::io;
+
+use prost::Message;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::net::tcp::OwnedWriteHalf;
+use tokio::time::Interval;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+
+use super::{CALLER_PATIENCE, HEARTBEAT, Preface, SERVER_PATIENCE, frame, heartbeats};
+
+/// More room than this is given back after a message.
+const KEPT_ROOM: usize = 32 << 10;
+
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    socket: OwnedWriteHalf,
+    /// What is to leave, and how much of it has.
+    buffer: Vec<u8>,
+    written: usize,
+    ticks: Interval,
+    /// For how many ticks the socket has taken nothing.
+    stalled: u32,
+    has_ended: bool,
+}
+
+impl Outgoing {
+    pub(super) fn new(socket: OwnedWriteHalf, preface: &Preface) -> Self {
+        let (buffer, ticks) = (preface.to_vec(), heartbeats());
+        Self { socket, buffer, written: 0, ticks, stalled: 0, has_ended: false }
+    }
+
+    pub(super) fn begin(&mut self, metadata: &MetadataMap) {
+        frame::put(&mut self.buffer, frame::METADATA, |to| frame::put_metadata(to, metadata));
+    }
+
+    pub(super) fn end(&mut self, status: &Status) {
+        frame::put(&mut self.buffer, frame::END, |to| frame::put_status(to, status));
+        self.has_ended = true;
+    }
+
+    /// Sends all that `next` gives, and then the end.
+    pub(super) fn poll_send<M: Message>(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut next: impl FnMut(&mut Context<'_>) -> Poll<Option<Result<M, Status>>>,
+    ) -> Poll<io::Result<()>> {
+        ready!(self.poll_flush(cx))?;
+        while !self.has_ended && self.ticks.poll_tick(cx).is_ready() {
+            frame::put(&mut self.buffer, frame::HEARTBEAT, |_| {});
+            ready!(self.poll_flush(cx))?;
+        }
+        while !self.has_ended {
+            match ready!(next(cx)) {
+                Some(Ok(message)) => {
+                    frame::put(&mut self.buffer, frame::MESSAGE, |to| message.encode_raw(to));
+                }
+                Some(Err(status)) => self.end(&status),
+                None => self.end(&Status::ok("")),
+            }
+            ready!(self.poll_flush(cx))?;
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    pub(super) async fn flush(&mut self) -> io::Result<()> {
+        poll_fn(|cx| self.poll_flush(cx)).await
+    }
+
+    /// Waits a while for the other side to close. A socket that is closed while something comes is
+    /// reset, and what the other side has not read by then is lost.
+    pub(super) async fn linger(mut self) {
+        let closed = async {
+            self.socket.shutdown().await?;
+            let (socket, mut unread) = (self.socket.as_ref(), vec![0; KEPT_ROOM]);
+            loop {
+                poll_fn(|cx| socket.poll_read_ready(cx)).await?;
+                match socket.try_read(&mut unread) {
+                    Ok(0) => return Ok(()),
+                    Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                    _ => {}
+                }
+            }
+        };
+        // However it ends, nothing more can be done for the other side.
+        drop(tokio::time::timeout(HEARTBEAT * CALLER_PATIENCE, closed).await);
+    }
+
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.written < self.buffer.len() {
+            match Pin::new(&mut self.socket).poll_write(cx, &self.buffer[self.written..])? {
+                Poll::Ready(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                Poll::Ready(bytes) => (self.written, self.stalled) = (self.written + bytes, 0),
+                Poll::Pending if self.stalled > SERVER_PATIENCE => {
+                    return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+                }
+                Poll::Pending => {
+                    ready!(self.ticks.poll_tick(cx));
+                    self.stalled += 1;
+                }
+            }
+        }
+        self.written = 0;
+        self.buffer.clear();
+        self.buffer.shrink_to(KEPT_ROOM);
+        Poll::Ready(Ok(()))
+    }
+}

@@ -1,0 +1,158 @@
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::{Bytes, BytesMut};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+use tokio_stream::{StreamExt, iter, pending};
+use tonic::Code;
+
+use super::*;
+
+const LIMIT: usize = 1 << 20;
+
+/// Both ends of a connection.
+async fn connection() -> (TcpStream, TcpStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    (caller, listener.accept().await.unwrap().0)
+}
+
+/// A connection to a server with this handler, and the task of that.
+async fn served<S: Stream<Item = Result<Bytes, Status>> + Unpin + Send>(
+    handler: impl FnOnce(&MetadataMap, Incoming<Bytes>) -> Result<Response<S>, Status> + Send + 'static,
+) -> (TcpStream, JoinHandle<()>) {
+    let (caller, mut server) = connection().await;
+    let task = tokio::spawn(async move {
+        server.read_exact(&mut Preface::default()).await.unwrap();
+        serve(server, SESSION, LIMIT, handler).await;
+    });
+    (caller, task)
+}
+
+fn echo(
+    said: &MetadataMap,
+    incoming: Incoming<Bytes>,
+) -> Result<Response<Incoming<Bytes>>, Status> {
+    Ok(Response::from_parts(said.clone(), incoming, tonic::Extensions::new()))
+}
+
+async fn open(socket: TcpStream) -> Result<Option<Call<Bytes>>, Status> {
+    Ok(Call::open(socket, SESSION, &MetadataMap::new(), LIMIT).await?.map(Response::into_inner))
+}
+
+/// The preface, no metadata, and then this.
+fn after_opening(rest: &[u8]) -> Vec<u8> {
+    [&SESSION[..], &[frame::METADATA, 0, 0, 0, 0], rest].concat()
+}
+
+#[tokio::test]
+async fn metadata_messages_of_any_size_and_the_end_travel_both_ways() {
+    let mut metadata = MetadataMap::new();
+    metadata.insert("name", "a:b".parse().unwrap());
+    let call = Call::<Bytes>::open(served(echo).await.0, SESSION, &metadata, LIMIT).await;
+    let (answered, mut call, _) = call.unwrap().unwrap().into_parts();
+    assert_eq!(answered.get("name").unwrap(), "a:b");
+    // More than the sockets hold, so neither side may wait for its writes before it reads.
+    let sizes = [0, 1, 8191, 8192].into_iter().chain([LIMIT - 4; 40]);
+    let sent: Vec<Bytes> = sizes.zip(0..).map(|(size, byte)| vec![byte; size].into()).collect();
+    let mut requests = iter(sent.clone());
+    for message in sent {
+        assert!(call.answer(&mut requests).await.unwrap() == Some(message));
+    }
+    assert_eq!(call.answer(&mut requests).await.unwrap(), None);
+}
+
+#[test]
+fn a_frame_is_taken_when_its_last_byte_has_come() {
+    let mut bytes = Vec::new();
+    frame::put(&mut bytes, frame::MESSAGE, |to| to.extend(b"abc"));
+    assert_eq!(bytes, b"\0\0\0\0\x03abc");
+    let take = |len| frame::take(&mut BytesMut::from(&bytes[..len]), 3).unwrap();
+    assert!((0..8).all(|len| take(len).is_none()));
+    assert_eq!(take(8), Some((frame::MESSAGE, "abc".into())));
+}
+
+#[tokio::test]
+async fn a_refusal_reaches_the_caller() {
+    let refuse = |_: &_, _| Err::<Response<Incoming<Bytes>>, _>(Status::unavailable("not yet"));
+    let refusal = open(served(refuse).await.0).await.unwrap_err();
+    assert_eq!((refusal.code(), refusal.message()), (Code::Unavailable, "not yet"));
+}
+
+#[tokio::test]
+async fn what_is_too_long_is_refused_after_what_came_before_is_answered() {
+    let mut call = open(served(echo).await.0).await.unwrap().unwrap();
+    let mut requests = iter([Bytes::from("first"), vec![0; 8 * LIMIT].into()]);
+    assert_eq!(call.answer(&mut requests).await.unwrap().unwrap(), "first");
+    assert_eq!(call.answer(&mut requests).await.unwrap_err().code(), Code::OutOfRange);
+}
+
+#[tokio::test]
+async fn who_answers_in_another_protocol_or_hangs_up_does_not_speak_it() {
+    for answer in [&b"HTTP/1.1 400"[..], b"\0\0\0\x04\0\0\0\0\0", LANE, b""] {
+        let (caller, mut server) = connection().await;
+        server.write_all(answer).await.unwrap();
+        server.shutdown().await.unwrap();
+        assert!(open(caller).await.unwrap().is_none(), "{}", answer.escape_ascii());
+    }
+}
+
+/// After an end in good order a client takes its open writes for not applied.
+#[tokio::test]
+async fn neither_a_closed_connection_nor_nonsense_is_an_end_in_good_order() {
+    let ends: [&[u8]; 6] = [
+        b"",
+        b"\x03\0\0\0\x01",
+        b"\x03\0\0\0\0",
+        b"\x09\0\0\0\0",
+        b"\0\0\0\0\x01\xff",
+        b"\x02\xff\xff\xff\xff",
+    ];
+    for end in ends {
+        let (caller, mut server) = connection().await;
+        server.write_all(&after_opening(end)).await.unwrap();
+        server.shutdown().await.unwrap();
+        let mut call = open(caller).await.unwrap().unwrap();
+        assert!(call.answer(&mut pending::<Bytes>()).await.is_err(), "{}", end.escape_ascii());
+    }
+}
+
+#[tokio::test]
+async fn heartbeats_keep_an_idle_call_alive() {
+    let mut call = open(served(echo).await.0).await.unwrap().unwrap();
+    let idle = HEARTBEAT * 2 * SERVER_PATIENCE;
+    assert!(tokio::time::timeout(idle, call.answer(&mut pending::<Bytes>())).await.is_err());
+    assert_eq!(call.answer(&mut iter([Bytes::from("late")])).await.unwrap().unwrap(), "late");
+}
+
+#[tokio::test]
+async fn a_silent_server_and_a_silent_caller_are_given_up() {
+    let (caller, _paused) = connection().await;
+    assert!(open(caller).await.is_err(), "nobody knows what it speaks");
+
+    let (caller, mut server) = connection().await;
+    server.write_all(&after_opening(b"")).await.unwrap();
+    let mut call = open(caller).await.unwrap().unwrap();
+    let silence = call.answer(&mut pending::<Bytes>()).await.unwrap_err();
+    assert!(silence.message().starts_with("nothing has come"), "{silence}");
+
+    let (mut caller, task) = served(echo).await;
+    caller.write_all(&after_opening(b"")).await.unwrap();
+    tokio::time::timeout(HEARTBEAT * 1000, task).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn for_a_caller_who_does_not_read_no_more_is_made_than_the_sockets_hold() {
+    let made = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&made);
+    let answers = iter(0..1000).map(move |_| {
+        counter.fetch_add(1, Ordering::Relaxed);
+        Ok(Bytes::from(vec![0; LIMIT]))
+    });
+    let (mut caller, task) = served(|_, _| Ok(Response::new(answers))).await;
+    caller.write_all(&after_opening(b"")).await.unwrap();
+    tokio::time::timeout(HEARTBEAT * 1000, task).await.unwrap().unwrap();
+    assert!(made.load(Ordering::Relaxed) < 100, "{made:?}");
+}
