@@ -21,6 +21,8 @@ use crate::options::Compression;
 
 /// So many bytes are written at once.
 const CHUNK: usize = 256 << 10;
+/// And so many are synced at once. A sync of the log waits behind all that the disk was given.
+const SYNC_BYTES: u64 = 2 << 20;
 /// An index of so many bytes ends its partition: some 1000 blocks of 4 KiB.
 const PARTITION_BYTES: usize = 16 << 10;
 
@@ -298,7 +300,11 @@ impl Output {
             "a frame is what was stored and a trailer of {TRAILER} bytes"
         );
         if self.buffer.len() >= CHUNK {
+            let before = self.written;
             self.write()?;
+            if self.written / SYNC_BYTES > before / SYNC_BYTES {
+                self.sync()?;
+            }
         }
         Ok(handle)
     }
@@ -311,13 +317,17 @@ impl Output {
         Ok(())
     }
 
+    fn sync(&self) -> Result<()> {
+        self.file.sync().map_err(|error| Error::io("sync", &self.path, error))
+    }
+
     /// Writes the footer and all that is left, and syncs. Gives the length of the file.
     fn finish(&mut self, footer: &Footer) -> Result<u64> {
         let footer = footer.encode(self.number, self.position());
         debug_assert_eq!(footer.len(), FOOTER);
         self.buffer.extend_from_slice(&footer);
         self.write()?;
-        self.file.sync().map_err(|error| Error::io("sync", &self.path, error))?;
+        self.sync()?;
         Ok(self.written)
     }
 }

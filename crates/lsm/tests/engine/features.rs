@@ -6,7 +6,9 @@ use std::sync::{Arc, Barrier, Mutex};
 
 use kvorum_lsm::disk::Disk;
 use kvorum_lsm::disk::sim::SimDisk;
-use kvorum_lsm::{Batch, Db, Decision, Durability, Error, Metrics, Options, Runner, TryGet};
+use kvorum_lsm::{
+    Batch, Compression, Db, Decision, Durability, Error, Metrics, Options, Runner, TryGet,
+};
 
 use crate::support::{Model, collect, everything, open, tiny};
 
@@ -191,6 +193,20 @@ fn what_is_in_memory_is_told_without_the_disk() {
         let _ = db.try_get(format!("a{at:04}")).unwrap();
     }
     assert_eq!(db.metrics().block_reads, reads);
+}
+
+#[test]
+fn a_large_table_is_synced_piece_by_piece() {
+    let syncs_of_a_flush = |mebibytes: usize| {
+        let (disk, options) = (SimDisk::new(3), Options::default().durability(Durability::Never));
+        let options = options.compression(Compression::None).bottom_compression(Compression::None);
+        let db = Db::open_on(disk.clone(), "db", options, Runner::Manual).unwrap();
+        put_many(&db, "a", 16 * mebibytes, &"v".repeat(64 << 10));
+        let before = disk.syncs();
+        db.flush().unwrap();
+        disk.syncs() - before
+    };
+    assert_eq!(syncs_of_a_flush(9), syncs_of_a_flush(1) + 4);
 }
 
 #[test]
