@@ -1,8 +1,8 @@
 //! Owns when a busy session gives way to one on a plain stream, which costs less for each message.
 //!
 //! Every session begins by gRPC, which all nodes and proxies speak. Its successor is opened beside
-//! it, and gets calls only when the node has accepted it. So no call waits for the attempt, or fails
-//! with it. The old session ends with its last call.
+//! it, and gets calls only when the node has accepted it. So no call waits for the attempt, or
+//! fails with it. The old session ends with its last call.
 
 use crate::session::Session;
 

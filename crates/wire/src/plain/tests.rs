@@ -20,9 +20,11 @@ async fn connection() -> (TcpStream, TcpStream) {
 }
 
 /// A connection to a server with this handler, and the task of that.
-async fn served<S: Stream<Item = Result<Bytes, Status>> + Unpin + Send>(
-    handler: impl FnOnce(&MetadataMap, Incoming<Bytes>) -> Result<Response<S>, Status> + Send + 'static,
-) -> (TcpStream, JoinHandle<()>) {
+async fn served<H, S>(handler: H) -> (TcpStream, JoinHandle<()>)
+where
+    H: FnOnce(&MetadataMap, Incoming<Bytes>) -> Result<Response<S>, Status> + Send + 'static,
+    S: Stream<Item = Result<Bytes, Status>> + Unpin + Send,
+{
     let (caller, mut server) = connection().await;
     let task = tokio::spawn(async move {
         server.read_exact(&mut Preface::default()).await.unwrap();
