@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use kvorum_wire::v1;
 use prost::Message as _;
+use tokio::sync::Mutex;
 use tonic::Status;
 use v1::error::Kind;
 use v1::request::Operation;
@@ -24,12 +25,28 @@ const ANSWERS_BYTES: usize = (4 << 20) - (256 << 10);
 /// What the answer to a write holds at most: an error with its text.
 const WRITTEN_BYTES: usize = (2 << 10) + 64;
 
+/// So few operations are begun without waiting for a turn.
+const FEW: usize = 16;
+
+/// Lets one batch of a thread begin a part, then everybody else run, then the next batch. So a
+/// hundred batches hold others up no longer than one does.
+#[derive(Debug, Default)]
+pub(crate) struct Turnstile(Mutex<()>);
+
+impl Turnstile {
+    async fn pass(&self) {
+        let _alone = self.0.lock().await;
+        tokio::task::yield_now().await;
+    }
+}
+
 /// Carries out the operations of a call; each has a result of its own, in order. What they weigh
 /// until their caller has read them comes with them.
 pub(crate) async fn batch(
     operations: Vec<Operation>,
     ends: Duration,
     caller: Option<SocketAddr>,
+    turnstile: &Turnstile,
 ) -> Result<(Vec<v1::Response>, Unread), Status> {
     let count = operations.len();
     if count > MAX_BATCH {
@@ -47,22 +64,22 @@ pub(crate) async fn batch(
     let (mut answers, mut unread) = (Answers::default(), Unread::default());
     let mut begun = VecDeque::new();
     let mut waiting = operations.into_iter().peekable();
+    // How many more may be begun in this turn.
+    let mut part = if count <= FEW { FEW } else { 0 };
     loop {
-        let mut part = 0;
         while begun.len() < at_once
-            && part < PART
             && let Some(operation) = waiting.next_if(|next| answers.begin(expected(next)))
         {
-            part += 1;
+            if part == 0 {
+                turnstile.pass().await;
+                part = PART;
+            }
+            part -= 1;
             let bytes = expected(&operation);
             begun.push_back((
                 bytes,
                 shard_loop::with(|shard_loop| shard_loop.call(operation, ends, caller)),
             ));
-        }
-        if part == PART {
-            tokio::task::yield_now().await;
-            continue;
         }
         let Some((bytes, reply)) = begun.pop_front() else { break };
         // Without a reply the node is stopping, and whether the operation was applied is unknown.

@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status, Streaming};
 use v1::request::Operation;
 use v1::response::Result as Answer;
 
-use crate::batch::batch;
+use crate::batch::{Turnstile, batch};
 use crate::call_time;
 use crate::client_codec::status;
 use crate::outbox::ResponseStream;
@@ -27,12 +27,13 @@ const SCAN_PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct KvService {
     scans: Arc<Semaphore>,
+    batches: Turnstile,
     process: ActorId,
 }
 
 impl KvService {
     pub(crate) fn new(process: ActorId) -> Self {
-        Self { scans: Arc::new(Semaphore::new(MAX_SCANS)), process }
+        Self { scans: Arc::new(Semaphore::new(MAX_SCANS)), batches: Turnstile::default(), process }
     }
 
     fn begin_scan(&self) -> Result<OwnedSemaphorePermit, Status> {
@@ -112,7 +113,7 @@ impl v1::kv_server::Kv for KvService {
     ) -> Result<Response<v1::BatchGetResponse>, Status> {
         let (ends, caller) = (call_time::ends(&request), request.remote_addr());
         let gets = request.into_inner().gets.into_iter().map(Operation::Get).collect();
-        let (results, unread) = batch(gets, ends, caller).await?;
+        let (results, unread) = batch(gets, ends, caller, &self.batches).await?;
         Ok(unread.until_read(v1::BatchGetResponse { results }))
     }
 
@@ -122,7 +123,7 @@ impl v1::kv_server::Kv for KvService {
     ) -> Result<Response<v1::BatchPutResponse>, Status> {
         let (ends, caller) = (call_time::ends(&request), request.remote_addr());
         let puts = request.into_inner().puts.into_iter().map(Operation::Put).collect();
-        let (results, _) = batch(puts, ends, caller).await?;
+        let (results, _) = batch(puts, ends, caller, &self.batches).await?;
         Ok(Response::new(v1::BatchPutResponse { results }))
     }
 
