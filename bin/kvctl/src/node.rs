@@ -47,7 +47,10 @@ left, and it can be stopped. `kvctl node add` takes it back at any time.")]
 Others take its places, from the replicas that are left. Only for a node that
 will never come back with its data: what it alone had acknowledged is lost. If
 its machine is replaced, start the new one under the same name, or see `kvctl
-node replace`.")]
+node replace`.
+
+Make sure that it is stopped. One that is only cut off does not hear of this, and
+answers reads that need no other replica with old values.")]
     Remove {
         /// Its name
         name: String,
@@ -64,7 +67,8 @@ node replace`.")]
   kvctl node replace n3 n7 --wait                   then n3 can be stopped
 
 Nothing else moves. If n3 is down, it is given up: what it alone had acknowledged
-is lost. So if it can come back with its data, start it first.")]
+is lost. So if it can come back with its data, start it first. If not, make sure
+that it is stopped, and not only cut off.")]
     Replace {
         /// The name of the node that has them
         old: String,

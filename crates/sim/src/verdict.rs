@@ -324,9 +324,11 @@ pub(crate) fn judge(
     // writes.
     let history = clients.history();
     let strict = config.is_strict();
+    let is_promised = |read: &Operation<Arc<str>>| {
+        read.invoked >= calm || strict && !watch.given_up.may_have_answered(read)
+    };
     if config.mode == Mode::Causal {
-        let judged = |read: &Operation<Arc<str>>| strict || read.invoked >= calm;
-        let mut anomalies = causality::anomalies(history, judged, 0);
+        let mut anomalies = causality::anomalies(history, is_promised, 0);
         let excused = anomalies.extract_if(.., |anomaly| {
             anomaly.replaced_value().is_some_and(|value| watch.has_forgotten(value))
         });
@@ -340,6 +342,7 @@ pub(crate) fn judge(
         lost_writes(history, if strict { Moment(0) } else { calm }, Order::Versions);
     if strict {
         contradictions.extend(stale_reads(history, |_| true));
+        contradictions.retain(|contradiction| is_promised(&contradiction.read));
     }
     contradictions.retain(|contradiction| match &contradiction.reason {
         Reason::Lost(missed) | Reason::Resurrected(missed) => {

@@ -2,6 +2,8 @@
 //! their bounds, and that no actor is more than one tenure. It judges with the checkers of
 //! `kvorum-history`.
 
+mod given_up;
+
 use core::fmt;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,9 +19,11 @@ use kvorum_node::{
 use kvorum_vclock::{Dot, Timestamp};
 
 use crate::clock::exact_unix_ms;
-use crate::config::SimConfig;
+use crate::config::{Levels, SimConfig};
 use crate::event::HostIndex;
 use crate::workload::operation_of;
+
+use given_up::GivenUp;
 
 /// A shard of a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +46,7 @@ pub(crate) struct Watch {
     /// What was admitted while there was room is appended when its stored record has been read: so
     /// much, if all that clients have under way is.
     slack: u64,
+    pub(crate) given_up: GivenUp,
     pub(crate) meter: Meter<Place>,
     pub(crate) tenures: Tenures<ActorId, StoredKey, Timestamp>,
     /// The most entries that the context of an appended record had.
@@ -77,7 +82,9 @@ impl Watch {
         let names = if config.retries.is_some() { 2 + 32 * 24 } else { 0 };
         // Those who miss it are kept hints, of as much again.
         let slack = 3 * config.clients * (config.most_pair_bytes() * pairs + names);
+        let read = Levels::count(config.levels.read, &config.replicas(config.replication));
         Self {
+            given_up: GivenUp::new(read as usize),
             slack: slack as u64,
             may_be_lost_before: Moment(0),
             meter: Meter::default(),

@@ -32,6 +32,7 @@ use crate::report::Report;
 use crate::scenario::Scenario;
 use crate::trace::TraceSink;
 use crate::verdict::{Violation, judge, judge_repetition};
+use crate::watch::moment;
 
 /// How long after the last fault, or the start of a calm founding, every node may take to get
 /// ready.
@@ -290,6 +291,7 @@ impl World {
                 if env.is_up(host) {
                     request.timeout = env.time_left(Sent { at, timeout: request.timeout });
                     let (process, disk) = self.hosts[host].running();
+                    env.watch.given_up.requested(process.view(), from, &request, moment(env.now));
                     process.request(from, request, disk, env);
                 } else {
                     self.clients.bounced(from, env);

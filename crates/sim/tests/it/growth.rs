@@ -30,6 +30,16 @@ fn a_node_whose_log_has_failed_refuses_itself_what_is_not_durable() {
     assert_clean(&run(config(60_000_387)));
 }
 
+/// In this run the only replica of a data centre is declared lost while it runs behind a cut.
+#[test]
+fn a_node_that_is_given_up_alive_answers_reads_of_one_replica_with_old_values() {
+    let report = run(config(97_000_336));
+    assert_clean(&report);
+    let stale = kvorum_history::causality::anomalies(&report.history, |_| true, 0);
+    let is_behind_the_cut = |read: usize| [0, 1, 5].contains(&report.asked[read]);
+    assert!(!stale.is_empty() && stale.iter().all(|it| is_behind_the_cut(it.read.id.0)));
+}
+
 #[test]
 fn a_newcomer_that_has_not_fetched_everything_is_found_out() {
     is_found_out(20, &["durability", "quorum", "causality", "convergence"], |config| {
