@@ -25,7 +25,7 @@ impl Kvbench {
     /// Loads the records.
     pub(crate) fn load(&self, cluster: &Cluster, load: &Load) -> Result<()> {
         let mut command = self.command("load", cluster, load);
-        let status = command.args(["--clients", "1024"]).stdout(Stdio::null()).status();
+        let status = command.args(["--clients", "256"]).stdout(Stdio::null()).status();
         if !status.with_context(|| format!("cannot start {}", self.program.display()))?.success() {
             bail!("the records could not be loaded");
         }
