@@ -130,6 +130,8 @@ impl Queue {
         let done = self.push(&mut state, commit, batch, durability, callback);
         if state.leader.is_none() && !state.roused {
             state.roused = true;
+            // First, or the log thread would take this processor only to wait for the lock.
+            drop(state);
             self.idle.notify_one();
         }
         Ok(done)

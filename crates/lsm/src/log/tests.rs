@@ -235,6 +235,36 @@ fn a_lost_first_frame_does_not_hide_those_behind_it() {
     assert!(traces(&disk, path, 1).is_err());
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn a_recycled_segment_is_written_without_reading_what_it_held() {
+    const BYTES: u64 = 1 << 20;
+    let read_from_disks = || -> Option<u64> {
+        let counts = std::fs::read_to_string("/proc/thread-self/io").ok()?;
+        counts.lines().find_map(|line| line.strip_prefix("read_bytes: "))?.parse().ok()
+    };
+    let directory = tempfile::tempdir().unwrap();
+    let (old, new) = (directory.path().join("old"), directory.path().join("new"));
+    let batches = vec![put(b"key", &[7; 1000]); BYTES as usize / 1000];
+    let mut writer = Writer::create(&RealDisk, segment(&old, 1), 1).unwrap();
+    writer.append(1, &batches).unwrap();
+    writer.sync().unwrap();
+    let file = std::fs::File::open(&old).unwrap();
+    rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+
+    let recycled = Segment { recycle: Some(&old), ..segment(&new, 2) };
+    let mut writer = Writer::create(&RealDisk, recycled, 1).unwrap();
+    let before = read_from_disks();
+    for (first, batch) in (1..).zip(&batches) {
+        writer.append(first, [batch]).unwrap();
+    }
+    match before.zip(read_from_disks()) {
+        Some((before, after)) => assert!(after - before < BYTES / 2, "{}", after - before),
+        None => eprintln!("skipped: this system does not count what a thread reads"),
+    }
+    assert!(read(&RealDisk, &new, 2, 0).unwrap().0 == numbered(1, &batches));
+}
+
 #[test]
 fn a_recycled_segment_holds_only_what_was_written_since() {
     let disk = SimDisk::new(1);

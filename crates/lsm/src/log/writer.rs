@@ -20,6 +20,8 @@ const COPY_BELOW: usize = 4 << 10;
 /// file system then that more of the file is in use, which takes about as long as the data.
 const AHEAD: usize = 64 << 10;
 static ZEROS: [u8; AHEAD] = [0; AHEAD];
+/// What file systems read and write as a whole, most of them.
+const PAGE: u64 = 4 << 10;
 
 /// More room than this is given back after a group.
 const KEPT_ROOM: usize = 1 << 20;
@@ -52,6 +54,8 @@ pub(crate) struct Writer {
     room: u64,
     /// Up to where it has been written, if only with zeros.
     used: u64,
+    /// Up to where it holds an earlier log.
+    recycled: u64,
     /// Whether anybody wants syncs: then room is used ahead.
     is_synced: bool,
     /// The sequence number of the next operation.
@@ -100,6 +104,7 @@ impl Writer {
         let mut writer = Self {
             allocated: len,
             used: len,
+            recycled: len,
             is_synced: false,
             file,
             path: path.to_owned(),
@@ -289,7 +294,7 @@ impl Writer {
             self.allocate_for(end)
                 .map_err(|error| self.fail(Error::io("allocate", &self.path, error)))?;
             // First, so that of a group that could not be written nothing is found later.
-            let ahead = self.write_ahead(end);
+            let ahead = self.write_ahead(end).and_then(|()| self.clear_page(end));
             let written = ahead.and_then(|()| match &group.large[..] {
                 [] => self.file.write_all_at(&[&group.staged], self.offset),
                 _ => self.file.write_all_at(&group.parts(), self.offset),
@@ -310,6 +315,16 @@ impl Writer {
             let zeros = &ZEROS[..AHEAD.min(room)];
             self.file.write_all_at(&[zeros], end)?;
             self.used = end + zeros.len() as u64;
+        }
+        Ok(())
+    }
+
+    /// Overwrites all of the earlier log's page in which a group is to end, unless frames lie there
+    /// already. Before a part of it is written, the system would read the rest from the disk.
+    fn clear_page(&self, end: u64) -> io::Result<()> {
+        let page = end / PAGE * PAGE;
+        if (self.offset..end).contains(&page) && page + PAGE <= self.recycled {
+            self.file.write_all_at(&[&ZEROS[..PAGE as usize]], page)?;
         }
         Ok(())
     }
