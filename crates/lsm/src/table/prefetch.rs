@@ -9,6 +9,16 @@ pub(super) fn prefetch(address: usize) {
     prefetch_before(address + LINE, 1);
 }
 
+/// Has a list fetched, unless it is longer than a processor can fetch at once.
+#[inline]
+pub(super) fn prefetch_all<T>(list: &[T]) {
+    const MOST_LINES: usize = 24;
+    let lines = size_of_val(list).div_ceil(LINE) + 1;
+    if lines <= MOST_LINES {
+        prefetch_before(list.as_ptr_range().end.addr() + LINE, lines);
+    }
+}
+
 /// Has some lines fetched that end at an address. What is there does not matter, nor whether
 /// anything is.
 #[inline]

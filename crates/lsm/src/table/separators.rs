@@ -7,14 +7,16 @@
 //! versions, and the user key is as short as it can be; it need not be that of any entry.
 
 use core::cmp::Ordering;
-use core::hint::select_unpredictable;
 
 use super::block::common_prefix;
 use super::damage::{Checked, Damage};
+use super::prefetch::prefetch_all;
 use super::varint::{self, Reader};
 
 /// What a list of separators cannot be shorter than: 3 numbers each.
 const LEAST_ENCODED: usize = 3;
+/// When a search among keys with the same head is down to so many, it waits for all at once.
+const FETCHED_TOGETHER: usize = 64;
 
 /// Separators in ascending order.
 pub(super) struct Separators {
@@ -50,12 +52,13 @@ impl Separators {
             return if *user_key < *self.common { 0 } else { self.len() };
         };
         let head = head(rest);
-        let from = lower_bound(&self.heads, head);
+        let from = count_first(&self.heads, |other| other < head);
         if self.heads.get(from) != Some(&head) {
             return from;
         }
-        let alike = self.heads[from..].partition_point(|other| *other == head);
-        self.find_in(from, from + alike, rest, trailer)
+        // Over all of them again: that way leads through memory that was just looked at.
+        let to = count_first(&self.heads, |other| other <= head);
+        self.find_in(from, to, rest, trailer)
     }
 
     /// What follows the common bytes in a user key, if it begins with them.
@@ -66,7 +69,13 @@ impl Separators {
     }
 
     fn find_in(&self, mut from: usize, mut to: usize, rest: &[u8], trailer: u64) -> usize {
+        let mut is_fetched = false;
         while from < to {
+            if !is_fetched && to - from <= FETCHED_TOGETHER {
+                is_fetched = true;
+                prefetch_all(&self.ends[from..to]);
+                prefetch_all(&self.rests[self.start(from)..self.start(to)]);
+            }
             let middle = from.midpoint(to);
             if self.compare(middle, rest, trailer).is_lt() {
                 from = middle + 1;
@@ -91,8 +100,11 @@ impl Separators {
     }
 
     fn rest(&self, index: usize) -> &[u8] {
-        let start = index.checked_sub(1).map_or(0, |before| self.ends[before]);
-        &self.rests[start as usize..self.ends[index] as usize]
+        &self.rests[self.start(index)..self.ends[index] as usize]
+    }
+
+    fn start(&self, index: usize) -> usize {
+        index.checked_sub(1).map_or(0, |before| self.ends[before] as usize)
     }
 
     fn trailer(&self, index: usize) -> u64 {
@@ -137,17 +149,18 @@ pub(super) fn separate(before: (&[u8], u64), behind: &[u8], into: &mut Vec<u8>) 
     0
 }
 
-/// How many numbers of a sorted list are less than one. Without branches that depend on them: half
-/// of these would be mispredicted, which costs more than all the rest of a search.
+/// How many numbers of a sorted list come first. A step looks at several, so that it waits for
+/// memory once for all of them. No branch depends on one: half of these would be mispredicted.
 #[inline]
-fn lower_bound(sorted: &[u64], number: u64) -> usize {
+fn count_first(sorted: &[u64], is_first: impl Fn(u64) -> bool) -> usize {
+    const WAYS: usize = 8;
     let (mut from, mut len) = (0, sorted.len());
-    while len > 1 {
-        let half = len / 2;
-        from = select_unpredictable(sorted[from + half - 1] < number, from + half, from);
-        len -= half;
+    while len >= WAYS {
+        let part = len / WAYS;
+        from += part * (1..WAYS).filter(|way| is_first(sorted[from + way * part - 1])).count();
+        len -= part * (WAYS - 1);
     }
-    from + usize::from(sorted.get(from).is_some_and(|last| *last < number))
+    from + sorted[from..from + len].iter().filter(|number| is_first(**number)).count()
 }
 
 /// Separators with numbers beside them, as they stand in the file: the count, then each as bytes
@@ -250,5 +263,23 @@ fn arrange(keys: &[u8], ends: &[u32], mut trailers: Vec<u64>) -> Separators {
         rests: rests.into(),
         ends: rest_ends.into(),
         trailers: trailers.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_place_is_found_in_lists_of_any_length_however_many_heads_are_alike() {
+        for (count, alike) in (1..150).chain([513]).flat_map(|n| [(n, 1), (n, 9), (n, 200)]) {
+            let key = |number: usize| format!("{:04}/the same/{number:04}", number / alike);
+            let mut encoder = SeparatorEncoder::default();
+            (0..count).for_each(|index| encoder.push(key(2 * index + 1).as_bytes(), 0, &[]));
+            let separators = decode(&encoder.finish(), |_| Ok(())).unwrap();
+            for number in 0..=2 * count {
+                assert_eq!(separators.find(key(number).as_bytes(), 1), number / 2, "of {count}");
+            }
+        }
     }
 }
