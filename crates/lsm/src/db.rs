@@ -17,6 +17,7 @@ use crate::jobs::{Runner, Threads};
 use crate::key::Sequence;
 use crate::metrics::Metrics;
 use crate::options::{Durability, Options};
+use crate::table::Reach;
 
 mod aside;
 mod background;
@@ -226,7 +227,17 @@ impl Db {
     /// # Errors
     /// When something in memory turns out to be damaged.
     pub fn try_get(&self, key: impl AsRef<[u8]>) -> Result<TryGet> {
-        self.engine().try_get(key.as_ref())
+        self.engine().try_get(key.as_ref(), Reach::Memory)
+    }
+
+    /// As [`try_get`](Self::try_get), and also from what the operating system has of the files in
+    /// its memory, where it can tell (Linux). That takes microseconds, less than to hand the read
+    /// to another thread. The block cache takes in nothing of it; [`get`](Self::get) fills that.
+    ///
+    /// # Errors
+    /// As [`Db::get`].
+    pub fn try_read(&self, key: impl AsRef<[u8]>) -> Result<TryGet> {
+        self.engine().try_get(key.as_ref(), Reach::System)
     }
 
     /// The values of several keys, all as of one moment.

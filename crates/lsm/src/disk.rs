@@ -78,6 +78,11 @@ pub trait DiskFile: Send + Sync {
     /// # Errors
     /// [`io::ErrorKind::UnexpectedEof`] if the file ends before.
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
+    /// Fills the buffer from there if the system has all of that in memory, without waiting for the
+    /// disk; whether it did. If not, [`read_exact_at`](Self::read_exact_at) waits, or tells why.
+    fn read_exact_at_once(&self, _buffer: &mut [u8], _offset: u64) -> bool {
+        false
+    }
     /// Writes all of these one after the other, from there, growing the file if need be.
     ///
     /// # Errors

@@ -65,7 +65,7 @@ impl From<Value> for Vec<u8> {
     }
 }
 
-/// What [`Db::try_get`](crate::Db::try_get) found without reading a file.
+/// What [`Db::try_get`](crate::Db::try_get) found without waiting for the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TryGet {
     /// The key's value.
@@ -90,10 +90,10 @@ impl Engine {
         }
     }
 
-    /// What a key has now, as far as memory tells.
-    pub(crate) fn try_get(&self, key: &[u8]) -> Result<TryGet> {
+    /// What a key has now, as far as that can be told within this reach.
+    pub(crate) fn try_get(&self, key: &[u8], reach: Reach) -> Result<TryGet> {
         let view = self.views.load();
-        Ok(match find(&view, key, self.snapshots.visible(), Reach::Memory)? {
+        Ok(match find(&view, key, self.snapshots.visible(), reach)? {
             Lookup::Found(value) => TryGet::Found(value),
             Lookup::Absent => TryGet::Absent,
             Lookup::OnDisk => TryGet::WouldRead,
@@ -161,7 +161,7 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach) -> Result<Lookup<Va
     for (file, begun) in begun.into_iter().flatten().chain(files.map(|file| (file, None))) {
         let search = match begun {
             Some(search) => search,
-            None if reach == Reach::Memory && file.opened().is_none() => return Ok(Lookup::OnDisk),
+            None if reach != Reach::Disk && file.opened().is_none() => return Ok(Lookup::OnDisk),
             None => file.table()?.search(key, hash, at),
         };
         match search.finish(reach)? {

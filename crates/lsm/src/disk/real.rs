@@ -91,6 +91,10 @@ impl DiskFile for RealFile {
         self.file.read_exact_at(buffer, offset)
     }
 
+    fn read_exact_at_once(&self, buffer: &mut [u8], offset: u64) -> bool {
+        read_at_once(&self.file, buffer, offset)
+    }
+
     fn write_all_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
         match parts {
             // Most calls; for so small a write it matters that the system need not copy and check a
@@ -155,6 +159,20 @@ fn write_all(
             }
         }
     }
+}
+
+/// Reads what the system holds in memory.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+fn read_at_once(file: &File, buffer: &mut [u8], offset: u64) -> bool {
+    let wanted = buffer.len();
+    let parts = &mut [io::IoSliceMut::new(buffer)];
+    rustix::io::preadv2(file, parts, offset, rustix::io::ReadWriteFlags::NOWAIT) == Ok(wanted)
+}
+
+/// Nobody can tell what the system holds in memory.
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+fn read_at_once(_file: &File, _buffer: &mut [u8], _offset: u64) -> bool {
+    false
 }
 
 /// Makes a file as long as that, with the blocks behind it if the file system can.

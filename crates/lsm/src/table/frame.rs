@@ -109,6 +109,11 @@ impl Framer {
 #[cfg(feature = "zstd")]
 const ZSTD_LEVEL: i32 = 3;
 
+/// The length before compression, as a frame that is not checked yet has it.
+pub(super) fn claimed_len(frame: &[u8]) -> Option<usize> {
+    Some(u32::from_le_bytes(*frame.last_chunk::<TRAILER>()?.first_chunk()?) as usize)
+}
+
 /// Checks a frame that was read from an offset of a file, trailer included, and gives what was
 /// framed.
 pub(super) fn open(mut frame: Vec<u8>, file: u64, offset: u64) -> Checked<Vec<u8>> {

@@ -60,6 +60,18 @@ impl Source {
         self.unframe(self.read(handle.offset, handle.frame_bytes())?, handle.offset)
     }
 
+    /// The same, if the system has it in memory and it is small enough to take microseconds.
+    pub(super) fn read_frame_at_once(&self, handle: Handle) -> Result<Option<Vec<u8>>> {
+        const MOST_BYTES: usize = 16 << 10;
+        if handle.frame_bytes() > MOST_BYTES {
+            return Ok(None);
+        }
+        let mut bytes = vec![0; handle.frame_bytes()];
+        let is_read = self.file.read_exact_at_once(&mut bytes, handle.offset);
+        let is_small = is_read && frame::claimed_len(&bytes).is_some_and(|len| len <= MOST_BYTES);
+        is_small.then(|| self.unframe(bytes, handle.offset)).transpose()
+    }
+
     /// Says in which file something is damaged, and where.
     pub(super) fn check<T>(&self, offset: u64, checked: Checked<T>) -> Result<T> {
         checked.map_err(|damage| match damage {

@@ -27,6 +27,8 @@ pub(crate) struct Table(pub(super) Arc<Opened>);
 pub(crate) enum Reach {
     /// Nowhere: no file is read.
     Memory,
+    /// To a block that the system has in memory. The cache does not take it in.
+    System,
     /// To the disk.
     Disk,
 }
@@ -200,7 +202,7 @@ impl Search<'_> {
             Held::Cached(slot) => {
                 loaded = match opened.partition_in_memory(number, slot) {
                     Some(partition) => partition,
-                    None if reach == Reach::Memory => return Ok(Lookup::OnDisk),
+                    None if reach != Reach::Disk => return Ok(Lookup::OnDisk),
                     None => opened.read_partition(number, slot)?,
                 };
                 &*loaded
@@ -218,6 +220,12 @@ impl Search<'_> {
         let block = match opened.block_in_memory(partition, block_number) {
             Some(block) => block,
             None if reach == Reach::Memory => return Ok(Lookup::OnDisk),
+            None if reach == Reach::System => {
+                match opened.layout.source.read_frame_at_once(partition.handle(block_number))? {
+                    Some(raw) => opened.new_block(partition, block_number, raw, false)?,
+                    None => return Ok(Lookup::OnDisk),
+                }
+            }
             None => opened.read_block(partition, block_number, true)?,
         };
         let found = match block.search(user_key, hash, trailer) {

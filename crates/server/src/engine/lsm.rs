@@ -18,7 +18,7 @@ mod tests;
 use std::fmt;
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -41,12 +41,20 @@ use crate::memory::Shares;
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// Keys and values are accompanied by their kind and lengths.
 const OPERATION_BYTES: usize = 11;
+/// What the caches lack is read at once if the system has it in memory. One in so many of these
+/// reads goes to another thread all the same, and fills the caches: so what is read often gets in
+/// soon, and little is pushed out for what is read once.
+const MISSES_PER_FILL: u64 = 16;
 
 /// See the module's documentation.
 pub struct LsmEngine {
     db: Db,
     durability: kvorum_lsm::Durability,
     hot: Arc<HotRecords>,
+    /// Reads that no cache could answer, and how many of the first ones all fill the caches: as
+    /// many as these have room for.
+    misses: AtomicU64,
+    first_fills: u64,
     reports: Arc<Reports>,
 }
 
@@ -160,6 +168,8 @@ impl LsmEngine {
                 Durability::Never => kvorum_lsm::Durability::Never,
             },
             hot: Arc::new(HotRecords::new(memory.records)),
+            misses: AtomicU64::new(0),
+            first_fills: memory.blocks / options(&memory).block_bytes as u64,
             reports,
         })
     }
@@ -185,13 +195,22 @@ fn options(memory: &Shares) -> Options {
 
 impl Engine for LsmEngine {
     fn try_get(&self, key: &StoredKey) -> TryGet {
-        match self.db.try_get(key.as_bytes()) {
-            Ok(Found::Found(value)) => match record(key.as_bytes(), value) {
-                Ok(record) => TryGet::Hit(record),
-                Err(error) => TryGet::Failed(error),
-            },
+        let mut found = self.db.try_get(key.as_bytes());
+        if matches!(found, Ok(Found::WouldRead)) {
+            if let Some(record) = self.hot.get(key) {
+                return TryGet::Hit(record);
+            }
+            let misses = self.misses.fetch_add(1, Ordering::Relaxed);
+            if misses >= self.first_fills && !misses.is_multiple_of(MISSES_PER_FILL) {
+                found = self.db.try_read(key.as_bytes());
+            }
+        }
+        match found {
+            Ok(Found::Found(value)) => {
+                record(key.as_bytes(), value).map_or_else(TryGet::Failed, TryGet::Hit)
+            }
             Ok(Found::Absent) => TryGet::Absent,
-            Ok(Found::WouldRead) => self.hot.get(key).map_or(TryGet::WouldBlock, TryGet::Hit),
+            Ok(Found::WouldRead) => TryGet::WouldBlock,
             Err(error) => TryGet::Failed(self.reports.error(&error)),
         }
     }

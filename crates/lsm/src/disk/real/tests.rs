@@ -113,3 +113,17 @@ fn a_lock_keeps_others_out_while_its_guard_lives() {
     drop(guard);
     RealDisk.lock(&path).unwrap();
 }
+
+#[test]
+fn what_is_read_at_once_is_what_the_file_holds() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = RealDisk.create(&directory.path().join("file")).unwrap();
+    let bytes: Vec<u8> = (0..20_000u32).map(|number| number as u8).collect();
+    file.write_all_at(&[&bytes], 0).unwrap();
+    let mut some = vec![0; 5000];
+    // Not every file system can tell.
+    if file.read_exact_at_once(&mut some, 7000) {
+        assert_eq!(some, bytes[7000..12_000]);
+    }
+    assert!(!file.read_exact_at_once(&mut some, 19_000), "the file ends before");
+}

@@ -7,7 +7,7 @@
 //! first would gain nothing where both know: a hit costs as much processor time as finding the
 //! record in a cached block. And where this cache does not know, which is so for all that lies in a
 //! memtable or is read too seldom, asking it would almost double the time of the read
-//! (`docs/benchmarks.md`). So a hit here is a disk read saved, and a miss a disk read done.
+//! (`docs/benchmarks.md`). So a hit here is a read of a file saved, and a miss one done.
 //!
 //! # Why it never tells of the past
 //!
@@ -25,7 +25,7 @@
 //! whether that was right.
 //!
 //! The price is that a write makes a few other keys' entries worthless, those of the same stripe. A
-//! record that is read often is back after one read.
+//! record that is read often is soon back.
 
 use std::hash::BuildHasher;
 use std::sync::atomic::{AtomicU64, Ordering};

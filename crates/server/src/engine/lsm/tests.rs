@@ -136,6 +136,33 @@ fn the_hot_cache_saves_reads_of_what_is_not_in_memory_and_never_hides_a_write() 
     assert_eq!(engine.get(&key("a")), Ok(Some(record(2, b"new", None))));
 }
 
+#[test]
+fn what_the_system_has_in_memory_is_read_at_once_and_now_and_then_left_to_fill_the_caches() {
+    use kvorum_lsm::disk::{Disk, RealDisk};
+
+    let directory = tempfile::tempdir().unwrap();
+    let probe = RealDisk.create(&directory.path().join("probe")).unwrap();
+    probe.write_all_at(&[b"x"], 0).unwrap();
+    if !probe.read_exact_at_once(&mut [0], 0) {
+        return eprintln!("skipped: this file system cannot tell what it has in memory");
+    }
+    let (engine, journal) = open(&directory.path().join("store"));
+    // A block for each.
+    let stored = record(1, &[7; 5000], None);
+    submit(&engine, 1, vec![(key("a"), stored.clone()), (key("b"), stored.clone())]);
+    journal.wait(1);
+    engine.db.flush().unwrap();
+    // That opens the table.
+    engine.get(&key("a")).unwrap();
+    let is_hit = |_: &u64| matches!(engine.try_get(&key("b")), TryGet::Hit(it) if it == stored);
+    let hits = || (0..2 * MISSES_PER_FILL).filter(is_hit).count() as u64;
+    assert_eq!(hits(), 0, "the caches have room yet");
+    engine.misses.store(engine.first_fills, Ordering::Relaxed);
+    assert_eq!(hits(), 2 * (MISSES_PER_FILL - 1));
+    engine.get(&key("b")).unwrap();
+    assert_eq!(hits(), 2 * MISSES_PER_FILL);
+}
+
 /// A writer, readers of both kinds, flushes and compactions on one key: nobody who begins after a
 /// version was reported durable sees an older one.
 #[test]
