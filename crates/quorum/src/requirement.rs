@@ -145,6 +145,10 @@ impl Requirement {
     /// Exact for one set, for sets that do not overlap, and for any two sets. Three or more that
     /// overlap may need more than this, never fewer; an answer may then sharpen the figure upwards.
     pub fn missing(&self, answered: ReplicaSet) -> usize {
+        let gap = |set: &QuorumSet| usize::from(set.need).saturating_sub(set.count(answered));
+        if let [only] = self.sets() {
+            return gap(only);
+        }
         // The largest gap first. The answers that close it lie in its set, so they can also close
         // at most as much of the next gap as the two sets have in common; whatever is left needs
         // further answers outside all sets taken so far.
@@ -152,7 +156,6 @@ impl Requirement {
         let mut counted = ReplicaSet::EMPTY;
         let mut missing = 0;
         loop {
-            let gap = |set: &QuorumSet| usize::from(set.need).saturating_sub(set.count(answered));
             let Some(widest) =
                 left.iter_mut().max_by_key(|set| gap(set)).filter(|set| gap(set) > 0)
             else {

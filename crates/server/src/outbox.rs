@@ -103,6 +103,10 @@ impl<F> Outbox<F> {
             state.bytes -= weight;
             taken.push(frame);
         }
+        if state.frames.is_empty() {
+            // Back to its start, which the processor's cache still holds.
+            state.frames.clear();
+        }
         taken
     }
 

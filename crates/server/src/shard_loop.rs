@@ -217,6 +217,8 @@ impl ShardLoop {
             self.shard.handle(now, input, &mut self.effects);
             self.perform();
         }
+        // Back to its start: a ring that goes round and round is never in the processor's cache.
+        self.inputs.clear();
         self.leave();
     }
 

@@ -63,6 +63,10 @@ impl Outbox {
                 taken.push(request);
             }
         }
+        if self.requests.is_empty() {
+            // Back to its start, which the processor's cache still holds.
+            self.requests.clear();
+        }
         taken
     }
 }

@@ -82,7 +82,7 @@ impl Peers {
     /// One push for each outbox; what of it is refused, and asks for something, is unsent.
     pub(super) fn flush(&mut self) -> Vec<Input> {
         let mut unsent = Vec::new();
-        for node in std::mem::take(&mut self.addressed) {
+        for node in self.addressed.drain(..) {
             let Some(peer) = self.members.get_mut(&node) else { continue };
             for (lane, frames) in
                 [(Lane::Requests, &mut peer.requests), (Lane::Bulk, &mut peer.bulk)]
