@@ -1,10 +1,12 @@
 //! Nodes come and go while clients work: real processes, that are killed and paused in the middle
 //! of it.
 
+use kvorum_wire::v1::admin_client::AdminClient;
+use kvorum_wire::{AFTER_EPOCH_HEADER, v1};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Cluster, Network, Process, binary, kvctl, wait_for};
+use crate::harness::{Cluster, Network, Process, binary, block_on, kvctl, wait_for};
 
 impl Cluster {
     fn layout(&self, node: &str) -> Option<Value> {
@@ -77,6 +79,35 @@ fn a_new_node_takes_its_share_and_one_that_leaves_hands_it_on() {
         let refused = cluster.kvctl("n1", change);
         assert_eq!(refused.status.code(), Some(code), "{refused:?}");
     }
+}
+
+#[test]
+fn who_asks_for_the_next_topology_is_answered_when_there_is_one_or_the_node_stops() {
+    let mut cluster = Cluster::found(1, &["--partitions", "16"], &[]);
+    let address = format!("http://{}", cluster.node("n1").client);
+    let ask = |after: &str| {
+        let (address, mut request) = (address.clone(), tonic::Request::new(v1::TopologyRequest {}));
+        request.metadata_mut().insert(AFTER_EPOCH_HEADER, after.parse().unwrap());
+        let channel = tonic::transport::Channel::from_shared(address).unwrap();
+        let call = async move {
+            AdminClient::new(channel.connect().await.unwrap()).topology(request).await
+        };
+        std::thread::spawn(|| block_on(call).map(tonic::Response::into_inner))
+    };
+    assert_eq!(ask("soon").join().unwrap().unwrap_err().code(), tonic::Code::InvalidArgument);
+    let first = ask("0").join().unwrap().unwrap();
+    let (next, never) = (ask(&first.epoch.to_string()), ask(&u64::MAX.to_string()));
+    cluster.join(&[]);
+    let mut last = next.join().unwrap().unwrap();
+    assert_eq!((first.nodes.len(), last.nodes.len()), (1, 2));
+    while last.rows.iter().any(|row| row.nodes.len() < 2) {
+        let next = ask(&last.epoch.to_string()).join().unwrap().unwrap();
+        assert!(next.epoch > last.epoch, "each change of the holders has an epoch");
+        last = next;
+    }
+    assert!(!never.is_finished());
+    cluster.node_mut("n1").process().signal(Signal::TERM);
+    assert!(never.join().unwrap().unwrap().epoch > first.epoch);
 }
 
 #[test]

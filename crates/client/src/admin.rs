@@ -1,6 +1,6 @@
 //! Owns the calls about the cluster itself: unary, rare, each on a connection of its own. They are
 //! reads: each known node is asked once, until one answers; or, where the answer is about a node,
-//! that node alone.
+//! that node alone. The next topology, too, is waited for at one node.
 
 use core::time::Duration;
 
@@ -50,6 +50,15 @@ pub(crate) async fn topology(
 ) -> Result<TopologyResponse, Error> {
     let call = async |mut node: AdminClient<Channel>| node.topology(TopologyRequest {}).await;
     ask(routes, timeout, call).await
+}
+
+/// Waits for the topology that follows an epoch. None if the node ends the wait without one.
+pub(crate) async fn topology_after(node: &Node, epoch: u64) -> Option<TopologyResponse> {
+    let mut request = tonic::Request::new(TopologyRequest {});
+    request.metadata_mut().insert(kvorum_wire::AFTER_EPOCH_HEADER, epoch.into());
+    let mut admin = connect(node, Instant::now() + CONNECT_TIMEOUT).await.ok()?;
+    let topology = admin.topology(request).await.ok()?.into_inner();
+    (topology.epoch > epoch).then_some(topology)
 }
 
 pub(crate) async fn why(

@@ -40,7 +40,8 @@ pub struct Config {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Route {
     /// To a replica of its key that is up: no node has to forward it. The client learns the
-    /// topology from any endpoint and refreshes it every 30 seconds and when a session breaks.
+    /// topology from any endpoint and refreshes it when partitions have moved, when a session
+    /// breaks, and every 30 seconds. To hear of moves it keeps one more connection, to one node.
     /// Other nodes and the endpoints are where it turns when the replicas fail it.
     #[default]
     Replicas,

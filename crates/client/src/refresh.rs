@@ -1,10 +1,11 @@
-//! Owns keeping the topology fresh: fetched at the start, when a session breaks, and every 30
-//! seconds. A topology that cannot be had leaves the last one in use.
+//! Owns keeping the topology fresh: fetched at the start, when partitions have moved, when a
+//! session breaks, and every 30 seconds. A topology that cannot be had leaves the last one in use.
 
 use core::time::Duration;
 use std::sync::{Arc, Weak};
 
-use tokio::time::{sleep, timeout};
+use kvorum_wire::v1::TopologyResponse;
+use tokio::time::sleep;
 
 use crate::client::Core;
 use crate::node::Node;
@@ -15,13 +16,19 @@ use crate::{Error, admin};
 const PERIOD: Duration = Duration::from_secs(30);
 /// How long to wait while there is no topology yet.
 const IMPATIENT_PERIOD: Duration = Duration::from_secs(1);
-/// Not more often than this, however many sessions break.
+/// Not more often than this, however many sessions break or partitions move.
 const SHORTEST_PERIOD: Duration = Duration::from_millis(250);
+/// So many members are asked, one after the other, to tell when partitions have moved.
+const WITNESSES: usize = 2;
 
 /// Asks for the topology once and installs it.
 pub(crate) async fn refresh(core: &Core) -> Result<(), Error> {
+    install(core, admin::topology(&core.routes, core.config.timeout).await?);
+    Ok(())
+}
+
+fn install(core: &Core, topology: TopologyResponse) {
     let config = &core.config;
-    let topology = admin::topology(&core.routes, config.timeout).await?;
     let node = |address: &str| {
         core.routes.find(address).or_else(|| {
             let ended = Arc::clone(&core.routes.ended);
@@ -31,24 +38,48 @@ pub(crate) async fn refresh(core: &Core) -> Result<(), Error> {
     if let Some(table) = Table::new(topology, config.dc.as_deref(), node) {
         core.routes.install(table);
     }
-    Ok(())
 }
 
 /// Keeps the topology fresh for as long as the client lives.
 pub(crate) async fn keep_fresh(core: Weak<Core>) {
-    let mut is_due = core.upgrade().is_some_and(|core| !core.routes.has_table());
+    let mut is_due = core.upgrade().is_some_and(|core| core.routes.table().is_none());
+    let mut told: Option<TopologyResponse> = None;
     loop {
         let Some(alive) = core.upgrade() else { return };
-        if is_due {
+        // A topology that is of no use is not asked for again and again.
+        let heard = told.as_ref().map_or(0, |topology| topology.epoch);
+        if let Some(topology) = told {
+            install(&alive, topology);
+        } else if is_due {
             // Calls fail for reasons of their own when no node can be asked.
             let _ = refresh(&alive).await;
         }
-        let period = if alive.routes.has_table() { PERIOD } else { IMPATIENT_PERIOD };
-        let ended = Arc::clone(&alive.routes.ended);
+        let (table, ended) = (alive.routes.table(), Arc::clone(&alive.routes.ended));
+        let period = if table.is_some() { PERIOD } else { IMPATIENT_PERIOD };
         drop(alive);
         sleep(SHORTEST_PERIOD).await;
-        // Either is a reason to ask.
-        let _ = timeout(period.saturating_sub(SHORTEST_PERIOD), ended.notified()).await;
+        told = tokio::select! {
+            biased;
+            () = ended.notified() => None,
+            () = sleep(period.saturating_sub(SHORTEST_PERIOD)) => None,
+            Some(topology) = moved(table, heard) => Some(topology),
+        };
         is_due = true;
     }
+}
+
+/// The next topology, as soon as there is one. Until the client has it, requests for partitions
+/// that have moved are forwarded, and take two hops more.
+async fn moved(table: Option<Arc<Table>>, heard: u64) -> Option<TopologyResponse> {
+    let table = table?;
+    let up = || table.nodes.iter().filter(|listed| listed.up && !listed.node.is_avoided());
+    // By chance, so that clients do not all wait at one node.
+    let first = (getrandom::u32().unwrap_or(0) as usize).checked_rem(up().count())?;
+    let witnesses: Vec<_> = up().skip(first).chain(up().take(first)).take(WITNESSES).collect();
+    for listed in witnesses {
+        if let Some(topology) = admin::topology_after(&listed.node, table.epoch.max(heard)).await {
+            return Some(topology);
+        }
+    }
+    None
 }

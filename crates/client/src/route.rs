@@ -90,15 +90,11 @@ impl Routes {
         &self.endpoints
     }
 
-    pub(crate) fn has_table(&self) -> bool {
-        self.table().is_some()
-    }
-
     pub(crate) fn install(&self, table: Table) {
         *self.table.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(table));
     }
 
-    fn table(&self) -> Option<Arc<Table>> {
+    pub(crate) fn table(&self) -> Option<Arc<Table>> {
         self.table.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

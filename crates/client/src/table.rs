@@ -11,6 +11,7 @@ use crate::node::Node;
 /// The nodes of a cluster, and who holds what.
 #[derive(Debug)]
 pub(crate) struct Table {
+    pub(crate) epoch: u64,
     partitions: Partitions,
     pub(crate) nodes: Vec<Listed>,
     /// For each partition the holders, as indexes into `nodes`, the best to ask first.
@@ -61,7 +62,7 @@ impl Table {
             })
         };
         let rows = topology.rows.into_iter().map(row).collect::<Option<_>>()?;
-        Some(Table { partitions, nodes, rows })
+        Some(Table { epoch: topology.epoch, partitions, nodes, rows })
     }
 
     pub(crate) fn partition_of(&self, key: &[u8]) -> u32 {

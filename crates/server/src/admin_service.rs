@@ -1,11 +1,12 @@
 //! The `Admin` service: what operators ask. Nothing here is on a request's path.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kvorum_node::{Layout, View};
 use kvorum_ring::{PartitionId, Token};
-use kvorum_wire::v1;
-use tokio::sync::{mpsc, oneshot, watch};
+use kvorum_wire::{AFTER_EPOCH_HEADER, v1};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
@@ -14,6 +15,11 @@ use crate::clock::Clock;
 use crate::control_loop::{ControlEvent, Snapshot};
 use crate::watch_status;
 use crate::why::why;
+
+/// How long a question for the next topology waits at most.
+const TOPOLOGY_WAIT: Duration = Duration::from_secs(60);
+/// So many wait at a time, and others are answered at once: each holds a connection.
+static TOPOLOGY_WAITS: Semaphore = Semaphore::const_new(128);
 
 #[derive(Clone)]
 pub(crate) struct AdminService {
@@ -38,6 +44,18 @@ impl AdminService {
         let stopping = || rejected("the node is stopping".to_owned());
         self.control.send(question(reply)).await.map_err(|_| stopping())?;
         answer.await.map_err(|_| stopping())
+    }
+
+    /// Waits a while for a layout after that one. It keeps no node from stopping.
+    async fn until_after_epoch(&self, known: u64) {
+        let Ok(_waiting) = TOPOLOGY_WAITS.try_acquire() else { return };
+        let (mut snapshot, mut stopped) = (self.snapshot.clone(), self.stopped.clone());
+        let is_after = |it: &Snapshot| it.view.layout.as_ref().is_some_and(|it| it.epoch() > known);
+        tokio::select! {
+            _ = snapshot.wait_for(is_after) => {}
+            _ = stopped.wait_for(|stopped| *stopped) => {}
+            () = tokio::time::sleep(TOPOLOGY_WAIT) => {}
+        }
     }
 
     /// The cluster as this node sees it, and the number of the last event that this is the outcome
@@ -234,8 +252,13 @@ impl v1::admin_server::Admin for AdminService {
 
     async fn topology(
         &self,
-        _: Request<v1::TopologyRequest>,
+        request: Request<v1::TopologyRequest>,
     ) -> Result<Response<v1::TopologyResponse>, Status> {
+        if let Some(known) = request.metadata().get(AFTER_EPOCH_HEADER) {
+            let known = known.to_str().ok().and_then(|known| known.parse().ok());
+            let why = || format!("the header {AFTER_EPOCH_HEADER} is no number; name an epoch");
+            self.until_after_epoch(known.ok_or_else(|| Status::invalid_argument(why()))?).await;
+        }
         let view = self.snapshot.borrow().view.clone();
         let layout = layout(&view)?;
         let nodes = layout.members().iter().map(|placed| {

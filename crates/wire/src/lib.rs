@@ -18,6 +18,9 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 /// The longest message that a node takes from a client, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 
+/// The header by which a call of `Admin.Topology` waits for an epoch after the one it names.
+pub const AFTER_EPOCH_HEADER: &str = "kvorum-after-epoch";
+
 /// The versions of the peer protocol that are known here. A cluster uses the newest that all its
 /// members know.
 pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=7;

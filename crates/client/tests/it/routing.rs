@@ -1,5 +1,7 @@
 //! Which node is asked.
 
+use std::time::Duration;
+
 use kvorum_client::{Client, Config, Route};
 use kvorum_ring::Token;
 use kvorum_wire::v1;
@@ -100,6 +102,23 @@ async fn a_broken_session_refreshes_the_topology() {
     while new.log().count() == 0 {
         client.get("key").await.unwrap();
     }
+}
+
+#[tokio::test]
+async fn a_client_follows_partitions_that_move_without_waiting_for_its_next_refresh() {
+    let (old, new) = (Fake::willing().await, Fake::willing().await);
+    old.topology(halves(&old.address, &old.address));
+    let client = Client::connect(Config::new([&old.address])).await.unwrap();
+    old.topology(v1::TopologyResponse { epoch: 2, ..halves(&new.address, &new.address) });
+    let follows = async {
+        while new.log().count() == 0 {
+            client.get("key").await.unwrap();
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(20), follows).await.unwrap();
+    // Like older nodes, these answer at once that nothing has changed. They are left alone then.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert!(old.log().topologies <= 3 && new.log().topologies <= 1);
 }
 
 #[tokio::test]

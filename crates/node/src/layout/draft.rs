@@ -239,8 +239,9 @@ impl Layout {
         revise: impl FnOnce(&mut Parts) -> Result<(), LayoutError>,
     ) -> Result<Self, LayoutError> {
         let mut parts = self.parts();
-        let places = |parts: &Parts| -> Vec<Vec<NodeId>> {
-            parts.drafts.iter().map(|draft| draft.replicas().collect()).collect()
+        // A newcomer that gets its place is a change, too: clients may ask it from then on.
+        let places = |parts: &Parts| -> Vec<_> {
+            parts.drafts.iter().map(|draft| (draft.holders.clone(), draft.newcomer)).collect()
         };
         let before = places(&parts);
         revise(&mut parts)?;
