@@ -53,7 +53,8 @@ pub(crate) enum Command {
   kvbench load -e n1:7400,n2:7400 --records 10000000 --value-size 1KiB --clients 256 -w all
 
 The keys are user000000000000, user000000000001 and so on; the values are random bytes and a
-checksum, which `run` verifies.")]
+checksum, which `run` verifies. What an overloaded cluster refuses is tried again after a pause,
+for as long as --timeout.")]
     Load(LoadArgs),
     /// Run a workload and measure it
     #[command(after_help = "Examples:

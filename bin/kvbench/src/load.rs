@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use kvorum_cli::{Exit, Failure, ProgressLine, print, verdict};
 use kvorum_client::{Consistency, Error, PutOptions};
 use tokio::task::JoinSet;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::KVBENCH;
 use crate::args::LoadArgs;
@@ -20,6 +20,7 @@ use crate::store::{Manner, Store};
 use crate::values::Values;
 
 const TICK: Duration = Duration::from_millis(250);
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
 
 /// What the clients share.
 struct Job {
@@ -29,6 +30,8 @@ struct Job {
     done: AtomicU64,
     values: Values,
     manner: Manner,
+    /// For how long a record is tried again.
+    patience: Duration,
 }
 
 pub(crate) async fn load(args: LoadArgs) -> Result<(), Failure> {
@@ -40,6 +43,7 @@ pub(crate) async fn load(args: LoadArgs) -> Result<(), Failure> {
         next: AtomicU64::new(0),
         done: AtomicU64::new(0),
         values: Values::new(sizes, target.seed),
+        patience: target.cluster.timeout,
         manner: Manner {
             writing: PutOptions::new()
                 .level(target.cluster.write)
@@ -89,10 +93,27 @@ async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Resul
         }
         let key = keys.key(record);
         let value = job.values.draw(&key, &mut random);
-        if let Err(error) = store.put(key.clone(), value, &job.manner).await {
+        let put = || store.put(key.clone(), value.clone(), &job.manner);
+        if let Err(error) = patiently(put, job.patience).await {
             return Err((String::from_utf8_lossy(&key).into_owned(), error));
         }
         job.done.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Writes, and again after ever longer pauses while the cluster is overloaded. Each client that
+/// pauses is one less, so loading goes as fast as the cluster can.
+async fn patiently<F>(put: impl Fn() -> F, patience: Duration) -> Result<(), Error>
+where
+    F: Future<Output = Result<(), Error>>,
+{
+    let (until, mut pause) = (Instant::now() + patience, FIRST_PAUSE);
+    loop {
+        match put().await {
+            Err(Error::Overloaded { .. }) if Instant::now() + pause < until => sleep(pause).await,
+            outcome => return outcome,
+        }
+        pause *= 2;
     }
 }
 
@@ -120,5 +141,30 @@ async fn watch(
                 });
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// Whether a record gets in that is refused so often, and how often it was tried.
+    async fn tries(refusals: u32, refusal: fn() -> Error, patience: Duration) -> (bool, u32) {
+        let tries = Cell::new(0);
+        let put = || async {
+            if tries.replace(tries.get() + 1) < refusals { Err(refusal()) } else { Ok(()) }
+        };
+        (patiently(put, patience).await.is_ok(), tries.get())
+    }
+
+    #[tokio::test]
+    async fn overload_is_waited_out_for_a_while_and_other_refusals_are_not() {
+        let overloaded = || Error::Overloaded { endpoint: String::new(), message: String::new() };
+        let invalid = || Error::Invalid { endpoint: String::new(), message: String::new() };
+        assert_eq!(tries(2, overloaded, Duration::from_secs(60)).await, (true, 3));
+        assert_eq!(tries(2, invalid, Duration::from_secs(60)).await, (false, 1));
+        assert!(!tries(u32::MAX, overloaded, 2 * FIRST_PAUSE).await.0);
     }
 }
