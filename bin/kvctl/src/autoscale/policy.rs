@@ -56,9 +56,9 @@ impl Watch {
         let serving = |member: &&Member| matches!(&*member.state, "up" | "joining");
         let nodes: Vec<&Member> = members.iter().filter(serving).collect();
         let why_busy = nodes.iter().find_map(|node| policy.why_busy(node));
-        let is_idle = nodes.len() > 1 && nodes.iter().all(|node| policy.is_idle(node, nodes.len()));
+        let why_needed = nodes.iter().find_map(|node| policy.why_needed(node, nodes.len()));
         set(&mut self.busy_since, why_busy.is_some(), now);
-        set(&mut self.idle_since, is_idle, now);
+        set(&mut self.idle_since, nodes.len() > 1 && why_needed.is_none(), now);
         let is_short = nodes.len() < policy.min;
         let short = format!("{} nodes are up, fewer than --min", nodes.len());
         set(&mut self.short_since, is_short, now);
@@ -105,7 +105,9 @@ impl Watch {
                 Decision::Wait(format!("{why}, and there are as many nodes as --max allows"))
             }
             Some(why) => Decision::Add(why),
-            None if !is_idle => Decision::Wait("nodes are neither busy nor idle".to_owned()),
+            None if let Some(why) = why_needed => {
+                Decision::Wait(format!("nodes are neither busy nor idle: {why}"))
+            }
             None if nodes.len() <= policy.min => {
                 Decision::Wait("nodes are idle, and there are no more than --min".to_owned())
             }
@@ -163,14 +165,21 @@ impl Policy {
         operations.map(|_| format!("{name} does {} operations a second", load.operations))
     }
 
-    /// Whether a node would be well below all bounds if there were one node less.
-    fn is_idle(&self, node: &Member, nodes: usize) -> bool {
+    /// Why all nodes are needed, unless this one would be well below all bounds with one less.
+    fn why_needed(&self, node: &Member, nodes: usize) -> Option<String> {
         let load = node.load;
         // What one node does is shared by the others, and a fifth of the bound stays free.
         let fits = |now: u64, most: u64| now * nodes as u64 * 5 <= most * (nodes as u64 - 1) * 4;
-        Duration::from_micros(load.queue_us) * 4 <= self.queue
-            && fits(load.disk_permille.into(), (10 * self.disk_percent).into())
-            && self.operations.is_none_or(|most| fits(load.operations, most))
+        let bound = match () {
+            () if nodes == 1 => return Some("there is only one".to_owned()),
+            () if Duration::from_micros(load.queue_us) * 4 > self.queue => "--queue",
+            () if !fits(load.disk_permille.into(), (10 * self.disk_percent).into()) => "--disk",
+            () if self.operations.is_some_and(|most| !fits(load.operations, most)) => {
+                "--operations"
+            }
+            () => return None,
+        };
+        Some(format!("with one node less, {} would come near {bound}", node.name))
     }
 }
 
@@ -247,7 +256,10 @@ mod tests {
     #[test]
     fn it_shrinks_only_if_the_others_can_do_the_work_and_all_are_there() {
         let mut watch = Watch::default();
-        waits(&at(&mut watch, 0, &nodes(3, 600)), "neither busy nor idle");
+        waits(
+            &at(&mut watch, 0, &nodes(3, 600)),
+            "nor idle: with one node less, n1 would come near --operations",
+        );
         waits(&at(&mut watch, 0, &nodes(3, 500)), "not for long");
         let mut away = nodes(3, 500);
         away[2].state = "down".into();
