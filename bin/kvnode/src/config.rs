@@ -112,7 +112,7 @@ mod tests {
             ),
             ("# What its data is kept in; ", "engine = \"memory\"  # variable KVORUM_ENGINE"),
             ("# How much it takes, relative to the others; ", "weight = 3  # file a\\nb.toml:7"),
-            ("# gRPC between nodes; ", "peer-listen = \"127.0.0.1:7401\"  # default"),
+            ("# For other nodes; ", "peer-listen = \"127.0.0.1:7401\"  # default"),
             ("# The address clients should use. ", "# advertise =  # default: the listen address"),
         ] {
             let lines: Vec<&str> = text.lines().collect();

@@ -72,7 +72,7 @@ pub(crate) const SETTINGS: [Setting; 27] = [
         key: "peer-listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "gRPC between nodes; port 0 takes a free one; the default is as for `listen`",
+        meaning: "For other nodes; port 0 takes a free one; the default is as for `listen`",
         allowed: ADDRESS,
         fallback: Fallback::Value("127.0.0.1:7401"),
     },
