@@ -58,6 +58,10 @@ when it serves.")]
 
  Clients share one connection to each node. A list without values is left out.")]
     Scale(ScaleArgs),
+    /// Measure what requests notice while three nodes become six, and three again
+    Grow(GrowArgs),
+    /// Measure whether throughput and memory stay level under a long load
+    Soak(SoakArgs),
 }
 
 #[derive(Debug, clap::Args)]
@@ -198,6 +202,32 @@ pub(crate) struct CompareArgs {
     /// Also write what was measured as JSON
     #[arg(long, value_name = "FILE.json")]
     pub(crate) report: Option<PathBuf>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct GrowArgs {
+    /// How many rounds, each with a new cluster
+    #[arg(long, value_name = "R", default_value = "3")]
+    pub(crate) rounds: NonZeroU32,
+    /// How many records are loaded
+    #[arg(long, value_name = "N", default_value_t = 100_000)]
+    pub(crate) records: u64,
+    /// Where kvnode, kvctl and kvbench are [default: target/release]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) programs: Option<PathBuf>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct SoakArgs {
+    /// How long to measure
+    #[arg(long, value_name = "N", default_value = "60")]
+    pub(crate) minutes: NonZeroU32,
+    /// How many records are loaded
+    #[arg(long, value_name = "N", default_value_t = 1_000_000)]
+    pub(crate) records: u64,
+    /// Where kvnode, kvctl and kvbench are [default: target/release]
+    #[arg(long, value_name = "DIR")]
+    pub(crate) programs: Option<PathBuf>,
 }
 
 impl Target {

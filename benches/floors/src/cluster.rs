@@ -22,7 +22,7 @@ pub(crate) struct Cluster {
     pub(crate) endpoints: String,
     /// The nodes.
     pub(crate) processes: Vec<u32>,
-    _directory: TempDir,
+    pub(crate) directory: TempDir,
 }
 
 impl Cluster {
@@ -52,14 +52,11 @@ impl Cluster {
             command.spawn().with_context(|| format!("cannot start {}", kvnode.display()))?;
         let output = parent.stdout.take().context("its output is not ours")?;
         // From here on an early return stops it.
-        let mut cluster = Cluster {
-            parent,
-            endpoints: String::new(),
-            processes: Vec::new(),
-            _directory: directory,
-        };
+        let mut cluster =
+            Cluster { parent, endpoints: String::new(), processes: Vec::new(), directory };
         let mut endpoints = Vec::new();
-        for line in BufReader::new(output).lines() {
+        let mut lines = BufReader::new(output).lines();
+        for line in &mut lines {
             let line = line.context("cannot read the output of kvnode")?;
             if line == "cluster ready" {
                 cluster.endpoints = endpoints.join(",");
@@ -71,12 +68,15 @@ impl Cluster {
         if cluster.processes.len() != nodes || endpoints.len() != nodes {
             bail!("the cluster did not form: try `{} dev` by hand", kvnode.display());
         }
+        // It tells of nodes that come and go.
+        std::thread::spawn(move || lines.map_while(Result::ok).count());
         Ok(cluster)
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
+        self.processes.extend(cpu::children(self.parent.id()).unwrap_or_default());
         // The nodes watch their standard input, which is its other end, and stop with it.
         let _ = self.parent.kill();
         let _ = self.parent.wait();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use rustix::param::clock_ticks_per_second;
+use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::time::{ClockId, clock_gettime};
 
 /// Processor time of this process, in user and kernel mode.
@@ -15,13 +15,21 @@ pub(crate) fn own() -> Duration {
 /// Of other processes together, from `utime` and `stime` in `/proc/PID/stat` (proc(5)): exact to a
 /// clock tick of each.
 pub(crate) fn of(processes: &[u32]) -> Result<Duration> {
-    let mut ticks = 0;
-    for process in processes {
+    Ok(Duration::from_secs_f64(sum(processes, ticks)? as f64 / clock_ticks_per_second() as f64))
+}
+
+/// The memory that other processes hold together, in bytes: `rss`.
+pub(crate) fn resident(processes: &[u32]) -> Result<u64> {
+    Ok(sum(processes, |stat| field(stat, 24))? * page_size() as u64)
+}
+
+fn sum(processes: &[u32], figure: fn(&str) -> Option<u64>) -> Result<u64> {
+    let of = |process| {
         let path = format!("/proc/{process}/stat");
         let stat = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-        ticks += self::ticks(&stat).with_context(|| format!("{path} looks unlike proc(5)"))?;
-    }
-    Ok(Duration::from_secs_f64(ticks as f64 / clock_ticks_per_second() as f64))
+        figure(&stat).with_context(|| format!("{path} looks unlike proc(5)"))
+    };
+    processes.iter().map(of).sum()
 }
 
 /// The processes whose parent this is.

@@ -9,6 +9,7 @@ mod cpu;
 mod drive;
 mod echo;
 mod frames;
+mod grow;
 mod kvbench;
 mod links;
 mod processes;
@@ -18,6 +19,8 @@ mod report;
 mod run;
 mod scale;
 mod serve;
+mod soak;
+mod under_load;
 mod waiters;
 
 use std::process::ExitCode;
@@ -31,6 +34,8 @@ fn main() -> ExitCode {
         Command::Serve(args) => serve::serve(&args),
         Command::Run(args) => run::run(&args),
         Command::Compare(args) => compare::compare(&args),
+        Command::Grow(args) => grow::grow(&args),
+        Command::Soak(args) => soak::soak(&args),
         Command::Scale(args) => scale::scale(&args),
     };
     match outcome {

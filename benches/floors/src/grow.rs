@@ -1,0 +1,82 @@
+//! `floors grow`: three nodes become six and three again, under half the load that three can take.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use crate::args::GrowArgs;
+use crate::compare_report::median;
+use crate::under_load::UnderLoad;
+
+/// How many times that of before the 99th percentile may be while partitions move.
+const BAR: f64 = 2.0;
+
+/// What is needed of `kvctl layout show`.
+#[derive(Deserialize)]
+struct Layout {
+    nodes: Vec<Holder>,
+    moves: Vec<IgnoredAny>,
+}
+
+#[derive(Deserialize)]
+struct Holder {
+    partitions: u32,
+}
+
+pub(crate) fn grow(args: &GrowArgs) -> Result<()> {
+    let rounds: Vec<_> = (0..args.rounds.get()).map(|_| round(args)).collect::<Result<_>>()?;
+    let [joining, leaving] = [0, 1].map(|phase| median(rounds.iter().map(|round| round[phase])));
+    println!("p99 to before, medians: joining {joining:.2}, leaving {leaving:.2} (bar: {BAR})");
+    Ok(())
+}
+
+/// The 99th percentiles while nodes join and while they leave, as ratios to that of before.
+fn round(args: &GrowArgs) -> Result<[f64; 2]> {
+    let it = UnderLoad::start(args.programs.as_deref(), args.records)?;
+    let most = it.during("--clients 64", || rest(10))?.throughput;
+    let options = format!("--clients 256 --rate {:.0}", most / 2.0);
+    println!("three nodes do {most:.0} ops/s for 64 clients");
+    println!("         seconds    ops/s  errors  p50 ms  p99 ms");
+    let phase = |name: &str, work: &dyn Fn() -> Result<()>| -> Result<f64> {
+        let course = it.during(&options, work)?;
+        let (p50, p99) = (course.overall_latency_us.p50 / 1e3, course.overall_latency_us.p99 / 1e3);
+        println!(
+            "{name:8} {:7.0} {:8.0} {:7} {p50:7.1} {p99:7.1}",
+            course.seconds, course.throughput, course.errors
+        );
+        Ok(p99)
+    };
+    let verify = it.verify()?;
+    let before = phase("before", &|| rest(30))?;
+    let joining = phase("joining", &|| {
+        (0..3).try_for_each(|_| it.add_node())?;
+        until_moved(&it, 6)
+    })?;
+    phase("six", &|| rest(10))?;
+    let leaving = phase("leaving", &|| {
+        it.kvctl("node leave n4 n5 n6")?;
+        until_moved(&it, 3)
+    })?;
+    println!("{}", verify.interrupt()?);
+    Ok([joining / before, leaving / before])
+}
+
+fn rest(seconds: u64) -> Result<()> {
+    sleep(Duration::from_secs(seconds));
+    Ok(())
+}
+
+fn until_moved(it: &UnderLoad, holders: usize) -> Result<()> {
+    loop {
+        let layout: Layout = serde_json::from_str(&it.kvctl("layout show -o json")?)
+            .context("the layout that kvctl shows is not as expected")?;
+        let holding = layout.nodes.iter().filter(|node| node.partitions > 0);
+        if layout.moves.is_empty() && holding.count() == holders {
+            return Ok(());
+        }
+        rest(2)?;
+    }
+}

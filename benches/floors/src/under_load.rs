@@ -1,0 +1,124 @@
+//! Owns a cluster that is watched or changed while workload A runs: half reads and half updates of
+//! 100 bytes, every record alike.
+
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use serde::Deserialize;
+
+use crate::args::Engine;
+use crate::cluster::{Cluster, NODES};
+use crate::compare::program;
+use crate::report::Percentiles;
+
+/// Three nodes with engine `lsm`, and their records.
+pub(crate) struct UnderLoad {
+    pub(crate) cluster: Cluster,
+    kvnode: PathBuf,
+    kvctl: PathBuf,
+    kvbench: PathBuf,
+    records: String,
+}
+
+/// What is needed of a report of kvbench.
+#[derive(Debug, Deserialize)]
+pub(crate) struct Course {
+    pub(crate) seconds: f64,
+    pub(crate) throughput: f64,
+    pub(crate) errors: u64,
+    pub(crate) overall_latency_us: Percentiles,
+    pub(crate) intervals: Vec<Interval>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct Interval {
+    pub(crate) throughput: f64,
+    /// In microseconds; none if nothing succeeded.
+    pub(crate) max: Option<f64>,
+}
+
+/// A kvbench that runs until this is dropped, at the latest.
+pub(crate) struct Running(Child);
+
+impl UnderLoad {
+    pub(crate) fn start(programs: Option<&Path>, records: u64) -> Result<Self> {
+        let find = |name| program(name, programs.map(|them| them.join(name)).as_deref());
+        let (kvnode, kvctl, kvbench) = (find("kvnode")?, find("kvctl")?, find("kvbench")?);
+        let cluster = Cluster::start(&kvnode, Engine::Lsm, NODES)?;
+        let records = format!("--records {records} --value-size 100");
+        let it = Self { cluster, kvnode, kvctl, kvbench, records };
+        output(&mut it.command(&it.kvbench, &format!("load {} --clients 256", it.records)))?;
+        Ok(it)
+    }
+
+    pub(crate) fn kvctl(&self, words: &str) -> Result<String> {
+        output(&mut self.command(&self.kvctl, words))
+    }
+
+    pub(crate) fn add_node(&self) -> Result<()> {
+        let directory = self.cluster.directory.path();
+        output(Command::new(&self.kvnode).args(["dev", "--add", "--dir"]).arg(directory)).map(drop)
+    }
+
+    /// Runs the workload with these options for as long as something else takes.
+    pub(crate) fn during(
+        &self,
+        options: &str,
+        work: impl FnOnce() -> Result<()>,
+    ) -> Result<Course> {
+        let report = self.cluster.directory.path().join("report.json");
+        let words = format!(
+            "run {} --workload a --distribution uniform --duration 24h --warm-up 200ms {options}",
+            self.records
+        );
+        let running =
+            Running::start(self.command(&self.kvbench, &words).arg("--report").arg(&report))?;
+        // So that the work begins within the measurement.
+        std::thread::sleep(std::time::Duration::from_millis(500));
+        work()?;
+        running.interrupt()?;
+        let text = std::fs::read_to_string(report).context("cannot read the report of kvbench")?;
+        serde_json::from_str(&text).context("the report of kvbench is not as expected")
+    }
+
+    /// Begins to check that nothing is lost or stale.
+    pub(crate) fn verify(&self) -> Result<Running> {
+        Running::start(&mut self.command(&self.kvbench, "verify --clients 2 --duration 24h"))
+    }
+
+    fn command(&self, program: &Path, words: &str) -> Command {
+        let mut command = Command::new(program);
+        command.args(words.split(' ')).args(["-e", &self.cluster.endpoints]);
+        command
+    }
+}
+
+impl Running {
+    fn start(command: &mut Command) -> Result<Self> {
+        command.stdout(Stdio::piped()).spawn().map(Self).context("cannot start kvbench")
+    }
+
+    /// Ends it as Ctrl-C does, and gives what it has to say.
+    pub(crate) fn interrupt(mut self) -> Result<String> {
+        ensure!(self.0.try_wait()?.is_none(), "kvbench has ended too early");
+        kill_process(Pid::from_child(&self.0), Signal::INT).context("cannot stop kvbench")?;
+        let said = self.0.stdout.take().context("its output is not ours")?;
+        std::io::read_to_string(said).context("cannot read the output of kvbench")
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn output(command: &mut Command) -> Result<String> {
+    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
+    let complaint = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?} failed: {complaint}");
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
