@@ -30,6 +30,12 @@ fn a_node_whose_log_has_failed_refuses_itself_what_is_not_durable() {
     assert_clean(&run(config(60_000_387)));
 }
 
+/// In this run a node is yet to compare partitions with others when it loses its places in them.
+#[test]
+fn a_node_fetches_nothing_of_a_partition_that_it_has_handed_on() {
+    assert_clean(&run(config(98_000_384)));
+}
+
 /// In this run the only replica of a data centre is declared lost while it runs behind a cut.
 #[test]
 fn a_node_that_is_given_up_alive_answers_reads_of_one_replica_with_old_values() {

@@ -206,6 +206,10 @@ impl InFlight for Fetch {
         if !self.waits_for(from) {
             return;
         }
+        // The partition has gone elsewhere meanwhile: nobody would erase what is stored now.
+        if self.range.place().is_some_and(|(_, partition)| !common.holds(partition)) {
+            return self.end(common, None);
+        }
         match answer {
             Message::ScanReply { rows, more, digest: Some(digest), .. } => {
                 let next = rows.last().map(|(key, _)| key.clone()).filter(|_| more);

@@ -190,6 +190,11 @@ impl Routine {
             return Turn::Begun;
         }
         loop {
+            // Either may have lost its place since this was wanted. No try can succeed then.
+            self.visit.take_if(|(visit, _)| {
+                let mut replicas = common.view.replicas(visit.partition);
+                !common.holds(visit.partition) || !replicas.any(|it| it.id == visit.node)
+            });
             if let Some((visit, _)) = &mut self.visit {
                 if common.view.is_up(visit.node) && visit.begin(common) {
                     return Turn::Begun;
