@@ -118,7 +118,8 @@ async fn a_client_follows_partitions_that_move_without_waiting_for_its_next_refr
     tokio::time::timeout(Duration::from_secs(20), follows).await.unwrap();
     // Like older nodes, these answer at once that nothing has changed. They are left alone then.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(old.log().topologies <= 4 && new.log().topologies <= 2);
+    assert_eq!(old.log().topologies, 2, "at the start, and for the next one");
+    assert!(new.log().topologies <= 2, "it is listed twice, and each is asked once");
 }
 
 #[tokio::test]

@@ -179,6 +179,51 @@ fn what_a_node_holds_is_erased_when_it_has_no_place_any_more_and_not_before() {
     assert_eq!(bench.pairs().len(), 1);
 }
 
+/// A node that compares its replica with others.
+fn comparing(me: u64, holds: Option<Record>) -> Bench {
+    let mut bench = Bench::new(Setup { me, repairs: true, ..Setup::default() });
+    bench.store.extend(holds.map(|record| (key("k"), record)));
+    bench.tell(Input::Started);
+    bench
+}
+
+#[test]
+fn who_has_lost_its_place_compares_with_nobody_and_nobody_with_it() {
+    for (me, others) in [(3, &[][..]), (1, &[2, 4])] {
+        let mut bench = comparing(me, None);
+        bench.move_ends();
+        bench.sent();
+        // Nobody answers, so all that is wanted is tried again and again.
+        bench.wait(ms(3_600_000));
+        let mut asked = bench.sent().into_iter().map(|(node, _)| node);
+        assert_eq!(asked.find(|node| !others.contains(node)), None, "by n{me}");
+    }
+}
+
+#[test]
+fn what_is_fetched_is_not_stored_when_the_place_is_lost_meanwhile() {
+    let (mut leaver, mut other) = (comparing(3, None), comparing(1, Some(record(9, "fetched"))));
+    other.sent();
+    let fetched = (0..100).find_map(|_| {
+        leaver.wait(ms(100));
+        let (node, question) = leaver.sent().pop()?;
+        other.peer(3, question);
+        let (_, answer) = other.sent().pop()?;
+        if matches!(answer, Message::FetchReply { .. } | Message::ScanReply { .. }) {
+            return Some((node, answer));
+        }
+        leaver.peer(node, answer);
+        None
+    });
+    let (node, fetched) = fetched.expect("it fetches what it lacks");
+    // While this is not durable, nothing is read before the next record of the key is stored.
+    leaver.peer(2, their_write(1, key("k"), record(0, "written")));
+    leaver.move_ends();
+    leaver.peer(node, fetched);
+    leaver.sync();
+    assert_eq!(leaver.pairs(), [(key("k"), record(0, "written"))]);
+}
+
 /// The partition is back at every step of the removal: before a page is read, while it is, and
 /// while what was erased is not durable.
 #[test]
