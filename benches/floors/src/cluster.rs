@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use tempfile::TempDir;
@@ -72,6 +73,19 @@ impl Cluster {
         std::thread::spawn(move || lines.map_while(Result::ok).count());
         Ok(cluster)
     }
+
+    /// Waits until the compactions are done that loading has left, for two minutes at most.
+    pub(crate) fn settle(&self) -> Result<()> {
+        const LOOK: Duration = Duration::from_secs(1);
+        for _ in 0..120 {
+            let before = cpu::of(&self.processes)?;
+            std::thread::sleep(LOOK);
+            if cpu::of(&self.processes)? - before < LOOK / 5 {
+                break;
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Drop for Cluster {
@@ -81,7 +95,7 @@ impl Drop for Cluster {
         let _ = self.parent.kill();
         let _ = self.parent.wait();
         while self.processes.iter().any(|process| Path::new(&format!("/proc/{process}")).exists()) {
-            std::thread::sleep(std::time::Duration::from_millis(10));
+            std::thread::sleep(Duration::from_millis(10));
         }
     }
 }

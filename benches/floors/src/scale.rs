@@ -2,7 +2,6 @@
 //! that differs in one thing both stand ready, and are measured by turns.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::Result;
 
@@ -10,7 +9,6 @@ use crate::args::{Load, ScaleArgs, Workload};
 use crate::cluster::{Cluster, NODES};
 use crate::compare::program;
 use crate::compare_report::median;
-use crate::cpu;
 use crate::kvbench::Kvbench;
 use crate::report::Report;
 
@@ -64,19 +62,6 @@ fn beside(rounds: &[[Report; 2]], figure: fn(&Report) -> f64) -> (f64, f64) {
     (median(rounds.iter().map(|[_, other]| figure(other))), median(ratios))
 }
 
-/// Waits until the compactions are done that loading has left, for two minutes at most.
-fn settle(cluster: &Cluster) -> Result<()> {
-    const LOOK: Duration = Duration::from_secs(1);
-    for _ in 0..120 {
-        let before = cpu::of(&cluster.processes)?;
-        std::thread::sleep(LOOK);
-        if cpu::of(&cluster.processes)? - before < LOOK / 5 {
-            break;
-        }
-    }
-    Ok(())
-}
-
 impl Loaded {
     fn start(ScaleArgs { trial, .. }: &ScaleArgs, kvnode: &Path, shape: Shape) -> Result<Self> {
         let Shape { nodes, records, value_size } = shape;
@@ -84,7 +69,7 @@ impl Loaded {
         let cluster = Cluster::start(kvnode, trial.engine, nodes)?;
         let load = Load { value_size, ..trial.load.clone() };
         kvbench.load(&cluster, &load)?;
-        settle(&cluster)?;
+        cluster.settle()?;
         Ok(Self { cluster, kvbench, load })
     }
 

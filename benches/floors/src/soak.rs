@@ -12,6 +12,8 @@ use crate::under_load::UnderLoad;
 
 pub(crate) fn soak(args: &SoakArgs) -> Result<()> {
     let it = UnderLoad::start(args.programs.as_deref(), args.records)?;
+    // Or the first tenth would be slow, and easy to keep up with.
+    it.cluster.settle()?;
     it.kvctl("keyspace alter default --ttl 1m")?;
     // Of a node, in each second.
     let mut mebibytes = Vec::new();
