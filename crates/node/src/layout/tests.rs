@@ -254,3 +254,28 @@ fn a_change_that_leaves_nobody_to_hold_a_partition_is_refused() {
     let both = LayoutChange::Replicate("dc1=3,dc2=3".parse().unwrap());
     assert!(before.changed(&both, RowVersion(2)).is_ok(), "its nodes may come later");
 }
+
+#[test]
+fn each_data_centre_keeps_its_replicas_while_nodes_of_several_come_and_go() {
+    let member = |id| LayoutMember { dc: format!("dc{}", id % 2).into(), ..member(id) };
+    for (replicas, is_one_lost) in [(1, false), (2, false), (1, true), (2, true)] {
+        let (partitions, replication) =
+            (Partitions::new(64).unwrap(), Replication::PerCentre(replicas));
+        let layout = Layout::found(partitions, &replication, (1..=4).map(member).collect());
+        let mut steps = Steps { layout: layout.unwrap(), now: 1 };
+        steps.change(LayoutChange::Add((5..=8).map(member).collect()));
+        if is_one_lost {
+            steps.change(LayoutChange::Remove { node: NodeId(1), is_forced: false });
+        }
+        for node in (1..=8).cycle().take(80) {
+            steps.fills(node);
+            let layout = &steps.layout;
+            for partition in partitions.iter() {
+                let is_here = |it: &&MemberIndex| &*layout.members()[usize::from(**it)].dc == "dc1";
+                let here = layout.holders(partition).iter().filter(is_here).count();
+                assert_eq!(here, usize::from(replicas), "{partition:?}, lost: {is_one_lost}");
+            }
+        }
+        assert!(!steps.layout.is_moving());
+    }
+}
