@@ -27,7 +27,6 @@ mod compact;
 mod cursors;
 mod drop_range;
 mod engine;
-mod gather;
 mod health;
 mod ingest;
 mod install;
@@ -249,7 +248,8 @@ impl Db {
     }
 
     /// The entries of a range of keys as of now, from both ends: `db.range("a".."b")`,
-    /// `db.range::<str>(..)`.
+    /// `db.range::<str>(..)`. It first sorts the writes in memory that have come since the last
+    /// range was made.
     pub fn range<K: AsRef<[u8]> + ?Sized>(&self, range: impl RangeBounds<K>) -> Range {
         self.engine().range(Edges::new(&range), None)
     }
@@ -408,6 +408,12 @@ impl Db {
         self.engine().metrics()
     }
 
+    /// [`Metrics::cache_bytes`] alone, which takes less time.
+    #[must_use]
+    pub fn cache_bytes(&self) -> u64 {
+        self.engine().home.cache.weight()
+    }
+
     /// Does one piece of background work, if there is any, and says whether there was. For
     /// [`Runner::Manual`]; with threads there is no need for it, and no harm in it.
     pub fn run_one(&self) -> bool {
@@ -451,6 +457,10 @@ impl Owner {
         // Whoever flushes or compacts for himself ends, too: he deletes logs.
         engine.jobs.wait_for_rest(|| engine.health.is_poisoned());
         let sealed = sealed.and_then(|()| engine.lock_manifest().seal());
+        if sealed.is_ok() {
+            // What cannot be deleted now is when the database is opened.
+            let _ = engine.clean();
+        }
         // Nobody deletes files any more, so another process may have them.
         engine.guard.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
         sealed

@@ -10,7 +10,7 @@
 //! | `version` | which tables there are at a moment; edits, and the manifest they are written to |
 //! | `compaction` | what to compact, and what of it survives |
 //! | `log`, `batch` | the write-ahead log, and what is written to it |
-//! | `memtable` | the newest writes, sorted, in memory |
+//! | `memtable` | the newest writes, in memory |
 //! | `table`, `cache` | sorted tables, and their blocks in memory |
 //! | `iter` | from many sorted sources to what a user sees |
 //! | `snapshot` | the moments that somebody still looks at |

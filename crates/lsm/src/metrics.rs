@@ -59,7 +59,7 @@ pub struct Metrics {
     pub edits: u64,
     /// The levels, from the one that memtables are written to down.
     pub levels: [LevelMetrics; LEVELS],
-    /// Bytes of memory that memtables hold.
+    /// Bytes of memory that memtables hold, or keep free for sorting.
     pub memtable_bytes: u64,
     /// Memtables that wait to be written to tables.
     pub sealed_memtables: u64,

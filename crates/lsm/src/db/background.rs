@@ -142,7 +142,7 @@ impl Engine {
     fn flush(&self, sealed: &Sealed) -> Result<()> {
         let (began, bytes) = (self.now(), sealed.memtable.bytes() as u64);
         let version = self.views.load().version.clone();
-        let mut cursor = sealed.memtable.cursor();
+        let mut cursor = sealed.memtable.sorted();
         let cuts = Cuts { table_bytes: u64::MAX, below: &[], overlap: u64::MAX, cleaned: 0 };
         let tables = self.write_tables(&mut cursor, &version, 0, cuts, |_| false, |_| Ok(()))?;
         self.counters.flushes.add(1);
@@ -211,7 +211,8 @@ impl Engine {
             pick.files().try_for_each(|file| file.table()?.verify())?;
         }
         let tables = tables?;
-        if pick.is_to_shrink {
+        // On their way through an empty level, deletions meet nothing yet.
+        if pick.is_to_shrink && !pick.next.is_empty() {
             let before: u64 = pick.files().map(|file| file.meta.size).sum();
             let after: u64 = tables.iter().map(|meta| meta.size).sum();
             if after > before / 4 * 3 {

@@ -140,7 +140,11 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach) -> Result<Lookup<Va
     let memtables =
         std::iter::once(&view.memtable).chain(view.sealed.iter().map(|sealed| &sealed.memtable));
     for memtable in memtables {
-        if let Some((_, kind, value)) = memtable.get(key, at) {
+        let found = match reach {
+            Reach::Disk => memtable.get(key, at),
+            Reach::Memory | Reach::System => memtable.get_recent(key, at),
+        };
+        if let Some((_, kind, value)) = found {
             return Ok(match kind {
                 Kind::Put => Lookup::Found(Value(Found::Copied(value.into()))),
                 Kind::Delete => Lookup::Absent,

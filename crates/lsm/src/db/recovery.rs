@@ -12,7 +12,6 @@
 
 use std::sync::Arc;
 
-use super::gather::Gathered;
 use super::views::Sealed;
 use crate::batch::BatchView;
 use crate::compaction::outputs::file_meta;
@@ -32,9 +31,8 @@ pub(super) struct Recovery<'a> {
     options: &'a Options,
     version: &'a Version,
     next_file: &'a mut u64,
-    /// The newest, and what is on its way into it.
+    /// The newest.
     memtable: Arc<Memtable>,
-    gathered: Gathered,
     /// Full memtables, oldest first, and with each the log that holds what follows it.
     full: Vec<Sealed>,
     tables: Vec<FileMeta>,
@@ -89,7 +87,6 @@ impl<'a> Recovery<'a> {
     ) -> Self {
         let memtable = Arc::new(Memtable::with_room(options.memtable_bytes));
         let last = version.flushed;
-        let (gathered, flushed) = (Gathered::new(options.memtable_bytes / 8), last);
         let (full, tables, logs) = Default::default();
         Self {
             home,
@@ -97,10 +94,9 @@ impl<'a> Recovery<'a> {
             version,
             next_file,
             memtable,
-            gathered,
             full,
             tables,
-            flushed,
+            flushed: last,
             durable: last,
             logs,
             last,
@@ -162,7 +158,6 @@ impl<'a> Recovery<'a> {
             }
             self.replay_log(*number, beginnings[at], &beginnings[at + 1..])?;
         }
-        self.gathered.insert_into(&self.memtable);
         Ok(())
     }
 
@@ -207,7 +202,8 @@ impl<'a> Recovery<'a> {
         if self.last > before {
             self.logs.push(number);
         }
-        if begins.is_some_and(|begins| begins.is_used) {
+        // One that seems unused may have lost its only frame.
+        if begins.is_some_and(|begins| begins.is_used || begins.first == self.last + 1) {
             self.end = Some((number, recovered.upto));
         }
         self.durable = self.durable.max(recovered.durable).max(claimed);
@@ -231,7 +227,6 @@ impl<'a> Recovery<'a> {
             self.torn += bytes;
         }
         self.dropped = true;
-        self.gathered.insert_into(&self.memtable);
         Ok(())
     }
 
@@ -242,17 +237,19 @@ impl<'a> Recovery<'a> {
         else {
             return Ok(());
         };
-        if !self.gathered.has_room_for(batch) {
-            self.gathered.insert_into(&self.memtable);
-            if self.memtable.bytes() >= self.options.memtable_bytes {
-                let memtable = self.next_memtable();
-                self.full.push(Sealed { memtable, last: self.last, next_log: log });
-                if self.full.len() >= self.options.memtables {
-                    self.write_table()?;
-                }
+        if self.memtable.bytes() >= self.options.memtable_bytes && !self.memtable.is_empty() {
+            let memtable = self.next_memtable();
+            self.full.push(Sealed { memtable, last: self.last, next_log: log });
+            if self.full.len() >= self.options.memtables {
+                self.write_table()?;
             }
         }
-        self.gathered.add(first, batch, self.last);
+        let mut memtable = self.memtable.writer();
+        for (sequence, (kind, key, value)) in (first..).zip(batch.ops()) {
+            if sequence > self.last {
+                memtable.insert(key, sequence, kind, value);
+            }
+        }
         self.last = last;
         Ok(())
     }
@@ -265,7 +262,7 @@ impl<'a> Recovery<'a> {
         let path = names::table(&self.home.dir, number);
         let options = super::tables::table_options(self.options, self.version, 0);
         let mut table = TableBuilder::new(&*self.home.disk, &path, number, options)?;
-        let mut cursor = memtable.cursor();
+        let mut cursor = memtable.sorted();
         cursor.first()?;
         while let Some((internal, value)) = cursor.entry() {
             table.add(internal, value)?;

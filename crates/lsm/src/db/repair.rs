@@ -123,7 +123,7 @@ impl Salvage<'_> {
             }
         }
         logs.sort_unstable();
-        let memtable = Arc::new(Memtable::new());
+        let memtable = Arc::new(Memtable::with_room(self.options.memtable_bytes));
         let mut whole = version.is_some();
         for (at, number) in logs.iter().enumerate() {
             if whole && self.is_behind_lost_end(&logs[at..]) {

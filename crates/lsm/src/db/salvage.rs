@@ -6,11 +6,13 @@ use crate::cursor::Cursor;
 use crate::error::{Error, Result};
 use crate::key;
 use crate::memtable::Memtable;
+use crate::options::Options;
 use crate::table::{Table, TableCursor};
 
 /// What lies behind the last damage of a table. It fits in memory, since tables are small.
 pub(super) fn behind_damage(table: &Table) -> impl Cursor + Send + use<> {
-    let (mut cursor, memtable) = (table.cursor(), Arc::new(Memtable::new()));
+    let memtable = Arc::new(Memtable::with_room(Options::default().memtable_bytes));
+    let mut cursor = table.cursor();
     let mut placed = cursor.last();
     while let (Ok(()), Some((internal, value))) = (&placed, cursor.entry()) {
         let (user_key, trailer) = key::split(internal);

@@ -54,6 +54,11 @@ impl Arena {
         self.bytes + self.chunks.capacity() * size_of::<(NonNull<u8>, Layout)>()
     }
 
+    /// What it would hold with so many bytes more in it, in whole pages.
+    pub(super) fn bytes_with(&self, more: usize) -> usize {
+        self.bytes() + more.saturating_sub(self.left).next_multiple_of(SMALLEST_CHUNK)
+    }
+
     /// An uninitialised piece with this layout, aligned to a cache line at most. It overlaps no
     /// other and is valid for reads and writes as long as the arena lives, wherever that is moved.
     pub(super) fn allocate(&mut self, layout: Layout) -> NonNull<u8> {

@@ -1,5 +1,5 @@
 //! Owns a place in a memtable together with the memtable. It shows all that was there when it was
-//! placed; what is inserted later it may show or not.
+//! made; what is inserted later it may show or not.
 
 use std::sync::Arc;
 
@@ -18,8 +18,9 @@ pub(crate) struct MemtableCursor {
 }
 
 impl Memtable {
-    /// A cursor at no entry yet.
+    /// A cursor at no entry yet. It first sorts what was inserted since the last one was made.
     pub(crate) fn cursor(self: &Arc<Self>) -> MemtableCursor {
+        self.tree.catch_up(&self.last);
         MemtableCursor { memtable: Arc::clone(self), place: None }
     }
 }

@@ -257,7 +257,7 @@ impl Node<'static> {
 
 /// The first 8 bytes as a number, with zeros behind a shorter rest: where two prefixes differ, the
 /// keys differ alike.
-fn prefix(rest: &[u8]) -> u64 {
+pub(super) fn prefix(rest: &[u8]) -> u64 {
     match rest.first_chunk() {
         Some(first) => u64::from_be_bytes(*first),
         None => {

@@ -1,9 +1,10 @@
 //! Owns how an entry lies in the arena: one piece of memory, complete before anybody else can reach
-//! it, and never changed.
+//! it. Only its links to other entries change.
 
 use std::alloc::Layout;
 use std::marker::PhantomData;
 use std::ptr::{self, NonNull};
+use std::sync::atomic::{AtomicPtr, Ordering};
 
 use super::arena::Arena;
 use crate::key::{self, TRAILER};
@@ -11,18 +12,42 @@ use crate::key::{self, TRAILER};
 /// What stands in front of the bytes: user key, trailer, value.
 #[repr(C)]
 pub(super) struct Header {
+    /// The entry that was inserted before it.
+    previous: Link,
+    /// The next older version of its key.
+    older: Link,
+    /// The next key in its bucket of the index.
+    next_key: Link,
     key_len: u32,
     value_len: u32,
 }
 
-/// An entry whose arena lives at least as long as `'a`.
-#[derive(Clone, Copy)]
+/// A pointer to an entry or to none, which one thread sets while others follow it.
+#[derive(Default)]
+pub(super) struct Link(AtomicPtr<Header>);
+
+impl Link {
+    pub(super) fn get(&self) -> Option<Record<'static>> {
+        // SAFETY: `set` has stored it, with `Release`, of a complete record that lives as long.
+        #[expect(unsafe_code, reason = "records are reached through atomic pointers")]
+        unsafe {
+            Record::from_ptr(self.0.load(Ordering::Acquire))
+        }
+    }
+
+    pub(super) fn set(&self, record: Option<Record<'static>>) {
+        self.0.store(record.map_or(ptr::null_mut(), Record::as_ptr), Ordering::Release);
+    }
+}
+
+/// An entry whose arena lives at least as long as `'a`. Two are equal if they are the same one.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Record<'a> {
     header: NonNull<Header>,
     arena: PhantomData<&'a Arena>,
 }
 
-// SAFETY: it points to memory that never changes.
+// SAFETY: it points to memory that never changes, but for atomics.
 #[expect(unsafe_code, reason = "a shared reference, in essence")]
 unsafe impl Send for Record<'_> {}
 // SAFETY: as above.
@@ -42,10 +67,11 @@ impl<'a> Record<'a> {
         let layout = Layout::from_size_align(bytes, align_of::<Header>())
             .expect("both are far from the largest size");
         let header = arena.allocate(layout).cast::<Header>();
+        let (previous, older, next_key) = Default::default();
         // SAFETY: the piece is ours alone, aligned for the header, and as long as what is written
         // one behind the other: header, key, trailer, value.
         unsafe {
-            header.write(Header { key_len, value_len });
+            header.write(Header { previous, older, next_key, key_len, value_len });
             let bytes = header.add(1).cast::<u8>().as_ptr();
             ptr::copy_nonoverlapping(key.as_ptr(), bytes, key.len());
             bytes.add(key.len()).cast::<[u8; TRAILER]>().write(trailer.to_le_bytes());
@@ -66,13 +92,33 @@ impl<'a> Record<'a> {
         self.header.as_ptr()
     }
 
+    fn header(self) -> &'a Header {
+        // SAFETY: `new` wrote it, and it is only shared since; the arena lives for `'a`.
+        #[expect(unsafe_code, reason = "a shared reference, in essence")]
+        unsafe {
+            self.header.as_ref()
+        }
+    }
+
+    pub(super) fn previous(self) -> &'a Link {
+        &self.header().previous
+    }
+
+    pub(super) fn older(self) -> &'a Link {
+        &self.header().older
+    }
+
+    pub(super) fn next_key(self) -> &'a Link {
+        &self.header().next_key
+    }
+
     /// The encoded internal key and the value.
     pub(super) fn parts(self) -> (&'a [u8], &'a [u8]) {
         // SAFETY: `new` made it, so behind the header lie as many initialised bytes as it says, and
         // they never change; the arena lives for `'a`.
         #[expect(unsafe_code, reason = "key and value lie behind their lengths")]
         unsafe {
-            let Header { key_len, value_len } = self.header.read();
+            let Header { key_len, value_len, .. } = *self.header();
             let key_len = key_len as usize + TRAILER;
             let bytes = self.header.add(1).cast::<u8>().as_ptr();
             let key = std::slice::from_raw_parts(bytes, key_len);

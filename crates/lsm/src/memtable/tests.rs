@@ -31,7 +31,7 @@ fn key(style: u64, random: &mut u64) -> Vec<u8> {
     match style {
         0 => draw.to_be_bytes().to_vec(),
         1 => [b"keyspace/partition/".as_slice(), &(draw % 500).to_be_bytes()].concat(),
-        2 => vec![0; draw as usize % 40 + 1],
+        2 => vec![0; draw as usize % 80 + 1],
         3 => (0..draw % 12 + 1).map(|at| (draw >> (at * 5)) as u8 & 1).collect(),
         _ => vec![b'k', (draw % 3) as u8],
     }
@@ -39,14 +39,13 @@ fn key(style: u64, random: &mut u64) -> Vec<u8> {
 
 type Model = BTreeMap<(Vec<u8>, std::cmp::Reverse<u64>), Vec<u8>>;
 
-fn check_cursor(memtable: &Arc<Memtable>, model: &Model, random: &mut u64, style: u64, seed: u64) {
+fn check_cursor(mut cursor: impl Cursor, model: &Model, random: &mut u64, style: u64, seed: u64) {
     let flat: Vec<_> = model
         .iter()
         .map(|((key, trailer), value)| {
             ([key.as_slice(), &trailer.0.to_le_bytes()].concat(), value.as_slice())
         })
         .collect();
-    let mut cursor = memtable.cursor();
     let mut at: Option<usize>;
     for round in 0..60 / SCALE.min(20) {
         match mix(random) % 4 {
@@ -120,13 +119,15 @@ fn it_agrees_with_an_ordered_map() {
             let found =
                 memtable.get(&key, at).map(|(sequence, kind, value)| (sequence, kind as u8, value));
             assert_eq!(found, expected, "seed {seed}");
+            assert_eq!(memtable.get_recent(&key, at), memtable.get(&key, at), "seed {seed}");
         }
-        check_cursor(&memtable, &model, &mut random, style, seed);
+        check_cursor(memtable.sorted(), &model, &mut random, style, seed);
+        check_cursor(memtable.cursor(), &model, &mut random, style, seed);
     }
 }
 
 #[test]
-fn sorted_runs_go_in_as_single_entries_do() {
+fn versions_may_come_in_any_order_and_cursors_at_any_time() {
     for seed in 0..100 / SCALE {
         let style = seed % 5;
         let mut random = seed;
@@ -141,16 +142,18 @@ fn sorted_runs_go_in_as_single_entries_do() {
                 run.insert((key(style, &mut random), put), vec![sequence as u8]);
             }
             let mut writer = memtable.writer();
-            for (at, ((key, trailer), value)) in run.iter().enumerate() {
-                match at {
-                    0 => writer.insert(key, trailer.0 >> 8, Kind::Put, value),
-                    _ => writer.insert_behind(key, trailer.0 >> 8, Kind::Put, value),
-                }
+            for ((key, trailer), value) in &run {
+                writer.insert(key, trailer.0 >> 8, Kind::Put, value);
             }
+            drop(memtable.cursor());
             model.extend(run);
         }
         assert_eq!(memtable.len() as u64, sequence);
-        check_cursor(&memtable, &model, &mut random, style, seed);
+        for ((key, trailer), value) in &model {
+            let sequence = trailer.0 >> 8;
+            assert_eq!(memtable.get(key, sequence), Some((sequence, Kind::Put, &value[..])));
+        }
+        check_cursor(memtable.cursor(), &model, &mut random, style, seed);
     }
 }
 
@@ -174,14 +177,19 @@ fn ascending_and_descending_loads_come_out_in_order() {
 }
 
 #[test]
-fn an_ascending_load_fills_its_nodes() {
+fn a_tree_takes_what_is_counted_for_it_and_less_in_an_ascending_load() {
     let (ascending, random) = (Memtable::new(), Memtable::new());
     let mut state = 1;
     for at in 0..100_000 / SCALE {
         ascending.insert(&at.to_be_bytes(), at + 1, Kind::Put, b"");
         random.insert(&mix(&mut state).to_be_bytes(), at + 1, Kind::Put, b"");
+        ascending.tree.catch_up(&ascending.last);
+        random.tree.catch_up(&random.last);
     }
+    let counted = random.len() * tree::BYTES_PER_ENTRY;
+    let (ascending, random) = (ascending.tree, random.tree);
     if !cfg!(miri) {
+        assert!(random.bytes().abs_diff(counted) < counted / 10, "{}", random.bytes());
         assert!(
             ascending.bytes() < random.bytes() * 9 / 10,
             "{} and {}",
@@ -232,8 +240,8 @@ fn a_second_writer_is_a_bug() {
     memtable.insert(b"key", 1, Kind::Put, b"value");
 }
 
-/// Whatever was inserted before a reader looks is there, whole and in order, while the writer
-/// splits nodes under it.
+/// Whatever was inserted before a reader looks is there, whole and in order, while others
+/// split nodes under it.
 #[test]
 fn readers_see_all_that_was_published_while_the_writer_writes() {
     let total = 200_000 / (SCALE * 4).max(1);
@@ -301,8 +309,10 @@ fn a_read_finds_what_was_published_while_nodes_split() {
                         let visible = published.load(Ordering::Acquire);
                         if visible > 0 {
                             let at = mix(&mut random) % visible + 1;
+                            let key = &key_of(at);
+                            let found = memtable.tree.find(Target { key, trailer: u64::MAX });
                             assert!(
-                                memtable.get(&key_of(at), visible).is_some(),
+                                found.is_some_and(|found| found.key().0 == key),
                                 "{at} of {visible} was missed"
                             );
                         }
@@ -315,12 +325,52 @@ fn a_read_finds_what_was_published_while_nodes_split() {
             .collect();
         for at in 1..=total {
             memtable.insert(&key_of(at), at, Kind::Put, b"");
+            memtable.tree.catch_up(&memtable.last);
             published.store(at, Ordering::Release);
         }
         for reader in readers {
             reader.join().unwrap();
         }
     }
+}
+
+/// Keys share buckets, so readers pass records whose place a newer one is taking.
+#[test]
+fn a_read_finds_its_version_while_the_keys_of_its_bucket_are_overwritten() {
+    const KEYS: u64 = 100;
+    let (memtable, published) = (Memtable::with_room(0), AtomicU64::new(0));
+    let total = 300_000 / SCALE;
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for at in 1..=total {
+                memtable.insert(&[(at % KEYS) as u8], at, Kind::Put, b"");
+                published.store(at, Ordering::Release);
+            }
+        });
+        let mut visible = 0;
+        while visible < total {
+            visible = published.load(Ordering::Acquire);
+            for at in (1..=visible).rev().take(KEYS as usize) {
+                assert_eq!(memtable.get(&[(at % KEYS) as u8], visible).map(|it| it.0), Some(at));
+            }
+        }
+    });
+}
+
+#[test]
+fn writes_flushes_and_reads_of_recent_versions_leave_the_tree_alone() {
+    let memtable = Memtable::new();
+    let empty = memtable.tree.bytes();
+    for sequence in 1..=1000 {
+        memtable.insert(b"key", sequence, Kind::Put, b"");
+    }
+    let recent = 1000 - MOST_PASSED as u64;
+    assert_eq!(memtable.get(b"key", recent).unwrap().0, recent);
+    assert_eq!(memtable.get_recent(b"key", 1).unwrap().0, 1);
+    assert_eq!(memtable.sorted().records().count(), 1000);
+    assert_eq!(memtable.tree.bytes(), empty);
+    assert_eq!(memtable.get(b"key", recent - 1).unwrap().0, recent - 1);
+    assert!(memtable.tree.bytes() > empty);
 }
 
 /// Walks some way in one direction: keys in order, values whole, and none published missing.
@@ -379,7 +429,7 @@ fn memtable_speed() {
         let (mut first, mut second) = (at, !at);
         [mix(&mut first).to_be_bytes(), mix(&mut second).to_be_bytes()].concat()
     };
-    let memtable = Arc::new(Memtable::new());
+    let memtable = Arc::new(Memtable::with_room(64 << 20));
     let start = cpu_time();
     let mut count = 0;
     while memtable.bytes() < 64 << 20 {
@@ -395,7 +445,12 @@ fn memtable_speed() {
     }
     let got = cpu_time() - start;
     let start = cpu_time();
+    std::hint::black_box(memtable.sorted());
+    let sorted = cpu_time() - start;
+    let start = cpu_time();
     let mut cursor = memtable.cursor();
+    let caught_up = cpu_time() - start;
+    let start = cpu_time();
     cursor.first().unwrap();
     let mut sum = 0;
     while let Some((_, value)) = cursor.entry() {
@@ -407,9 +462,11 @@ fn memtable_speed() {
     let each = |time: u64| time as f64 / count as f64;
     println!("{count} entries, {:.1} bytes each", memtable.bytes() as f64 / count as f64);
     println!(
-        "insert {:.0} ns, get {:.0} ns, next {:.1} ns",
+        "insert {:.0} ns, get {:.0} ns, sort {:.0} ns, into the tree {:.0} ns, next {:.1} ns",
         each(inserted),
         each(got),
+        each(sorted),
+        each(caught_up),
         each(scanned)
     );
 }

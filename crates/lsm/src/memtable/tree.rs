@@ -1,6 +1,6 @@
-//! Owns the sorted entries of a memtable: a B+ tree in an arena, for one writer and any number of
-//! readers, who take no lock and wait for nobody. Nothing is ever removed or overwritten;
-//! everything goes at once with the tree. It knows order, not visibility.
+//! Owns the order of a memtable's entries: a B+ tree in an arena. Whoever needs newer entries than
+//! it has puts them in, one such writer at a time; readers take no lock. Nothing is ever removed or
+//! overwritten; everything goes at once with the tree. It knows order, not visibility.
 //!
 //! A cache miss is what costs time here, and a search in a skip list has one per step, some 18 of
 //! them. A tree of small nodes that hold short prefixes has one for the leaf and one for the entry;
@@ -15,21 +15,23 @@
 //! right half in the new node; a reader that has chosen by the parent's old order and then meets
 //! the new left child notices that the order has changed, and chooses again. Whoever is in the old
 //! node already goes on there: it holds all that was there when the reader came. Nodes left behind
-//! in this way stay in the arena. A random load leaves as many behind as it goes on to use, some 25
-//! bytes per entry of each.
+//! in this way stay in the arena. A random load leaves as many behind as it goes on to use.
 
 use std::alloc::Layout;
-use std::sync::atomic::{AtomicPtr, Ordering};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicPtr, AtomicUsize, Ordering};
 
 use super::arena::Arena;
-use super::index::Index;
 use super::node::{Item, Node, Order, SLOTS, Target};
-use super::record::Record;
+use super::record::{Link, Record};
+use super::sorted::Sorted;
 
 /// More levels than there is memory for: a node is split after it has taken in 7 at least, so each
 /// level takes 7 times as many entries as the one below.
 const LEVELS: usize = 16;
+
+/// What nodes take for each entry of a random load, those left behind among them.
+pub(super) const BYTES_PER_ENTRY: usize = 56;
 
 /// An entry's place.
 #[derive(Clone, Copy)]
@@ -64,7 +66,9 @@ pub(super) struct Tree {
     /// `'static` stands for the life of the arena, which is the tree's: nothing is handed out for
     /// longer than a borrow of it.
     root: AtomicPtr<Node<'static>>,
-    index: Index,
+    /// It has all entries that were inserted up to this one.
+    complete_to: Link,
+    grown: AtomicUsize,
     writer: Mutex<Writer>,
 }
 
@@ -74,15 +78,12 @@ struct Writer {
     last: Option<Last>,
 }
 
-/// The last insertion. In an ascending load the next one belongs right behind it and is not
-/// searched for.
+/// The last insertion. The next one often belongs into the same leaf.
 #[derive(Clone, Copy)]
 struct Last {
     record: Record<'static>,
     /// Where it is, unless it has split nodes.
     spot: Option<Spot>,
-    /// Whether it came right behind the one before.
-    ascending: bool,
 }
 
 /// The place of an insertion.
@@ -97,37 +98,41 @@ struct Spot {
 /// chosen.
 type Path = [Option<(&'static Node<'static>, usize)>; LEVELS];
 
-/// The right to insert: one at a time.
-pub(super) struct Insert<'a> {
-    root: &'a AtomicPtr<Node<'static>>,
-    index: &'a Index,
-    writer: MutexGuard<'a, Writer>,
-}
-
 impl Tree {
     /// A tree that is expected to take so many bytes.
     pub(super) fn new(room: usize) -> Self {
         let mut arena = Arena::new(room);
         let root = allocate(&mut arena, Node::new(0, &[], None, None));
         let root = AtomicPtr::new(std::ptr::from_ref(root).cast_mut());
-        Self { root, index: Index::new(room), writer: Mutex::new(Writer { arena, last: None }) }
-    }
-
-    /// Takes the right to insert.
-    ///
-    /// # Panics
-    /// If another has it: callers take turns. (The lock makes that certain, it is not for waiting.)
-    pub(super) fn insert(&self) -> Insert<'_> {
-        Insert {
-            root: &self.root,
-            index: &self.index,
-            writer: self.writer.try_lock().expect("a memtable has one writer at a time"),
+        Self {
+            root,
+            complete_to: Link::default(),
+            grown: AtomicUsize::new(0),
+            writer: Mutex::new(Writer { arena, last: None }),
         }
     }
 
-    /// The newest version of a key, visible or not.
-    pub(super) fn newest(&self, key: &[u8]) -> Option<Record<'_>> {
-        self.index.newest(key)
+    /// Puts in what it lacks of the entries up to the one that was inserted last. They are sorted
+    /// first: going through a tree from one end to the other costs a few cache misses for each
+    /// leaf, going through it at random for each entry.
+    pub(super) fn catch_up(&self, last: &Link) {
+        if last.get() == self.complete_to.get() {
+            return;
+        }
+        let mut writer = self.writer.lock().expect("nobody has left a tree half changed");
+        // Under the lock, so that it is not before what another has put in meanwhile.
+        let last = last.get();
+        let before = writer.arena.bytes();
+        for record in Sorted::between(self.complete_to.get(), last).records() {
+            writer.insert(&self.root, record);
+        }
+        self.grown.fetch_add(writer.arena.bytes() - before, Ordering::Relaxed);
+        self.complete_to.set(last);
+    }
+
+    /// How many bytes of the system's memory it holds more than an empty one.
+    pub(super) fn bytes(&self) -> usize {
+        self.grown.load(Ordering::Relaxed)
     }
 
     pub(super) fn first(&self) -> Option<Place<'_>> {
@@ -215,44 +220,18 @@ impl Tree {
     }
 }
 
-impl Insert<'_> {
-    /// Puts an entry in, in O(log n).
-    pub(super) fn entry(&mut self, key: &[u8], trailer: u64, value: &[u8]) {
+impl Writer {
+    /// Puts an entry in, in O(log n), and in O(1) if it is not far behind the last one.
+    fn insert(&mut self, root: &AtomicPtr<Node<'static>>, record: Record<'static>) {
+        let Self { arena, last } = self;
+        let (key, trailer) = record.key();
         let target = Target { key, trailer };
-        let last = self.writer.last;
-        let expected = last
-            .filter(|last| last.ascending)
-            .and_then(|last| last.spot)
-            .and_then(|spot| spot.behind(target));
-        self.put(expected.unwrap_or_else(|| Spot::find(self.root, target)), target, value);
-    }
-
-    /// Puts an entry in that is behind the last one. If not far behind, it is in the same leaf.
-    pub(super) fn entry_behind(&mut self, key: &[u8], trailer: u64, value: &[u8]) {
-        let target = Target { key, trailer };
-        let last = self.writer.last;
-        debug_assert!(
-            last.is_none_or(|last| target.is_behind(last.record)),
-            "entries come in ascending order"
-        );
-        let near = last.and_then(|last| last.spot).and_then(|spot| spot.in_leaf(target));
-        self.put(near.unwrap_or_else(|| Spot::find(self.root, target)), target, value);
-    }
-
-    fn put(&mut self, spot: Spot, Target { key, trailer }: Target<'_>, value: &[u8]) {
+        let before = last.as_ref().filter(|last| target.is_behind(last.record));
+        let near = before.and_then(|last| last.spot?.in_leaf(target));
+        let spot = near.unwrap_or_else(|| Spot::find(root, target));
+        let ascending = before.is_some_and(|last| spot.is_behind(last.record));
+        *last = Some(Last { record, spot: Some(spot) });
         let Spot { path, leaf, position } = spot;
-        let Writer { arena, last } = &mut *self.writer;
-        let ascending = last.is_some_and(|last| spot.is_behind(last.record));
-
-        // SAFETY: the record lies in the tree's own arena and is used as long as that only, by the
-        // tree's own index, too.
-        #[expect(unsafe_code, reason = "the tree borrows from its own arena")]
-        let record = unsafe {
-            let record = Record::new(arena, key, trailer, value);
-            self.index.add(arena, record);
-            record
-        };
-        *last = Some(Last { record, spot: Some(spot), ascending });
         let (mut node, mut position, mut item, mut left) =
             (leaf, position, Item::Record(record), None);
         loop {
@@ -263,21 +242,16 @@ impl Insert<'_> {
                 }
                 return;
             }
-            *last = Some(Last { record, spot: None, ascending });
+            *last = Some(Last { record, spot: None });
             let (new_left, right) = split(arena, node, left, position, item, ascending);
             let Some((parent, child)) = path[node.level() as usize + 1] else {
                 let items = [Item::Child(new_left), Item::Child(right)];
-                let root = allocate(arena, Node::new(node.level() + 1, &items, None, None));
-                self.root.store(std::ptr::from_ref(root).cast_mut(), Ordering::Release);
+                let top = allocate(arena, Node::new(node.level() + 1, &items, None, None));
+                root.store(std::ptr::from_ref(top).cast_mut(), Ordering::Release);
                 return;
             };
             (node, position, item, left) = (parent, child + 1, Item::Child(right), Some(new_left));
         }
-    }
-
-    /// What the tree holds of the system's memory, in bytes.
-    pub(super) fn bytes(&self) -> usize {
-        self.writer.arena.bytes() + self.index.bytes()
     }
 }
 
@@ -297,17 +271,10 @@ impl Spot {
         }
         let spot = Self { path, leaf, position: leaf.before(leaf.order(), target) };
         debug_assert!(
-            spot.at(0).is_none_or(|next| target.is_before(next)),
+            spot.entry().is_none_or(|next| target.is_before(next)),
             "an internal key is inserted once"
         );
         spot
-    }
-
-    /// The spot behind this one, if a new entry belongs there.
-    fn behind(self, target: Target<'_>) -> Option<Self> {
-        let fits = self.at(0).is_some_and(|here| target.is_behind(here))
-            && self.at(1).is_none_or(|next| target.is_before(next));
-        fits.then_some(Self { position: self.position + 1, ..self })
     }
 
     /// The spot of something behind this one, if that belongs into the same leaf.
@@ -325,12 +292,12 @@ impl Spot {
             .position
             .checked_sub(1)
             .map(|before| self.leaf.item(self.leaf.order(), before).low());
-        before.flatten().is_some_and(|before| before.as_ptr() == record.as_ptr())
+        before.flatten() == Some(record)
     }
 
-    /// The entry that is now so many positions further.
-    fn at(self, further: usize) -> Option<Record<'static>> {
-        let (order, position) = (self.leaf.order(), self.position + further);
+    /// The entry that is here now.
+    fn entry(self) -> Option<Record<'static>> {
+        let (order, position) = (self.leaf.order(), self.position);
         if position < order.count() {
             self.leaf.item(order, position).low()
         } else {

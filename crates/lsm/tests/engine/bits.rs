@@ -222,3 +222,22 @@ fn whatever_is_in_the_lock_file_matters_to_nobody() {
     lock.write_all_at(&[&[0x5a; 1000]], 0).unwrap();
     assert_eq!(everything(&open(&disk, Path::new(DIR)).unwrap()).ok(), states.last().cloned());
 }
+
+#[test]
+fn a_log_whose_only_frame_is_damaged_is_named_and_not_the_one_before() {
+    let (disk, dir) = (SimDisk::new(1), Path::new(DIR));
+    let options = options().memtables(8).durability(Durability::Never);
+    let db = Db::open_on(disk.clone(), dir, options, Runner::Manual).unwrap();
+    // Each fills a memtable.
+    for key in ["a", "b", "c"] {
+        db.put(key, [7; 6 << 10]).unwrap();
+    }
+    db.close().unwrap();
+    let mut logs = files(&disk, dir);
+    logs.retain(|path| path.extension().is_some_and(|it| it == "log"));
+    logs.sort();
+    let disk = disk.crash(0);
+    disk.flip_bit(&logs[1], 40, 1).unwrap();
+    let Err(Error::Corruption { file, offset, .. }) = open(&disk, dir) else { panic!("unnoticed") };
+    assert_eq!((&file, offset), (&logs[1], 40));
+}

@@ -157,6 +157,7 @@ fn files(disk: &SimDisk) -> Vec<(PathBuf, u64)> {
         .collect()
 }
 
+/// So a closed database has no table that compaction has replaced, either.
 #[test]
 fn a_missing_file_is_noticed() {
     let disk = SimDisk::new(9);

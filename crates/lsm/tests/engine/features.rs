@@ -336,16 +336,20 @@ fn an_ingestion_that_is_given_up_leaves_nothing_behind() {
 
 #[test]
 fn deletions_give_back_their_room_by_themselves() {
-    let (_, db) = db();
-    let bytes = || (0..7).map(|level| db.metrics().levels[level].bytes).sum::<u64>();
-    put_many(&db, "a", 2000, &"v".repeat(100));
-    db.flush().unwrap();
-    while db.run_one() {}
-    let before = bytes();
-    (0..2000).for_each(|at| db.delete(format!("a{at:04}")).unwrap());
-    db.flush().unwrap();
-    while db.run_one() {}
-    assert!(bytes() < before / 20, "{before} bytes became {}", bytes());
+    // Each leaves the levels in another shape.
+    for kib in 8..=40 {
+        let options = tiny().memtable_bytes(kib << 10);
+        let db = Db::open_on(SimDisk::new(1), Path::new("db"), options, Runner::Manual).unwrap();
+        let bytes = || (0..7).map(|level| db.metrics().levels[level].bytes).sum::<u64>();
+        put_many(&db, "a", 2000, &"v".repeat(100));
+        db.flush().unwrap();
+        while db.run_one() {}
+        let before = bytes();
+        (0..2000).for_each(|at| db.delete(format!("a{at:04}")).unwrap());
+        db.flush().unwrap();
+        while db.run_one() {}
+        assert!(bytes() < before / 20, "{kib} KiB: {before} bytes became {}", bytes());
+    }
 }
 
 #[test]

@@ -36,10 +36,16 @@ fn a_node_fetches_nothing_of_a_partition_that_it_has_handed_on() {
     assert_clean(&run(config(98_000_384)));
 }
 
+/// In this run nodes of both data centres come and go at the same time.
+#[test]
+fn a_write_to_each_data_centre_leaves_none_out_while_partitions_move() {
+    assert_clean(&run(SimConfig { keys: 23, clients: 14, ..config(97_000_336) }));
+}
+
 /// In this run the only replica of a data centre is declared lost while it runs behind a cut.
 #[test]
 fn a_node_that_is_given_up_alive_answers_reads_of_one_replica_with_old_values() {
-    let report = run(config(97_000_336));
+    let report = run(SimConfig { keys: 12, clients: 9, ..config(97_000_336) });
     assert_clean(&report);
     let stale = kvorum_history::causality::anomalies(&report.history, |_| true, 0);
     let is_behind_the_cut = |read: usize| [0, 1, 5].contains(&report.asked[read]);
