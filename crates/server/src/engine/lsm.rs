@@ -41,6 +41,7 @@ use crate::memory::Shares;
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 /// Keys and values are accompanied by their kind and lengths.
 const OPERATION_BYTES: usize = 11;
+const BLOCK_BYTES: u64 = 4 << 10;
 /// What the caches lack is read at once if the system has it in memory. One in so many of these
 /// reads goes to another thread all the same, and fills the caches: so what is read often gets in
 /// soon, and little is pushed out for what is read once.
@@ -52,7 +53,7 @@ pub struct LsmEngine {
     durability: kvorum_lsm::Durability,
     hot: Arc<HotRecords>,
     /// Reads that no cache could answer, and how many of the first ones all fill the caches: as
-    /// many as these have room for.
+    /// many as these have room for. What scans and compactions have put in counts as read.
     misses: AtomicU64,
     first_fills: u64,
     reports: Arc<Reports>,
@@ -169,7 +170,8 @@ impl LsmEngine {
             },
             hot: Arc::new(HotRecords::new(memory.records)),
             misses: AtomicU64::new(0),
-            first_fills: memory.blocks / options(&memory).block_bytes as u64,
+            // The rest is for filters and indexes, or fills up unevenly.
+            first_fills: memory.blocks / 4 * 3 / BLOCK_BYTES,
             reports,
         })
     }
@@ -183,6 +185,7 @@ fn options(memory: &Shares) -> Options {
     Options::default()
         .memtable_bytes(memtable_bytes as usize)
         .memtables(memory.memtable_count())
+        .block_bytes(BLOCK_BYTES as usize)
         .cache_bytes(memory.blocks as usize)
         .compression(Compression::Lz4)
         .bottom_compression(Compression::Lz4)
@@ -216,6 +219,9 @@ impl Engine for LsmEngine {
     }
 
     fn get(&self, key: &StoredKey) -> Result<Option<Record>, StoreError> {
+        if self.misses.load(Ordering::Relaxed) < self.first_fills {
+            self.misses.fetch_max(self.db.cache_bytes() / BLOCK_BYTES, Ordering::Relaxed);
+        }
         self.hot.fill(key, || {
             let value = self.db.get(key.as_bytes()).map_err(|error| self.reports.error(&error))?;
             value.map(|value| record(key.as_bytes(), value)).transpose()

@@ -163,6 +163,24 @@ fn what_the_system_has_in_memory_is_read_at_once_and_now_and_then_left_to_fill_t
     assert_eq!(hits(), 2 * MISSES_PER_FILL);
 }
 
+#[test]
+fn a_cache_that_scans_have_filled_is_not_filled_once_more() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, journal) = open(directory.path());
+    let stored = record(1, &[7; BLOCK_BYTES as usize], None);
+    let pair = |number: u64| (key(&number.to_string()), stored.clone());
+    submit(&engine, 1, (0..2 * engine.first_fills).map(pair).collect());
+    journal.wait(1);
+    engine.db.flush().unwrap();
+    let is_filling = || {
+        engine.get(&key("0")).unwrap();
+        engine.misses.load(Ordering::Relaxed) < engine.first_fills
+    };
+    assert!(is_filling());
+    assert_eq!(engine.db.range::<[u8]>(..).count() as u64, 2 * engine.first_fills);
+    assert!(!is_filling());
+}
+
 /// A writer, readers of both kinds, flushes and compactions on one key: nobody who begins after a
 /// version was reported durable sees an older one.
 #[test]
