@@ -39,26 +39,31 @@ impl Draft {
     }
 
     /// Who comes next, and who goes. A step that is under way goes on if it still leads there.
-    fn next_step<'a>(
+    fn next_step(
         &self,
         removed: &BTreeSet<NodeId>,
-        centre: impl Fn(&NodeId) -> Option<&'a str>,
+        members: &BTreeMap<NodeId, &LayoutMember>,
     ) -> (Option<NodeId>, Option<NodeId>) {
+        let centre = |node: &NodeId| members.get(node).map(|member| &member.dc);
+        let rack = |node: &NodeId| members.get(node).map(|member| &member.rack);
+        let distance = |node: &NodeId, other: Option<NodeId>| {
+            other.map(|other| (centre(node) != centre(&other), rack(node) != rack(&other)))
+        };
         let come = self.wanted.iter().copied().filter(|node| !self.holders.contains(node));
         let go = self.holders.iter().copied().filter(|node| !self.wanted.contains(node));
         // Who is lost is replaced first.
-        let lost_in = go.clone().find(|node| removed.contains(node)).and_then(|node| centre(&node));
-        let newcomer =
-            come.min_by_key(|node| (Some(*node) != self.newcomer, centre(node) != lost_in));
+        let lost = go.clone().find(|node| removed.contains(node));
+        let newcomer = come.min_by_key(|node| (Some(*node) != self.newcomer, distance(node, lost)));
         // No data centre gives up a place that it is to have in the end.
         let is_spare = |node: &NodeId| {
             let is_there = |other: &&NodeId| centre(other) == centre(node);
             let places = self.holders.iter().chain(&newcomer).filter(is_there).count();
             places > self.wanted.iter().filter(is_there).count()
         };
-        let leaver = go
-            .filter(is_spare)
-            .min_by_key(|node| (!removed.contains(node), Some(*node) != self.leaver));
+        // The nearest one goes, so that replicas stay spread over racks.
+        let leaver = go.filter(is_spare).min_by_key(|node| {
+            (!removed.contains(node), distance(node, newcomer), Some(*node) != self.leaver)
+        });
         // There is room for the newcomer beside the others.
         let grows = newcomer.is_some() && self.holders.len() < self.wanted.len();
         (newcomer, leaver.filter(|_| !grows))
@@ -164,11 +169,11 @@ impl Parts {
     /// good come first.
     pub(super) fn go_on(&mut self, now: RowVersion) {
         let removed = &self.removed;
-        let centres: BTreeMap<_, _> = self.members.iter().map(|it| (it.id, &*it.dc)).collect();
+        let members = self.members.iter().map(|member| (member.id, member)).collect();
         let mut busy: BTreeMap<NodeId, usize> = BTreeMap::new();
         let mut next = Vec::new();
         for (place, draft) in self.drafts.iter_mut().enumerate() {
-            let step = draft.next_step(removed, |node| centres.get(node).copied());
+            let step = draft.next_step(removed, &members);
             if step != (draft.newcomer, draft.leaver) {
                 let has_lost = draft.holders.iter().any(|holder| removed.contains(holder));
                 next.push((!has_lost, place, step));

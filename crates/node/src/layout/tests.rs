@@ -279,3 +279,21 @@ fn each_data_centre_keeps_its_replicas_while_nodes_of_several_come_and_go() {
         assert!(!steps.layout.is_moving());
     }
 }
+
+#[test]
+fn replicas_stay_in_three_racks_while_nodes_come_to_all_of_them() {
+    let member = |id| LayoutMember { rack: format!("rack{}", id % 3).into(), ..member(id) };
+    let (partitions, replication) = (Partitions::new(64).unwrap(), Replication::PerCentre(3));
+    let layout = Layout::found(partitions, &replication, (1..=3).map(member).collect());
+    let mut steps = Steps { layout: layout.unwrap(), now: 1 };
+    steps.change(LayoutChange::Add((4..=6).map(member).collect()));
+    for node in (4..=6).cycle().take(30) {
+        steps.fills(node);
+        let rack = |it: &MemberIndex| &steps.layout.members()[usize::from(*it)].rack;
+        for partition in partitions.iter() {
+            let racks: BTreeSet<_> = steps.layout.holders(partition).iter().map(rack).collect();
+            assert_eq!(racks.len(), 3, "{partition:?}");
+        }
+    }
+    assert!(!steps.layout.is_moving());
+}
