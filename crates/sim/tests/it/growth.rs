@@ -82,7 +82,8 @@ fn stale_reads_of_one(config: SimConfig) -> SimConfig {
 
 #[test]
 fn replicas_that_answer_under_any_row_are_found_out() {
-    let found = is_found_out(40, &["durability", "quorum", "causality"], |config| {
+    // About one seed in thirty shows it.
+    let found = is_found_out(200, &["durability", "quorum", "causality"], |config| {
         lie(Sabotage::RowsIgnored)(stale_reads_of_one(config))
     });
     assert_clean(&run(SimConfig { sabotage: None, ..found.config }));
