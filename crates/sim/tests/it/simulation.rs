@@ -287,14 +287,14 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn seeds_100_to_225_keep_every_promise() {
-        all_are_clean(100..225);
+    fn seeds_100_to_250_keep_every_promise() {
+        all_are_clean(100..250);
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn seeds_225_to_350_keep_every_promise() {
-        all_are_clean(225..350);
+    fn seeds_250_to_400_keep_every_promise() {
+        all_are_clean(250..400);
     }
 
     #[test]
