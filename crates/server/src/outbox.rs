@@ -1,7 +1,7 @@
 //! An outbox: what waits to leave on one stream. The stream *is* the outbox: when the transport
 //! polls it, everything queued leaves as one message, so the cost per frame falls as load rises.
 
-use std::collections::VecDeque;
+use std::collections::vec_deque::{Drain, VecDeque};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
@@ -45,6 +45,38 @@ struct Queued<F> {
     frame: F,
 }
 
+/// The frames of one message, as they leave an outbox.
+pub(crate) struct Leaving<'a, F>(Drain<'a, Queued<F>>);
+
+impl<F> Iterator for Leaving<'_, F> {
+    type Item = F;
+
+    fn next(&mut self) -> Option<F> {
+        self.0.next().map(|queued| queued.frame)
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.0.size_hint()
+    }
+}
+
+impl<F> ExactSizeIterator for Leaving<'_, F> {}
+
+impl<F> State<F> {
+    /// Takes up to a message's worth.
+    fn take(&mut self) -> Leaving<'_, F> {
+        let (mut count, mut bytes) = (0, 0);
+        for Queued { weight, .. } in &self.frames {
+            if bytes > 0 && bytes + weight > MESSAGE_BYTES {
+                break;
+            }
+            (count, bytes) = (count + 1, bytes + weight);
+        }
+        self.bytes -= bytes;
+        Leaving(self.frames.drain(..count))
+    }
+}
+
 impl<F> Outbox<F> {
     pub(crate) fn new(limit_bytes: usize) -> Arc<Self> {
         Self::with_waiting(limit_bytes, |_| false)
@@ -69,45 +101,20 @@ impl<F> Outbox<F> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues frames; hands back those that found no room. One frame always fits into an empty
-    /// outbox.
-    pub(crate) fn push(&self, frames: impl IntoIterator<Item = (usize, F)>) -> Vec<F> {
-        let mut refused = Vec::new();
+    /// Queues a frame; says whether there was room. One always fits into an empty outbox.
+    pub(crate) fn push(&self, weight: usize, frame: F) -> bool {
         let mut state = self.state();
-        for (weight, frame) in frames {
-            let is_taken = state.open || (self.may_wait)(&frame);
-            if is_taken && (state.bytes == 0 || state.bytes + weight <= self.limit_bytes) {
-                let closings = state.closings;
-                state.bytes += weight;
-                state.frames.push_back(Queued { weight, closings, frame });
-            } else {
-                refused.push(frame);
-            }
+        let has_room = state.bytes == 0 || state.bytes + weight <= self.limit_bytes;
+        if !has_room || !state.open && !(self.may_wait)(&frame) {
+            return false;
         }
-        let waker = if state.frames.is_empty() { None } else { state.waker.take() };
+        let closings = state.closings;
+        state.bytes += weight;
+        state.frames.push_back(Queued { weight, closings, frame });
+        let waker = state.waker.take();
         drop(state);
-        if let Some(waker) = waker {
-            waker.wake();
-        }
-        refused
-    }
-
-    /// Takes up to a message's worth.
-    fn take_from(state: &mut State<F>) -> Vec<F> {
-        let mut taken = Vec::with_capacity(state.frames.len().min(1024));
-        let mut bytes = 0;
-        while let Some(Queued { weight, frame, .. }) =
-            state.frames.pop_front_if(|next| bytes == 0 || bytes + next.weight <= MESSAGE_BYTES)
-        {
-            bytes += weight;
-            state.bytes -= weight;
-            taken.push(frame);
-        }
-        if state.frames.is_empty() {
-            // Back to its start, which the processor's cache still holds.
-            state.frames.clear();
-        }
-        taken
+        waker.into_iter().for_each(Waker::wake);
+        true
     }
 
     /// Takes what is queued, or remembers whom to wake.
@@ -117,7 +124,7 @@ impl<F> Outbox<F> {
             state.waker = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        Poll::Ready(Self::take_from(&mut state))
+        Poll::Ready(state.take().collect())
     }
 
     /// Has the stream look around though nothing was pushed.
@@ -156,7 +163,10 @@ impl<F> Outbox<F> {
 
     /// The stream of a new connection, which waits until it is accepted; streams of earlier ones
     /// end.
-    pub(crate) fn stream<M, W: Fn(Vec<F>) -> M>(self: &Arc<Self>, wrap: W) -> OutboxStream<F, W> {
+    pub(crate) fn stream<M, W>(self: &Arc<Self>, wrap: W) -> OutboxStream<F, W>
+    where
+        W: Fn(Leaving<'_, F>) -> M,
+    {
         let mut state = self.state();
         state.stream += 1;
         state.accepted = false;
@@ -179,7 +189,7 @@ pub(crate) struct OutboxStream<F, W> {
     wrap: W,
 }
 
-impl<F, M, W: Fn(Vec<F>) -> M + Unpin> Stream for OutboxStream<F, W> {
+impl<F, M, W: Fn(Leaving<'_, F>) -> M + Unpin> Stream for OutboxStream<F, W> {
     type Item = M;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<M>> {
@@ -188,15 +198,12 @@ impl<F, M, W: Fn(Vec<F>) -> M + Unpin> Stream for OutboxStream<F, W> {
         if state.stream != this.number {
             return Poll::Ready(None);
         }
-        if !state.accepted {
+        if !state.accepted || this.has_greeted && state.frames.is_empty() {
             state.waker = Some(cx.waker().clone());
             return Poll::Pending;
         }
-        if !std::mem::replace(&mut this.has_greeted, true) {
-            return Poll::Ready(Some((this.wrap)(Outbox::take_from(&mut state))));
-        }
-        drop(state);
-        this.outbox.poll_take(cx).map(|frames| Some((this.wrap)(frames)))
+        this.has_greeted = true;
+        Poll::Ready(Some((this.wrap)(state.take())))
     }
 }
 
@@ -215,25 +222,31 @@ mod tests {
         }
     }
 
+    /// Pushes each, and gives those that were refused.
+    fn push<const N: usize>(outbox: &Outbox<char>, frames: [(usize, char); N]) -> Vec<char> {
+        let refused = frames.into_iter().filter(|(weight, frame)| !outbox.push(*weight, *frame));
+        refused.map(|(_, frame)| frame).collect()
+    }
+
     #[test]
     fn everything_queued_leaves_as_one_message_up_to_its_limit() {
         let outbox = Outbox::new(usize::MAX);
-        assert!(outbox.push([(10, 'a'), (10, 'b'), (MESSAGE_BYTES, 'c')]).is_empty());
-        let take = || Outbox::take_from(&mut outbox.state());
+        assert!(push(&outbox, [(10, 'a'), (10, 'b'), (MESSAGE_BYTES, 'c')]).is_empty());
+        let take = || outbox.state().take().collect::<Vec<_>>();
         assert_eq!(take(), ['a', 'b']);
         assert_eq!(take(), ['c'], "a frame larger than a message leaves alone");
         assert_eq!(outbox.bytes(), 0);
     }
 
     #[test]
-    fn what_finds_no_room_is_handed_back() {
+    fn what_finds_no_room_is_refused() {
         let outbox = Outbox::new(100);
-        assert_eq!(outbox.push([(60, 'a'), (60, 'b'), (40, 'c')]), ['b']);
+        assert_eq!(push(&outbox, [(60, 'a'), (60, 'b'), (40, 'c')]), ['b']);
         assert_eq!(outbox.close(), ['a', 'c']);
-        assert_eq!(outbox.push([(1, 'd')]), ['d'], "a closed outbox takes nothing");
+        assert_eq!(push(&outbox, [(1, 'd')]), ['d'], "a closed outbox takes nothing");
         outbox.open();
         assert!(
-            outbox.push([(1000, 'e')]).is_empty(),
+            push(&outbox, [(1000, 'e')]).is_empty(),
             "an empty outbox takes one frame of any size"
         );
     }
@@ -244,7 +257,7 @@ mod tests {
         let counter = Arc::new(Counter(Mutex::new(0)));
         let waker = Waker::from(Arc::clone(&counter));
         let mut cx = Context::from_waker(&waker);
-        let mut first = outbox.stream(|frames| frames);
+        let mut first = outbox.stream(|frames| frames.collect::<Vec<_>>());
         outbox.accept();
         assert_eq!(
             Pin::new(&mut first).poll_next(&mut cx),
@@ -252,10 +265,10 @@ mod tests {
             "the greeting"
         );
         assert_eq!(Pin::new(&mut first).poll_next(&mut cx), Poll::Pending);
-        outbox.push([(1, 'a')]);
-        outbox.push([(1, 'b')]);
+        push(&outbox, [(1, 'a')]);
+        push(&outbox, [(1, 'b')]);
         assert_eq!(*counter.0.lock().unwrap(), 1);
-        let mut second = outbox.stream(|frames| frames);
+        let mut second = outbox.stream(|frames| frames.collect::<Vec<_>>());
         assert_eq!(Pin::new(&mut first).poll_next(&mut cx), Poll::Ready(None));
         assert_eq!(Pin::new(&mut second).poll_next(&mut cx), Poll::Pending, "nobody listens yet");
         outbox.accept();
@@ -266,15 +279,15 @@ mod tests {
     #[test]
     fn what_may_wait_is_held_for_two_attempts_and_no_longer() {
         let outbox = Outbox::with_waiting(100, char::is_ascii_uppercase);
-        assert!(outbox.push([(10, 'A'), (10, 'b')]).is_empty());
+        assert!(push(&outbox, [(10, 'A'), (10, 'b')]).is_empty());
         assert_eq!(outbox.close(), ['b']);
         assert_eq!(
-            outbox.push([(10, 'C'), (10, 'd'), (90, 'E')]),
+            push(&outbox, [(10, 'C'), (10, 'd'), (90, 'E')]),
             ['d', 'E'],
             "what waits counts against the limit"
         );
         outbox.open();
-        assert!(outbox.push([(10, 'F')]).is_empty());
+        assert!(push(&outbox, [(10, 'F')]).is_empty());
         assert_eq!(outbox.close(), ['A'], "it has waited for an attempt before this one");
         assert_eq!(outbox.bytes(), 20);
         assert_eq!(outbox.close(), ['C', 'F']);

@@ -1,7 +1,7 @@
 //! A shard thread's loop: the whole shell of a shard. It hands inputs to the shard and performs its
 //! effects; what it performs at once (a memory hit, a batch that is durable on return) becomes the
-//! next input of the same turn, and what leaves is collected until the turn ends: one push for each
-//! outbox. What is to be stored is collected a little longer (`next_batch.rs`).
+//! next input of the same turn. What leaves gathers in outboxes until their streams have a turn,
+//! and what is to be stored a little longer (`next_batch.rs`).
 //!
 //! A shard thread is one current-thread runtime on which the shard, its sessions and its peer
 //! connections live, so the loop is reached through [`with`], thread-locally: no lock, task or hop
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_node::{
-    ControlInput, DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, PeerShard, RequestPhase,
+    ControlInput, DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, Now, PeerShard, RequestPhase,
     Shard, ShardIndex,
 };
 use kvorum_ring::PartitionId;
@@ -180,7 +180,7 @@ impl ShardLoop {
     }
 
     fn read(&mut self, mail: Vec<Mail>) {
-        let now = self.elapsed();
+        let now = self.shared.clock.now();
         for mail in mail {
             match mail {
                 Mail::Input(Input::View(view)) => {
@@ -193,7 +193,7 @@ impl ShardLoop {
                     self.durable(seq);
                 }
                 Mail::Request(from, request, until) => {
-                    self.begin_request(from, request, until, now);
+                    self.begin_request(from, request, until, now.elapsed);
                 }
                 Mail::Reply(to, response) => self.reply(to, response),
                 Mail::Followed(request, reply) => self.begin_followed(request, reply),
@@ -205,21 +205,26 @@ impl ShardLoop {
                     self.sessions.wake();
                 }
             }
+            self.work(now);
         }
-        self.run();
+        self.leave();
     }
 
-    /// Hands the shard everything that has come, until nothing is left to do at once; then lets the
-    /// turn leave.
+    /// A whole turn.
     fn run(&mut self) {
-        let now = self.shared.clock.now();
+        self.work(self.shared.clock.now());
+        self.leave();
+    }
+
+    /// Hands the shard what has come, until nothing is left to do at once. Who has many inputs
+    /// calls this after each: the next one finds the same memory free, and in the cache.
+    fn work(&mut self, now: Now) {
         while let Some(input) = self.inputs.pop_front() {
             self.shard.handle(now, input, &mut self.effects);
             self.perform();
         }
         // Back to its start: a ring that goes round and round is never in the processor's cache.
         self.inputs.clear();
-        self.leave();
     }
 
     fn timeout(&mut self) {
@@ -293,18 +298,12 @@ impl ShardLoop {
         self.inputs.push_back(Input::Durable(seq));
     }
 
-    /// What the turn has for others leaves: one push for each outbox and mailbox.
+    /// Ends a turn: what it has for other threads leaves, in one post for each.
     fn leave(&mut self) {
-        let unsent = self.peers.flush();
-        self.sessions.flush();
         for (shard, mail) in std::mem::take(&mut self.mail) {
             self.shared.mailboxes[usize::from(shard.0)].post(mail);
         }
         self.arm();
-        if !unsent.is_empty() {
-            self.inputs.extend(unsent);
-            self.run();
-        }
     }
 
     fn arm(&mut self) {

@@ -293,7 +293,7 @@ impl Preference {
         for position in 0..self.len.min(centres.len()) {
             let replica = self.replica(position);
             if is_counted(&replica) {
-                (centres[len], positions[len]) = (replica.centre, position);
+                (centres[len], positions[len]) = (replica.centre, position as u8);
                 len += 1;
             }
         }
@@ -306,7 +306,7 @@ impl Preference {
             .sets()
             .iter()
             .map(|set| QuorumSet {
-                members: set.members.iter().map(|place| positions[place]).collect(),
+                members: set.members.iter().map(|place| usize::from(positions[place])).collect(),
                 ..*set
             })
             .collect();

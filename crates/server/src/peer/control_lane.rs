@@ -106,7 +106,7 @@ impl Lanes {
         self.traffic.sent.count(&frame, weight);
         if let Some(lane) = self.lanes.get(to) {
             // What finds no room, or no connection, is lost: gossip says it again.
-            drop(lane.outbox.push([(weight, sealed)]));
+            lane.outbox.push(weight, sealed);
         }
         self.lanes.retain(|address, lane| address == to || !lane.task.is_finished());
     }
@@ -158,8 +158,9 @@ async fn keep_connected(
         match connect(&address).await {
             Ok(mut client) => {
                 outbox.open();
-                let mut request =
-                    Request::new(outbox.stream(|frames| v1::ControlFrames { frames }));
+                let mut request = Request::new(
+                    outbox.stream(|frames| v1::ControlFrames { frames: frames.collect() }),
+                );
                 *request.metadata_mut() = metadata.clone();
                 let ended = match client.control(request).await {
                     Ok(response) => {

@@ -278,11 +278,11 @@ fn messages(
     clock: Clock,
 ) -> impl Stream<Item = v1::Frames> + Unpin + use<> {
     let asked = clock.elapsed();
-    outbox.stream(move |waiting: Vec<Outgoing>| {
+    outbox.stream(move |waiting| {
         let now = clock.elapsed();
         let mut frames = Vec::with_capacity(1 + waiting.len());
         frames.push(codec::leaving(now - asked));
-        frames.extend(waiting.into_iter().filter_map(|it| it.leave(now)));
+        frames.extend(waiting.filter_map(|it| it.leave(now)));
         v1::Frames { frames }
     })
 }
@@ -324,7 +324,7 @@ mod tests {
         let server = tonic::transport::Server::builder().add_service(peer);
         tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
         let (outbox, frame) = (Outbox::new(100), v1::Frame { op: 7, ..Default::default() });
-        outbox.push([(1, Outgoing { until: Duration::MAX, frame })]);
+        outbox.push(1, Outgoing { until: Duration::MAX, frame });
         let socket = plain::connect(&address, CONNECT_TIMEOUT).await.unwrap();
         let (metadata, mut backoff) = (MetadataMap::new(), Backoff::new());
         let ended = carry(socket, &address, &metadata, &outbox, Clock::start(), &mut backoff).await;

@@ -1,4 +1,4 @@
-//! The connections of a shard thread to the other nodes: what a turn has for each leaves together.
+//! The connections of a shard thread to the other nodes, and what comes on theirs.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -22,15 +22,7 @@ pub(super) struct Peers {
     clock: Clock,
     seal: Seal,
     protocols: RangeInclusive<u32>,
-    members: BTreeMap<NodeId, Peer>,
-    /// Those that the turn has something for.
-    addressed: Vec<NodeId>,
-}
-
-struct Peer {
-    lanes: PeerLanes,
-    requests: Vec<(usize, Outgoing)>,
-    bulk: Vec<(usize, Outgoing)>,
+    members: BTreeMap<NodeId, PeerLanes>,
 }
 
 impl Peers {
@@ -40,13 +32,13 @@ impl Peers {
         seal: Seal,
         protocols: RangeInclusive<u32>,
     ) -> Self {
-        Self { me, clock, seal, protocols, members: BTreeMap::new(), addressed: Vec::new() }
+        Self { me, clock, seal, protocols, members: BTreeMap::new() }
     }
 
     /// Connects to the members of a new view, at their present addresses.
     pub(super) fn connect(&mut self, view: &View) {
-        self.members.retain(|id, peer| {
-            view.members.get(id).is_some_and(|member| member.peer == *peer.lanes.address())
+        self.members.retain(|id, lanes| {
+            view.members.get(id).is_some_and(|member| member.peer == *lanes.address())
         });
         let Some(cluster) = view.cluster else { return };
         let PeerShard { node, shard } = self.me;
@@ -55,54 +47,24 @@ impl Peers {
                 let metadata =
                     peer_metadata(&self.protocols, &self.seal, Some(cluster), node, shard);
                 let lanes = PeerLanes::start(*id, Arc::clone(&member.peer), metadata, self.clock);
-                self.members.insert(*id, Peer { lanes, requests: Vec::new(), bulk: Vec::new() });
+                self.members.insert(*id, lanes);
             }
         }
     }
 
-    /// Keeps a message until the turn ends; says whether there is a connection for it.
+    /// Queues a message; says whether there is a connection for it, and room.
     pub(super) fn send(
-        &mut self,
+        &self,
         to: PeerShard,
         lane: Lane,
         row: RowVersion,
         until: Duration,
         message: Message,
     ) -> bool {
-        let Some(peer) = self.members.get_mut(&to.node) else { return false };
-        if peer.requests.is_empty() && peer.bulk.is_empty() {
-            self.addressed.push(to.node);
-        }
-        let weight = message.weight();
-        let frames = if lane == Lane::Bulk { &mut peer.bulk } else { &mut peer.requests };
-        frames.push((weight, Outgoing { until, frame: codec::frame(to, row, message) }));
-        true
+        let Some(lanes) = self.members.get(&to.node) else { return false };
+        let (weight, frame) = (message.weight(), codec::frame(to, row, message));
+        lanes.outbox(lane).push(weight, Outgoing { until, frame })
     }
-
-    /// One push for each outbox; what of it is refused, and asks for something, is unsent.
-    pub(super) fn flush(&mut self) -> Vec<Input> {
-        let mut unsent = Vec::new();
-        for node in self.addressed.drain(..) {
-            let Some(peer) = self.members.get_mut(&node) else { continue };
-            for (lane, frames) in
-                [(Lane::Requests, &mut peer.requests), (Lane::Bulk, &mut peer.bulk)]
-            {
-                if !frames.is_empty() {
-                    let refused = peer.lanes.outbox(lane).push(frames.drain(..));
-                    unsent.extend(unsent_requests(node, refused));
-                }
-            }
-        }
-        unsent
-    }
-}
-
-fn unsent_requests(
-    to: NodeId,
-    left: impl IntoIterator<Item = Outgoing>,
-) -> impl Iterator<Item = Input> {
-    let requests = left.into_iter().filter(Outgoing::is_request);
-    requests.map(move |it| Input::Unsent { to, op: Op::from_bits(it.frame.op) })
 }
 
 impl ShardLoop {
@@ -113,11 +75,11 @@ impl ShardLoop {
         transit: &mut Transit,
         frames: Vec<v1::Frame>,
     ) {
-        let (view, now) = (Arc::clone(self.shard.view()), self.elapsed());
-        let mut left = now;
+        let (view, now) = (Arc::clone(self.shard.view()), self.shared.clock.now());
+        let mut left = now.elapsed;
         for frame in frames {
             if let Some(told) = codec::left_ms(&frame) {
-                left = transit.moment(told, now);
+                left = transit.moment(told, now.elapsed);
                 continue;
             }
             match codec::unpack(frame) {
@@ -128,20 +90,23 @@ impl ShardLoop {
                     let until =
                         timeout.map_or(Duration::MAX, |timeout| left.saturating_add(timeout));
                     if timeout.is_some() {
-                        transit.note(until, now);
+                        transit.note(until, now.elapsed);
                     }
                     self.route(owner, Input::Peer { from, row, until, message });
+                    self.work(now);
                 }
                 Err(bad) => tracing::warn!(peer = %view.name_of(from.node), "{bad}; it is ignored"),
             }
         }
-        self.run();
+        self.leave();
     }
 
     /// A lane's connection broke, or could not be made: what was queued is unsent, what was sent
     /// may be lost.
     pub(crate) fn lane_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
-        self.inputs.extend(unsent_requests(node, unsent));
+        let requests = unsent.iter().filter(|it| it.is_request());
+        let ops = requests.map(|it| Op::from_bits(it.frame.op));
+        self.inputs.extend(ops.map(|op| Input::Unsent { to: node, op }));
         if lane == Lane::Requests {
             self.inputs.push_back(Input::PeerLost(node));
         }

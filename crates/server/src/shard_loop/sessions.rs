@@ -44,8 +44,6 @@ pub(crate) struct Sessions {
     pub(super) unread: usize,
     /// What the single calls of each connection have not read.
     pub(super) callers: BTreeMap<Option<SocketAddr>, usize>,
-    /// Those with answers of this turn.
-    replied: Vec<u64>,
 }
 
 struct Session {
@@ -59,8 +57,6 @@ struct Session {
     load: usize,
     /// The weight of the answers that the client has not read.
     unread: usize,
-    /// Answers of this turn.
-    pending: Vec<(usize, v1::Response)>,
 }
 
 /// Where a session's answers go.
@@ -123,14 +119,7 @@ impl AnswerKind {
 
 impl Sessions {
     pub(super) fn new(thread: ShardIndex) -> Self {
-        Self {
-            thread,
-            open: BTreeMap::new(),
-            begun: 0,
-            unread: 0,
-            callers: BTreeMap::new(),
-            replied: Vec::new(),
-        }
+        Self { thread, open: BTreeMap::new(), begun: 0, unread: 0, callers: BTreeMap::new() }
     }
 
     /// Requests of this thread's clients that have not been answered.
@@ -148,7 +137,6 @@ impl Sessions {
             transit: Transit::accepted(now),
             load: 0,
             unread: 0,
-            pending: Vec::new(),
         };
         self.open.insert(id, session);
         id
@@ -190,17 +178,6 @@ impl Sessions {
         self.open.get(&id).is_some_and(|session| !session.waiting.is_empty())
     }
 
-    /// What the turn has for each session leaves at once.
-    pub(super) fn flush(&mut self) {
-        for id in self.replied.drain(..) {
-            if let Some(Session { client: Client::Stream(outbox), pending, .. }) =
-                self.open.get_mut(&id)
-            {
-                outbox.push(pending.drain(..));
-            }
-        }
-    }
-
     /// Has each stream look whether it should end.
     pub(super) fn wake(&mut self) {
         for session in self.open.values() {
@@ -232,7 +209,7 @@ impl Sessions {
         };
         // Who made a single call may have gone away.
         match &mut session.client {
-            Client::Stream(_) => {
+            Client::Stream(outbox) => {
                 let mut weight = response_weight(&response);
                 let is_too_much = self.unread + weight > UNREAD_BYTES && session.unread > share;
                 if is_too_much && matches!(response, Response::Value { .. } | Response::Page { .. })
@@ -242,10 +219,8 @@ impl Sessions {
                 }
                 session.unread += weight;
                 self.unread += weight;
-                if session.pending.is_empty() {
-                    self.replied.push(to.session);
-                }
-                return session.pending.push((weight, to_wire(response)));
+                outbox.push(weight, to_wire(response));
+                return;
             }
             Client::Unary(reply, caller) => {
                 let (reply, caller) = (reply.take(), *caller);
@@ -302,12 +277,12 @@ impl ShardLoop {
             };
             self.reply(from, Response::Failed(refused));
         }
-        self.leave();
     }
 
     /// Begins up to so many of the requests that a session waits for.
     pub(crate) fn session_proceed(&mut self, id: u64, count: usize) {
-        let (view, now) = (Arc::clone(self.shard.view()), self.elapsed());
+        let (view, turn) = (Arc::clone(self.shard.view()), self.shared.clock.now());
+        let now = turn.elapsed;
         for _ in 0..count {
             let Some(session) = self.sessions.open.get_mut(&id) else { break };
             let Some(Waiting { from, operation, since, came, ends }) = session.waiting.pop_front()
@@ -320,11 +295,12 @@ impl ShardLoop {
                     session.transit.note(until, now);
                     self.shard.phases().add(RequestPhase::Begin, now.saturating_sub(came));
                     self.client_request(&view, from, request, until, now);
+                    self.work(turn);
                 }
                 Err(failure) => self.reply(from, Response::Failed(failure)),
             }
         }
-        self.run();
+        self.leave();
     }
 
     fn client_request(
