@@ -201,13 +201,15 @@ impl Control {
         }
     }
 
-    /// Whether others may have agreed on more than this: a member says so, or has not said yet what
-    /// it knows, though it remembers this node.
+    /// Whether others may have agreed on more than this.
     pub(super) fn may_be_behind(&self, held: &Cluster) -> bool {
+        self.members().any(|(_, meta)| meta.version > held.version) || self.awaits_versions()
+    }
+
+    /// Whether a member that has answered this new process is yet to say which version it knows.
+    pub(super) fn awaits_versions(&self) -> bool {
         let has_said = |id: &NodeId| self.meta_of(id).is_some_and(|meta| meta.version.number > 0);
-        let has_just_begun = self.now.elapsed < self.started + SAID_WITHIN;
-        self.members().any(|(_, meta)| meta.version > held.version)
-            || has_just_begun && !self.tenure.answered().all(has_said)
+        self.tenure.answered().any(|(id, at)| self.now.elapsed < at + SAID_WITHIN && !has_said(id))
     }
 
     /// The identity on disk must be written again.

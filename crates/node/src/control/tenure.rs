@@ -97,6 +97,7 @@ pub(super) struct Tenure {
 
 #[derive(Clone, Copy, Debug)]
 struct Answer {
+    at: Duration,
     remembers: bool,
     is_quiet: bool,
 }
@@ -156,9 +157,9 @@ impl Tenure {
         matches!(self.stage, Stage::Comparing | Stage::Alone)
     }
 
-    /// Who has told what it remembers.
-    pub(super) fn answered(&self) -> impl Iterator<Item = &NodeId> {
-        self.answers.keys()
+    /// Who has told what it remembers, and when.
+    pub(super) fn answered(&self) -> impl Iterator<Item = (&NodeId, Duration)> {
+        self.answers.iter().map(|(id, answer)| (id, answer.at))
     }
 
     pub(super) fn is_twin(&self) -> bool {
@@ -284,8 +285,11 @@ impl Control {
         }
         let is_quiet =
             silent_ms.is_some_and(|silent| Duration::from_millis(silent) >= ALIVE_WITHIN);
-        let answer =
-            Answer { remembers: ceiling.is_some(), is_quiet: is_quiet || ceiling.is_none() };
+        let answer = Answer {
+            at: self.now.elapsed,
+            remembers: ceiling.is_some(),
+            is_quiet: is_quiet || ceiling.is_none(),
+        };
         self.tenure.answers.insert(from, answer);
         if ceiling > Some(self.tenure.floor) {
             self.forget_votes();

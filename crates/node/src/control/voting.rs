@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use kvorum_gossip::State;
 use kvorum_paxos::{Ballot, Heard};
 
 use super::{Control, ControlEffect};
@@ -39,8 +40,7 @@ impl Control {
         request: &VoteRequest,
         out: &mut impl Extend<ControlEffect>,
     ) {
-        // A process that does not know yet whether it runs on an old copy may have forgotten votes.
-        let may_have_forgotten = self.held().is_some() && self.tenure.bar().is_some();
+        let may_have_forgotten = self.held().is_some_and(|held| self.may_have_forgotten(held));
         // Who has joined a cluster founds no other.
         let has_joined = self.held().is_none() && self.cluster.is_some();
         if directory != self.directory || may_have_forgotten || has_joined {
@@ -64,6 +64,19 @@ impl Control {
                 self.send(from, ControlBody::FetchCluster { have }, out);
             }
         }
+    }
+
+    /// Whether this node may have voted on the next version before, and not know it. Its peers tell
+    /// an old copy of its directory by what they remember. A young one they cannot tell, but they
+    /// may know what was decided since: so it first hears what they know, and catches up.
+    fn may_have_forgotten(&self, held: &Cluster) -> bool {
+        // What only a member knows that is gone is decided once more, from the votes.
+        let mut present = self
+            .members()
+            .filter(|(member, _)| matches!(member.state(), State::Up | State::Suspect));
+        self.tenure.bar().is_some()
+            || self.awaits_versions()
+            || present.any(|(_, meta)| meta.version > held.version)
     }
 
     /// Sends the votes that are durable now.

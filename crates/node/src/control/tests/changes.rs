@@ -384,3 +384,33 @@ fn only_so_many_changes_may_be_under_way() {
     ask(&mut bench, 2, 64, create("k64", Mode::Lww));
     assert_eq!(error(&mut bench, 2, 64).kind, ChangeErrorKind::Rejected);
 }
+
+/// The copy is younger than the last raise of the clock's ceiling, so that nobody can tell it.
+#[test]
+fn a_young_copy_of_the_only_voter_decides_nothing_before_it_has_caught_up() {
+    let gossip: fn(&ControlBody) -> bool = |body| matches!(body, ControlBody::Gossip(_));
+    let state: fn(&ControlBody) -> bool = |body| matches!(body, ControlBody::Cluster(_));
+    for (cut_ms, is_late) in [(0, gossip), (0, state), (2500, gossip)] {
+        let mut bench = Bench::default();
+        bench.start(founder(1, 2));
+        bench.start(newcomer(2));
+        bench.run(seconds(4));
+        let copy = bench.at(1).disk.clone();
+        ask(&mut bench, 1, 1, create("carts", Mode::Causal));
+        bench.run(seconds(1));
+        let mut left = bench.kill(1);
+        left.disk = copy;
+        bench.run(seconds(2));
+        bench.loses = Some(|_| true);
+        bench.start(again(1, &left));
+        bench.run(Duration::from_millis(cut_ms));
+        bench.loses = Some(is_late);
+        ask(&mut bench, 1, 2, create("users", Mode::Lww));
+        bench.run(seconds(1));
+        bench.loses = None;
+        bench.run(seconds(3));
+        for n in 1..=2 {
+            assert_eq!(names(&mut bench, n), ["default", "carts", "users"]);
+        }
+    }
+}
