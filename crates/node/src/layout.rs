@@ -328,7 +328,12 @@ impl Layout {
     /// Whether partitions are on their way from one node to another.
     #[must_use]
     pub fn is_moving(&self) -> bool {
-        self.moves().next().is_some()
+        self.table.rows().any(|(partition, replicas)| {
+            let wanted = self.wanted(partition);
+            !self.row(partition).joining.is_empty()
+                || replicas.len() != wanted.len()
+                || wanted.iter().any(|node| !replicas.contains(node))
+        })
     }
 
     /// Whether an operator has said that a member is lost for good. It may still have places:

@@ -131,6 +131,12 @@ impl Control {
                          node leave {old}`"
                     )));
                 }
+                if held.members().iter().any(|placed| placed.id == member.id && placed.weight > 0) {
+                    return Err(refused(format!(
+                        "{new} has a share of its own: name a node that was started with --join \
+                         manual. To go on without {old}, see `kvctl node leave` and `remove`"
+                    )));
+                }
                 let before = held.members().iter().find(|member| member.id == node);
                 member.weight = before.map_or(member.weight, |before| before.weight).max(1);
                 LayoutChange::Replace { old: node, is_lost: !self.is_there(node), new: member }

@@ -99,30 +99,16 @@ impl Layout {
 
     /// What is to move until everything is where it is wanted.
     pub fn moves(&self) -> impl Iterator<Item = Move> + '_ {
-        let id = |index: &u16| self.members[usize::from(*index)].id;
-        self.table.rows().zip(&self.rows).flat_map(move |((partition, replicas), row)| {
-            let joins = |place: &usize| row.joining.contains(*place);
-            let holders = (0..replicas.len()).filter(|place| !joins(place));
-            let holders: Vec<u16> = holders.map(|place| replicas[place]).collect();
-            let wanted = self.wanted(partition);
-            let mut comes: Vec<NodeId> =
-                wanted.iter().filter(|it| !holders.contains(it)).map(id).collect();
-            let mut goes: Vec<NodeId> =
-                holders.iter().filter(|it| !wanted.contains(it)).map(id).collect();
-            // What is under way comes first.
-            let at = |places: kvorum_quorum::ReplicaSet| {
-                places.iter().next().and_then(|place| replicas.get(place)).map(id)
-            };
-            let (newcomer, leaver) = (at(row.joining), at(row.leaving));
-            comes.sort_by_key(|node| Some(*node) != newcomer);
-            goes.sort_by_key(|node| Some(*node) != leaver);
-            let grows = comes.len().saturating_sub(goes.len());
-            let from = core::iter::repeat_n(None, grows).chain(goes.into_iter().map(Some));
-            let to = comes.into_iter().map(Some).chain(core::iter::repeat(None));
-            let has_begun = newcomer.or(leaver).is_some();
-            from.zip(to).enumerate().map(move |(place, (from, to))| {
-                let has_begun = has_begun && place == 0;
-                Move { partition, from, to, has_begun }
+        let members = self.members.iter().map(|member| (member.id, member)).collect();
+        self.partitions().iter().flat_map(move |partition| {
+            let draft = self.draft(partition);
+            let has_begun = draft.busy().is_some();
+            let steps = draft.steps(&self.removed, &members).into_iter().enumerate();
+            steps.map(move |(step, (to, from))| Move {
+                partition,
+                from,
+                to,
+                has_begun: has_begun && step == 0,
             })
         })
     }

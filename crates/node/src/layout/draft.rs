@@ -69,8 +69,24 @@ impl Draft {
         (newcomer, leaver.filter(|_| !grows))
     }
 
+    /// Who comes and who goes in each step that is left, the present one first.
+    pub(super) fn steps(
+        mut self,
+        removed: &BTreeSet<NodeId>,
+        members: &BTreeMap<NodeId, &LayoutMember>,
+    ) -> Vec<(Option<NodeId>, Option<NodeId>)> {
+        let next = || {
+            let step = self.next_step(removed, members);
+            (self.newcomer, self.leaver) = step;
+            self.busy()?;
+            self.end_step(removed, self.since);
+            Some(step)
+        };
+        core::iter::from_fn(next).collect()
+    }
+
     /// The node that has work by the present step.
-    fn busy(&self) -> Option<NodeId> {
+    pub(super) fn busy(&self) -> Option<NodeId> {
         self.newcomer.or(self.leaver)
     }
 
@@ -273,29 +289,28 @@ impl Layout {
     }
 
     fn parts(&self) -> Parts {
-        let id = |index: &MemberIndex| self.members[usize::from(*index)].id;
-        let drafts = self.table.rows().zip(&self.rows).map(|((partition, replicas), row)| {
-            let nodes = |places: ReplicaSet| -> BTreeSet<NodeId> {
-                places.iter().filter_map(|place| replicas.get(place).map(id)).collect()
-            };
-            let mut holders: Vec<NodeId> = replicas.iter().map(id).collect();
-            let newcomer = nodes(row.joining).pop_first();
-            holders.retain(|node| Some(*node) != newcomer);
-            Draft {
-                since: row.since,
-                holders,
-                silent: nodes(row.silent),
-                newcomer,
-                leaver: nodes(row.leaving).pop_first(),
-                fetching: nodes(row.fetching),
-                wanted: self.wanted(partition).iter().map(id).collect(),
-            }
-        });
         Parts {
             replication: self.replication.clone(),
             members: self.members.clone(),
             removed: self.removed.clone(),
-            drafts: drafts.collect(),
+            drafts: self.partitions().iter().map(|partition| self.draft(partition)).collect(),
+        }
+    }
+
+    pub(super) fn draft(&self, partition: PartitionId) -> Draft {
+        let id = |index: &MemberIndex| self.members[usize::from(*index)].id;
+        let (replicas, row) = (self.table.replicas(partition), self.row(partition));
+        let nodes = |places: ReplicaSet| -> BTreeSet<NodeId> {
+            places.iter().filter_map(|place| replicas.get(place).map(id)).collect()
+        };
+        Draft {
+            since: row.since,
+            holders: self.holders(partition).iter().map(id).collect(),
+            silent: nodes(row.silent),
+            newcomer: nodes(row.joining).pop_first(),
+            leaver: nodes(row.leaving).pop_first(),
+            fetching: nodes(row.fetching),
+            wanted: self.wanted(partition).iter().map(id).collect(),
         }
     }
 

@@ -297,3 +297,21 @@ fn replicas_stay_in_three_racks_while_nodes_come_to_all_of_them() {
     }
     assert!(!steps.layout.is_moving());
 }
+
+#[test]
+fn the_moves_that_are_planned_are_those_that_happen() {
+    let member = |id| LayoutMember { dc: format!("dc{}", id % 2).into(), ..member(id) };
+    let (partitions, replication) = (Partitions::new(64).unwrap(), Replication::PerCentre(2));
+    let layout = Layout::found(partitions, &replication, (1..=4).map(member).collect());
+    let mut steps = Steps { layout: layout.unwrap(), now: 1 };
+    steps.change(LayoutChange::Add((5..=8).map(member).collect()));
+    let way = |it: Move| (it.partition, it.from, it.to);
+    let planned: BTreeSet<_> = steps.layout.moves().map(way).collect();
+    assert!(planned.iter().all(|(_, from, to)| from.unwrap().0 % 2 == to.unwrap().0 % 2));
+    let mut begun = BTreeSet::new();
+    for node in (5..=8).cycle().take(40) {
+        begun.extend(steps.layout.moves().filter(|it| it.has_begun).map(way));
+        steps.fills(node);
+    }
+    assert_eq!((begun.len(), begun), (128, planned));
+}

@@ -271,6 +271,15 @@ fn a_node_does_not_take_its_own_place_and_one_that_owes_hints_may_not_be_stopped
 }
 
 #[test]
+fn a_node_with_a_share_replaces_nobody() {
+    let mut bench = founded();
+    let before = layout(&mut bench, 1);
+    let refused = ask(&mut bench, 1, NodeChange::Replace { old: "n3".into(), new: "n2".into() });
+    assert!(refused.unwrap_err().message.starts_with("n2 has a share of its own"));
+    assert_eq!(layout(&mut bench, 1), before);
+}
+
+#[test]
 fn a_data_centre_keeps_its_replicas_or_goes_as_a_whole_unless_that_is_forced() {
     let mut bench = founded();
     for n in [4, 5] {
