@@ -1,11 +1,14 @@
 //! What nodes agree on, watched from outside: each version must have one content, and what an
 //! operator was told to be done must stay done. It also says which disk may lose its votes.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_node::control::ChangeOutcome;
 use kvorum_node::{ChangeId, Cluster, ClusterVersion};
+
+use crate::event::HostIndex;
 
 #[derive(Debug, Default)]
 pub(crate) struct Agreement {
@@ -17,6 +20,8 @@ pub(crate) struct Agreement {
     made: Vec<(ChangeId, u64)>,
     /// How many were answered otherwise.
     pub(crate) refused: u64,
+    /// By their tickets, the unanswered changes that may give up a host, and until when.
+    pub(crate) giving_up: BTreeMap<u64, (HostIndex, Duration)>,
 }
 
 impl Agreement {
@@ -32,6 +37,7 @@ impl Agreement {
 
     /// An operator is answered.
     pub(crate) fn answered(&mut self, id: ChangeId, outcome: &ChangeOutcome) {
+        self.giving_up.remove(&id.ticket);
         match outcome {
             Ok(changed) => self.made.push((id, changed.version)),
             Err(_) => self.refused += 1,
@@ -40,6 +46,13 @@ impl Agreement {
 
     pub(crate) fn newest(&self) -> Option<&Arc<Cluster>> {
         self.states.values().next_back()
+    }
+
+    /// Each state that was decided, behind the one that it has followed.
+    pub(crate) fn steps(&self) -> impl Iterator<Item = (&Arc<Cluster>, &Arc<Cluster>)> {
+        self.states
+            .values()
+            .filter_map(|state| Some((state, self.states.get(&state.version.next())?)))
     }
 
     /// How many changes were made.

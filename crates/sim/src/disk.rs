@@ -3,14 +3,14 @@
 
 use core::mem;
 use core::time::Duration;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Batch, Durability};
 use kvorum_node::control::SavedState;
 use kvorum_node::{
-    ControlInput, DirectoryId, HINTS_KEYSPACE, LogSeq, Record, StoreError, StoredKey,
+    Cluster, ControlInput, DirectoryId, HINTS_KEYSPACE, LogSeq, Record, StoreError, StoredKey,
 };
 use kvorum_vclock::Timestamp;
 
@@ -46,6 +46,8 @@ pub(crate) struct Disk {
     syncs_late: bool,
     synced_at: Duration,
     stored: u64,
+    /// The keys whose removal is yet to come, by [`Sabotage::RemovalLate`].
+    erased: BTreeSet<StoredKey>,
     /// How many troubles make it slow, and how many full.
     slow: u32,
     full: u32,
@@ -137,6 +139,7 @@ impl Disk {
             syncs_late: config.syncs_late,
             synced_at: Duration::ZERO,
             stored: 0,
+            erased: BTreeSet::new(),
             slow: 0,
             full: 0,
             refuses_state: false,
@@ -165,6 +168,11 @@ impl Disk {
 
     fn has_layout(&self) -> bool {
         self.state.cluster.as_ref().is_some_and(|cluster| cluster.layout.is_some())
+    }
+
+    /// The state of the cluster that its node has voted for last, if that is saved.
+    pub(crate) fn accepted(&self) -> Option<&Arc<Cluster>> {
+        self.state.votes.as_ref()?.acceptor().accepted().map(|(_, state)| state)
     }
 
     /// What is missing and was not pulled yet, as far as the disk tells.
@@ -257,6 +265,11 @@ impl Disk {
             let is_forgotten = match self.sabotage {
                 Some(Sabotage::ForgottenRecords) => self.stored.is_multiple_of(10),
                 Some(Sabotage::HintsForgotten) => key.keyspace() == HINTS_KEYSPACE,
+                Some(Sabotage::RemovalLate) if record.is_some() => self.erased.remove(key),
+                Some(Sabotage::RemovalLate) if key.keyspace() != HINTS_KEYSPACE => {
+                    self.erased.insert(key.clone());
+                    false
+                }
                 _ => false,
             };
             if is_forgotten {

@@ -73,6 +73,9 @@ pub enum Sabotage {
     SurvivorsCounted,
     /// Who fetches what it may lack gets nothing from the first three nodes.
     SourcesSkipped,
+    /// What is erased of a partition that has gone is erased once more, behind what is stored when
+    /// the partition is back.
+    RemovalLate,
 }
 
 impl Sabotage {

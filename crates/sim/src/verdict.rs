@@ -89,6 +89,13 @@ pub enum Violation {
         /// The node.
         node: usize,
     },
+    /// A step of a move took a replica from a data centre that was to keep it.
+    Thinned {
+        /// The partition.
+        partition: u16,
+        /// The number of the cluster's state that did so.
+        version: u64,
+    },
     /// A node holds a key of a partition in which it has no place any more.
     Leftover {
         /// The node.
@@ -188,7 +195,7 @@ impl Violation {
             Self::NotReady { .. } | Self::Unreadable { .. } | Self::Unwritable { .. } => "liveness",
             Self::Unscannable { .. } | Self::Restless | Self::Unfinished { .. } => "liveness",
             Self::Undelivered { .. } | Self::StillInDoubt { .. } => "liveness",
-            Self::StillMoving { .. } | Self::Leftover { .. } => "growth",
+            Self::StillMoving { .. } | Self::Thinned { .. } | Self::Leftover { .. } => "growth",
             Self::NotHandedOver { .. } => "handoff",
             Self::Agreement(_) => "agreement",
         }
@@ -249,6 +256,9 @@ impl fmt::Display for Violation {
             }
             Self::Engine { node, what } => {
                 write!(f, "that of n{node} reported what nobody had given it cause for: {what}")
+            }
+            Self::Thinned { partition, version } => {
+                write!(f, "version {version} leaves a data centre too few replicas of {partition}")
             }
             Self::Divergence(divergence) => divergence.fmt(f),
             Self::Unbounded(exceeded) => exceeded.fmt(f),

@@ -3,9 +3,10 @@
 //! wanted, and nowhere else.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use kvorum_node::control::NodeChange;
-use kvorum_node::{ControlInput, StoredKey};
+use kvorum_node::{ControlInput, Layout, StoredKey};
 
 use super::{Host, World};
 use crate::disk::Lack;
@@ -35,8 +36,13 @@ impl World {
                 .filter(|member| member.weight > 0)
                 .map(|member| member.name.to_string())
                 .collect();
-            if let Some(change) = self.node_change(&willing).filter(|it| self.costs_nothing(it)) {
-                let ticket = self.env.identities.next();
+            let change = self.node_change(&willing);
+            let old = change.as_ref().and_then(|change| self.gives_up(change));
+            if let Some(change) = change
+                && old.is_none_or(|old| self.can_spare(old, Lack::Lost))
+            {
+                let (ticket, until) = (self.env.identities.next(), self.env.now + 2 * PATIENCE);
+                self.env.agreement.giving_up.extend(old.map(|old| (ticket, (old, until))));
                 let input = ControlInput::ChangeNodes { ticket, change, timeout: PATIENCE };
                 let (process, disk) = self.hosts[host].running();
                 process.control_turn(input, disk, &mut self.env);
@@ -49,13 +55,23 @@ impl World {
     }
 
     /// A node that is removed or replaced while it is down is given up, with all that it holds.
-    fn costs_nothing(&self, change: &NodeChange) -> bool {
+    fn gives_up(&self, change: &NodeChange) -> Option<HostIndex> {
         let (NodeChange::Replace { old, .. } | NodeChange::Remove { name: old, .. }) = change
         else {
-            return true;
+            return None;
         };
-        let names = (0..self.hosts.len()).map(|host| format!("n{host}"));
-        names.zip(0..).all(|(name, host)| *name != **old || self.can_spare(host, Lack::Lost))
+        (0..self.hosts.len()).find(|host| format!("n{host}") == **old)
+    }
+
+    /// The hosts that are given up, or may turn out to be: that was asked for, or voted for.
+    pub(super) fn given_up(&self) -> BTreeSet<HostIndex> {
+        let views = self.hosts.iter().filter_map(|host| host.process.as_ref().map(Process::view));
+        let votes = self.hosts.iter().filter_map(|host| host.disk.accepted());
+        let layouts = views.map(|view| &view.layout).chain(votes.map(|state| &state.layout));
+        let removed = layouts.flatten().flat_map(|layout| layout.removed());
+        let asked =
+            self.env.agreement.giving_up.values().filter(|(_, until)| self.env.now < *until);
+        removed.map(|node| self.env.host_of(*node)).chain(asked.map(|(host, _)| *host)).collect()
     }
 
     /// The first nodes stay, so that as many hold data as there are to be replicas.
@@ -103,6 +119,19 @@ impl World {
         }
     }
 
+    /// No step of a move takes a replica from a data centre that is to keep it.
+    pub(super) fn judge_steps(&mut self) {
+        for (before, after) in self.env.agreement.steps() {
+            let version = after.version.number;
+            let Some((before, after)) = before.layout.as_ref().zip(after.layout.as_ref()) else {
+                continue;
+            };
+            let thinned = thinned(before, after);
+            self.violations
+                .extend(thinned.map(|partition| Violation::Thinned { partition, version }));
+        }
+    }
+
     /// Who has no place in a partition holds nothing of it any more.
     pub(super) fn expect_cleared(&mut self) {
         if !self.run_until(CLEARED_WITHIN, |world| world.leftovers().is_empty()) {
@@ -131,5 +160,50 @@ impl World {
             }
         }
         leftovers
+    }
+}
+
+/// The partitions of which a data centre has fewer replicas than before, and than it is to have.
+fn thinned<'a>(before: &'a Layout, after: &'a Layout) -> impl Iterator<Item = u16> + 'a {
+    let count = |layout: &Layout, nodes: &[u16], centre: &str| {
+        nodes.iter().filter(|node| *layout.members()[usize::from(**node)].dc == *centre).count()
+    };
+    let thinned = after.partitions().iter().filter(move |partition| {
+        after.members().iter().any(|member| {
+            let held = |layout: &Layout| count(layout, &layout.holders(*partition), &member.dc);
+            held(after) < held(before).min(count(after, after.wanted(*partition), &member.dc))
+        })
+    });
+    thinned.map(|partition| partition.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_node::{LayoutMember, NodeId};
+    use kvorum_ring::{Partitions, Replication};
+
+    use super::*;
+
+    /// One partition, which nodes 2 and 3 are to hold. Even nodes stand in one data centre, odd
+    /// ones in the other.
+    fn held_by(holders: [u16; 2]) -> Layout {
+        let member = |id: u64| LayoutMember {
+            id: NodeId(id),
+            name: format!("n{id}").into(),
+            dc: format!("dc{}", id % 2).into(),
+            rack: "rack".into(),
+            weight: 1,
+        };
+        let (members, one) = ((0..4).map(member).collect(), Partitions::new(1).unwrap());
+        let (rows, fallbacks) = (vec![holders.into()], vec![Vec::new()]);
+        let layout =
+            Layout::from_parts(1, Replication::PerCentre(1), members, one, rows, fallbacks);
+        layout.unwrap().with_plan(vec![vec![2, 3]], BTreeSet::new()).unwrap()
+    }
+
+    #[test]
+    fn a_place_that_goes_to_another_data_centre_is_found_out() {
+        assert_eq!(thinned(&held_by([0, 1]), &held_by([2, 1])).count(), 0);
+        assert_eq!(thinned(&held_by([0, 1]), &held_by([0, 2])).count(), 1);
     }
 }

@@ -61,6 +61,7 @@ impl World {
         self.end_doubts();
         if self.config.grows() {
             self.end_moves();
+            self.judge_steps();
         }
         if rests_on_hints {
             self.deliver_hints();

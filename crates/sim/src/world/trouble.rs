@@ -1,8 +1,6 @@
 //! Trouble, carried out: processes die and start again, connections break, disks and clocks
 //! misbehave. What happens when was drawn by `faults`.
 
-use std::collections::BTreeSet;
-
 use super::{Host, World};
 use crate::disk::Lack;
 use crate::disk::store::Death;
@@ -110,12 +108,7 @@ impl World {
     /// Whether, with this one, not more disks than may lack something at a time. What a node holds
     /// that an operator has given up is lost, too, until others have taken its places.
     pub(super) fn can_spare(&self, host: HostIndex, lack: Lack) -> bool {
-        let views = self.hosts.iter().filter_map(|host| host.process.as_ref().map(Process::view));
-        let layouts = views.filter_map(|view| view.layout.as_ref());
-        let given_up: BTreeSet<HostIndex> = layouts
-            .flat_map(|layout| layout.removed())
-            .map(|node| self.env.host_of(*node))
-            .collect();
+        let given_up = self.given_up();
         let lacks = |other: HostIndex| match self.hosts[other].disk.lack() {
             _ if other == host => Some(lack),
             None if given_up.contains(&other) => Some(Lack::Lost),
@@ -131,10 +124,16 @@ impl World {
         known <= most.known && unknown <= most.unknown
     }
 
-    /// Whether another process runs, which remembers this node. Otherwise nobody can tell that a
-    /// copy is old, and what only this node had voted for is decided once more.
+    /// Whether another process runs, which remembers this node and knows what came of its votes.
+    /// Otherwise no node can tell an old copy from a restart, and a version is decided once more.
     fn is_remembered(&self, host: HostIndex) -> bool {
-        (0..self.hosts.len()).any(|other| other != host && self.env.is_up(other))
+        let newest =
+            self.hosts[host].disk.accepted().into_iter().chain(self.env.agreement.newest());
+        let newest = newest.map(|state| state.version).max();
+        self.hosts.iter().enumerate().any(|(other, Host { disk, .. })| {
+            let known = disk.state.cluster.as_ref().map(|state| state.version);
+            other != host && self.env.is_up(other) && known >= newest
+        })
     }
 
     /// Whether nobody would be left who remembers a node that was set back and may not have heard

@@ -36,6 +36,13 @@ fn a_node_fetches_nothing_of_a_partition_that_it_has_handed_on() {
     assert_clean(&run(config(98_000_384)));
 }
 
+/// In this run a node is given up by a vote that is finished much later. Meanwhile the other
+/// replica must keep its disk.
+#[test]
+fn a_node_that_may_have_been_given_up_counts_as_a_lost_disk() {
+    assert_clean(&run(config(110_400_084)));
+}
+
 /// In this run nodes of both data centres come and go at the same time.
 #[test]
 fn a_write_to_each_data_centre_leaves_none_out_while_partitions_move() {
@@ -54,7 +61,8 @@ fn a_node_that_is_given_up_alive_answers_reads_of_one_replica_with_old_values() 
 
 #[test]
 fn a_newcomer_that_has_not_fetched_everything_is_found_out() {
-    is_found_out(20, &["durability", "quorum", "causality", "convergence"], |config| {
+    // About one seed in twenty shows it.
+    is_found_out(200, &["durability", "quorum", "causality", "convergence"], |config| {
         lie(Sabotage::PullSkipped)(config.with_scenario(Scenario::Growth))
     });
 }
@@ -64,6 +72,17 @@ fn who_does_not_know_of_newcomers_is_found_out() {
     is_found_out(20, &["durability", "quorum", "causality"], |config| {
         lie(Sabotage::NewcomersHidden)(config.with_scenario(Scenario::Growth))
     });
+}
+
+/// Runs are so long that partitions go, are erased, and come back.
+#[test]
+fn a_removal_that_comes_behind_the_return_of_its_partition_is_found_out() {
+    let found = is_found_out(200, &["durability", "quorum", "causality"], |config| {
+        let config = config.with_replication(1, 7).with_scenario(Scenario::Growth);
+        let only_faults = Some(Vec::new());
+        lie(Sabotage::RemovalLate)(SimConfig { ticks: 40_000, only_faults, ..config })
+    });
+    assert_clean(&run(SimConfig { sabotage: None, ..found.config }));
 }
 
 #[test]
