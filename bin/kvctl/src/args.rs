@@ -259,7 +259,7 @@ moves while requests go on; `kvctl layout show` tells how far it is.")]
   kvctl autoscale --min 3 --max 9 --operations 20000 \\
         --add ./start-node --remove ./stop-node
   kvctl autoscale --min 3 --max 5 --operations 20000 --dry-run \\
-        --add 'kvnode dev --add' --remove 'pkill -f $KVORUM_NODE.toml'
+        --add 'kvnode dev --add' --remove 'pkill -f kvorum-dev/$KVORUM_NODE.toml'
 
 It goes on until Ctrl-C, and tells each decision with its reason. A node is added
 when one is busy for a while, and taken away when the others could do its work,

@@ -71,6 +71,9 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
         lasting: args.lasting,
         pause: args.pause,
     };
+    if args.dry_run {
+        print(b"dry run: nothing is changed, and pauses are kept as if it were\n")?;
+    }
     let (begun, mut watch, mut said) = (Instant::now(), Watch::default(), String::new());
     loop {
         match target.client.status().await {

@@ -1,5 +1,7 @@
 //! `kvctl layout`: who holds the data, what is on its way, and what a change would move.
 
+mod estimate;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -13,6 +15,7 @@ use crate::args::pace;
 use crate::node::NodeCommand;
 use crate::output::{Align, Cell, Table, age, print, print_json, size, wrapped};
 use crate::target::Target;
+use estimate::Estimate;
 
 /// How often it is looked how far the data is.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -45,7 +48,8 @@ pub(crate) enum LayoutCommand {
   kvctl layout rate 16MiB
   kvctl layout rate auto                       as much as requests leave room for
 
-It holds until a node is started again.")]
+It holds for the nodes that run now, until they are started again. Start a new
+one with --transfer-rate, or with --join manual and say this before `node add`.")]
     Rate {
         /// What each node fetches in a second
         #[arg(value_name = "SIZE", value_parser = pace)]
@@ -87,6 +91,8 @@ struct JsonLayout {
     moves: Vec<JsonMove>,
     /// About what is to move.
     bytes: u64,
+    /// About how long that takes without requests; none if nothing is fetched, or it is not known.
+    estimate_ms: Option<u64>,
     warnings: Vec<String>,
 }
 
@@ -126,7 +132,7 @@ pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), F
                 }
                 layout = wait(target, layout).await?;
             }
-            show(target, layout)
+            show(target, layout).await
         }
         LayoutCommand::Plan { change } => {
             let (deed, change) = match change {
@@ -136,7 +142,8 @@ pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), F
                 }
             };
             let planned = target.client.plan_nodes(change).await;
-            show(target, planned.map_err(|error| Failure::of(&format!("plan to {deed}"), &error))?)
+            let failed = |error| Failure::of(&format!("plan to {deed}"), &error);
+            show(target, planned.map_err(failed)?).await
         }
         LayoutCommand::Rate { rate } => {
             let transfer_bytes_per_second = Some(rate);
@@ -171,7 +178,7 @@ pub(crate) async fn change(
     if waits {
         layout = wait(target, layout).await?;
     }
-    show(target, layout)
+    show(target, layout).await
 }
 
 async fn ask(target: &Target) -> Result<Layout, Failure> {
@@ -249,11 +256,15 @@ fn progress(layout: &Layout, most: usize, elapsed: Duration) -> String {
     format!("{left} of {most} replicas to move, {}{time}", size(layout.bytes))
 }
 
-fn show(target: &Target, layout: Layout) -> Result<(), Failure> {
-    if target.wants_json() { print_json(&json(layout)) } else { print(text(&layout).as_bytes()) }
+async fn show(target: &Target, layout: Layout) -> Result<(), Failure> {
+    let estimate = Estimate::ask(target, &layout).await;
+    if target.wants_json() {
+        return print_json(&json(layout, estimate));
+    }
+    print(text(&layout, estimate).as_bytes())
 }
 
-fn text(layout: &Layout) -> String {
+fn text(layout: &Layout, estimate: Option<Estimate>) -> String {
     let mut table = Table::new([
         ("NAME", Align::Left),
         ("STATE", Align::Left),
@@ -280,8 +291,9 @@ fn text(layout: &Layout) -> String {
         0 => "nothing moves\n".to_owned(),
         count => format!("{count} replicas to move, about {}\n{}", size(*bytes), ways(layout)),
     };
+    let time = estimate.map(|it| wrapped(&it.to_string(), WIDTH)).unwrap_or_default();
     let warnings = layout.warnings.iter().map(|it| wrapped(&format!("warning: {it}"), WIDTH));
-    format!("{head}{}{moving}{}", table.render(false), warnings.collect::<String>())
+    format!("{head}{}{moving}{time}{}", table.render(false), warnings.collect::<String>())
 }
 
 /// How many go from whom to whom.
@@ -299,7 +311,7 @@ fn ways(layout: &Layout) -> String {
     ways.into_iter().map(way).collect()
 }
 
-fn json(layout: Layout) -> JsonLayout {
+fn json(layout: Layout, estimate: Option<Estimate>) -> JsonLayout {
     let node = |node: kvorum_client::LayoutNode| JsonNode {
         name: node.name,
         id: node.id,
@@ -323,6 +335,7 @@ fn json(layout: Layout) -> JsonLayout {
         nodes: layout.nodes.into_iter().map(node).collect(),
         moves: layout.moves.into_iter().map(one).collect(),
         bytes: layout.bytes,
+        estimate_ms: estimate.map(|estimate| estimate.ms),
         warnings: layout.warnings,
     }
 }
@@ -372,9 +385,24 @@ n4    up     dc1  rack1       1         0           3
 3 replicas to move, about 3.0 MB
   1 more on n4
   2 from n1 to n4
+that takes about 1.0 s, and longer while there are requests
 warning: n3 is away
 ";
-        assert_eq!(text(&layout()), expected);
+        assert_eq!(text(&layout(), Estimate::of(&layout(), |_| None)), expected);
+    }
+
+    #[test]
+    fn moves_take_as_long_as_the_node_needs_that_is_done_last() {
+        let mut layout = layout();
+        layout.moves[0].to = Some("n5".into());
+        let told = |n5| {
+            let rate = |node: &str| Some(if node == "n5" { n5 } else { 100_000 });
+            Estimate::of(&layout, rate).unwrap().to_string()
+        };
+        assert!(told(100_000).starts_with("that takes about 20.0 s at 100.0 kB a second to n4"));
+        assert!(told(10_000).starts_with("that takes about 100.0 s at 10.0 kB a second to n5"));
+        layout.moves.iter_mut().for_each(|it| it.to = None);
+        assert!(Estimate::of(&layout, |_| None).is_none());
     }
 
     #[test]

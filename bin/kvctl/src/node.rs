@@ -1,6 +1,6 @@
 //! `kvctl node`: nodes that come and go.
 
-use clap::Subcommand;
+use clap::{ArgGroup, Subcommand};
 use kvorum_cli::Failure;
 use kvorum_client::NodeChange;
 
@@ -79,17 +79,19 @@ that it is stopped, and not only cut off.")]
     #[command(after_help = "Examples:
   kvctl node set n1 --weight 4
   kvctl node set n1 --rack r2 --dc paris")]
+    #[command(group = ArgGroup::new("what").multiple(true).required(true))]
     Set {
         /// Its name
         name: String,
         /// How much it takes, relative to the others
-        #[arg(long, value_name = "0..1000", value_parser = clap::value_parser!(u32).range(..=1000))]
+        #[arg(long, value_name = "0..1000", group = "what")]
+        #[arg(value_parser = clap::value_parser!(u32).range(..=1000))]
         weight: Option<u32>,
         /// Its data centre
-        #[arg(long)]
+        #[arg(long, group = "what")]
         dc: Option<String>,
         /// Its rack
-        #[arg(long)]
+        #[arg(long, group = "what")]
         rack: Option<String>,
     },
 }

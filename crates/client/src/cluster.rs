@@ -93,6 +93,8 @@ pub struct Load {
     pub disk_permille: u32,
     /// How much it uses of the memory that it may.
     pub memory_permille: u32,
+    /// How large its disk is; 0 if that is not known.
+    pub disk_bytes: u64,
 }
 
 /// The layout: its balance, or where one key lives.

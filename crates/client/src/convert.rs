@@ -108,8 +108,8 @@ impl From<v1::PartitionInStep> for InStep {
 
 impl From<v1::Load> for Load {
     fn from(load: v1::Load) -> Load {
-        let v1::Load { operations, queue_us, disk_permille, memory_permille } = load;
-        Load { operations, queue_us, disk_permille, memory_permille }
+        let v1::Load { operations, queue_us, disk_permille, memory_permille, disk_bytes } = load;
+        Load { operations, queue_us, disk_permille, memory_permille, disk_bytes }
     }
 }
 

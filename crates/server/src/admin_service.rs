@@ -87,6 +87,7 @@ impl AdminService {
                 queue_us: member.load.queue_us,
                 disk_permille: member.load.disk_permille,
                 memory_permille: member.load.memory_permille,
+                disk_bytes: member.load.disk_bytes,
             }),
         });
         // Once: who holds one look at it and waits for another may wait for a writer that waits for

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use kvorum_gossip::State;
 use kvorum_node::control::{MemberState, MemberStatus, NodeChange, Status as NodeStatus};
 use kvorum_node::{Layout, NodeId};
+use kvorum_ring::Replication;
 use kvorum_wire::v1;
 use tonic::Status;
 
@@ -119,8 +120,28 @@ fn warnings(layout: &Layout, members: &BTreeMap<NodeId, &MemberStatus>) -> Vec<S
             member.name
         ));
     }
+    warnings.extend(shortfalls(layout));
+    warnings
+}
+
+/// Where nodes and replication factors do not fit together.
+fn shortfalls(layout: &Layout) -> Vec<String> {
+    let mut warnings = Vec::new();
     let willing = layout.members().iter().filter(|member| member.weight > 0);
-    let centres: BTreeSet<&str> = willing.map(|member| &*member.dc).collect();
+    for member in willing.clone().filter(|member| layout.replication().factor(&member.dc) == 0) {
+        warnings.push(format!(
+            "{} is to hold nothing: its data centre {} has no replicas; see `kvctl layout \
+             replicate`",
+            member.name, member.dc
+        ));
+    }
+    let centres: BTreeSet<&str> = willing.clone().map(|member| &*member.dc).collect();
+    if let Replication::Centres(factors) = layout.replication() {
+        let empty = factors.iter().filter(|(dc, factor)| **factor > 0 && !centres.contains(&***dc));
+        warnings.extend(empty.map(|(dc, _)| {
+            format!("data centre {dc} is to have replicas, and has no node that takes any")
+        }));
+    }
     let factor: usize = centres.iter().map(|dc| usize::from(layout.replication().factor(dc))).sum();
     let rows = layout.partitions().iter().map(|partition| layout.wanted(partition).len());
     let thinnest = rows.min().unwrap_or(0);
@@ -129,6 +150,8 @@ fn warnings(layout: &Layout, members: &BTreeMap<NodeId, &MemberStatus>) -> Vec<S
             "partitions are to have {thinnest} replicas, fewer than the replication factor \
              {factor}: there are too few nodes"
         ));
+    } else if thinnest == 1 && willing.count() > 1 {
+        warnings.push("partitions are to have one replica: a lost disk loses data".to_owned());
     }
     warnings
 }

@@ -80,11 +80,13 @@ impl LoadMeter {
         }
         let permille =
             |part: u64, whole: u64| (part.saturating_mul(1000) / whole.max(1)).min(1000) as u32;
+        let (used, disk_bytes) = self.room.used().unwrap_or_default();
         Load {
             operations,
             queue_us: queue_us.unwrap_or(0),
-            disk_permille: self.room.used().map_or(0, |(used, all)| permille(used, all)),
+            disk_permille: permille(used, disk_bytes),
             memory_permille: permille(resident_bytes().unwrap_or(0), self.memory),
+            disk_bytes,
         }
     }
 }

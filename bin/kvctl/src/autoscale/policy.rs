@@ -170,10 +170,15 @@ impl Policy {
         let load = node.load;
         // What one node does is shared by the others, and a fifth of the bound stays free.
         let fits = |now: u64, most: u64| now * nodes as u64 * 5 <= most * (nodes as u64 - 1) * 4;
+        // Of what fills a disk, only the store moves. All of it may be the store's.
+        let disk = u64::from(load.disk_permille);
+        let store = node.bytes.saturating_mul(1000).checked_div(load.disk_bytes).unwrap_or(disk);
+        let store = store.min(disk);
+        let room = u64::from(10 * self.disk_percent).saturating_sub(disk - store);
         let bound = match () {
             () if nodes == 1 => return Some("there is only one".to_owned()),
             () if Duration::from_micros(load.queue_us) * 4 > self.queue => "--queue",
-            () if !fits(load.disk_permille.into(), (10 * self.disk_percent).into()) => "--disk",
+            () if !fits(store, room) => "--disk",
             () if self.operations.is_some_and(|most| !fits(load.operations, most)) => {
                 "--operations"
             }
@@ -225,7 +230,7 @@ mod tests {
     };
 
     fn nodes(count: usize, operations: u64) -> Vec<Member> {
-        let load = Load { operations, queue_us: 100, disk_permille: 100, memory_permille: 0 };
+        let load = Load { operations, queue_us: 100, disk_permille: 100, ..Load::default() };
         (1..=count)
             .map(|number| Member { load, ..member(&format!("n{number}"), "up", 1) })
             .collect()
@@ -251,6 +256,19 @@ mod tests {
         assert!(matches!(at(&mut watch, 120, &nodes(3, 1500)), Decision::Add(_)));
         waits(&at(&mut watch, 200, &nodes(4, 1500)), "220 s left");
         waits(&at(&mut watch, 600, &nodes(4, 1500)), "as many nodes as --max");
+    }
+
+    #[test]
+    fn what_else_lies_on_a_disk_does_not_move() {
+        let judged = |bytes, disk_bytes| {
+            let mut nodes = nodes(3, 500);
+            nodes[0].bytes = bytes;
+            (nodes[0].load.disk_permille, nodes[0].load.disk_bytes) = (700, disk_bytes);
+            at(&mut Watch::default(), 0, &nodes)
+        };
+        waits(&judged(10, 1000), "nodes are idle");
+        waits(&judged(300, 1000), "n1 would come near --disk");
+        waits(&judged(10, 0), "n1 would come near --disk");
     }
 
     #[test]

@@ -25,6 +25,8 @@ pub struct Load {
     pub disk_permille: u32,
     /// How much it uses of the memory that it may.
     pub memory_permille: u32,
+    /// How large its disk is; 0 if that is not known.
+    pub disk_bytes: u64,
 }
 
 /// What a node says of itself by gossip.

@@ -49,20 +49,22 @@ pub(super) fn is_worth_telling(told: u64, bytes: u64) -> bool {
     told.abs_diff(bytes) > told / BYTES_PART
 }
 
-/// Whether a load differs by enough for the others to be told: by a quarter.
+/// Whether a load differs by enough for the others to be told: by a quarter, or it has ended.
 pub(super) fn is_other_load(told: Load, load: Load) -> bool {
     let differs = |told: u64, now: u64, least: u64| told.abs_diff(now) > (told / 4).max(least);
     differs(told.operations, load.operations, 50)
+        || told.operations > 0 && load.operations == 0
         || differs(told.queue_us, load.queue_us, 500)
         || told.disk_permille.abs_diff(load.disk_permille) >= 10
         || told.memory_permille.abs_diff(load.memory_permille) >= 50
+        || differs(told.disk_bytes, load.disk_bytes, 0)
 }
 
 /// All entries; those without a value are not there.
 pub(super) fn entries(meta: &MemberMeta) -> [(&'static str, Option<Vec<u8>>); 16] {
     let load = meta.load;
     let (disk, memory) = (load.disk_permille.into(), load.memory_permille.into());
-    let figures = [load.operations, load.queue_us, disk, memory];
+    let figures = [load.operations, load.queue_us, disk, memory, load.disk_bytes];
     let some = |number: u64| (number > 0).then(|| numbers([number]));
     let ClusterVersion { recoveries, line, number } = meta.version;
     let version = (number > 0).then(|| numbers([recoveries.into(), line, number]));
@@ -207,7 +209,10 @@ fn load(value: &[u8]) -> Option<Load> {
     let mut next = || reader.number().ok();
     let (operations, queue_us) = (next()?, next()?);
     let mut permille = || u32::try_from(next()?).ok().map(|permille| permille.min(1000));
-    Some(Load { operations, queue_us, disk_permille: permille()?, memory_permille: permille()? })
+    let (disk_permille, memory_permille) = (permille()?, permille()?);
+    // Earlier versions did not say it.
+    let disk_bytes = next().unwrap_or(0);
+    Some(Load { operations, queue_us, disk_permille, memory_permille, disk_bytes })
 }
 
 /// It stands in logs and lists.
@@ -250,7 +255,13 @@ mod tests {
             store_failed: true,
             clock_wrong: true,
             owes_hints: true,
-            load: Load { operations: 1 << 40, queue_us: 7, disk_permille: 8, memory_permille: 9 },
+            load: Load {
+                operations: 1 << 40,
+                queue_us: 7,
+                disk_permille: 8,
+                memory_permille: 9,
+                disk_bytes: 10,
+            },
         }
     }
 
@@ -377,6 +388,13 @@ mod tests {
     fn long_texts_are_cut_to_what_an_entry_holds() {
         let meta = MemberMeta { in_doubt: Some("ä".repeat(400).into()), ..full() };
         assert_eq!(seen(present(&meta)).in_doubt.map(|why| why.chars().count()), Some(256));
+    }
+
+    #[test]
+    fn a_small_load_is_not_told_but_its_end_is() {
+        let load = |operations| Load { operations, ..Load::default() };
+        assert!(!is_other_load(load(0), load(42)) && !is_other_load(load(0), load(0)));
+        assert!(is_other_load(load(42), load(0)));
     }
 
     #[test]
