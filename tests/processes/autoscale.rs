@@ -13,8 +13,7 @@ mod long {
             command.current_dir(directory.path()).args(words.split(' ')).args(more);
             Process::start(program, command)
         };
-        // In memory, so that it does not matter how full the disk is.
-        let dev = start("kvnode", "dev --base-port 0 --partitions 16 --engine memory", &[]);
+        let dev = start("kvnode", "dev --base-port 0 --partitions 16", &[]);
         let line = dev.line("  n1 ");
         let n1 = line.split_whitespace().skip_while(|word| *word != "client").nth(1).unwrap();
         dev.line("cluster ready");
@@ -24,7 +23,7 @@ mod long {
         let autoscale = start(
             "kvctl",
             "autoscale --min 3 --max 4 --operations 50 --queue 1m --lasting 1s --pause 1s",
-            &["-e", n1, "--add", &add, "--remove", "echo stop $KVORUM_NODE"],
+            &["-e", n1, "--disk", "100", "--add", &add, "--remove", "echo stop $KVORUM_NODE"],
         );
         let load = "run --workload put --records 100 --value-size 100 --clients 8 --rate 200";
         let load = start("kvbench", load, &["-e", n1, "--duration", "5m"]);

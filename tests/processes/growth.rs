@@ -6,7 +6,9 @@ use kvorum_wire::{AFTER_EPOCH_HEADER, v1};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Cluster, Network, Process, binary, block_on, kvctl, wait_for};
+use crate::harness::{
+    Cluster, Network, Process, assert_success, binary, block_on, client, kvctl, wait_for,
+};
 
 impl Cluster {
     fn layout(&self, node: &str) -> Option<Value> {
@@ -25,7 +27,7 @@ impl Cluster {
                 let nodes = layout["nodes"].as_array().unwrap().iter().filter(held).count();
                 let now = layout["moves"].as_array().unwrap().len();
                 let is_done = now == 0 && nodes == holders;
-                (is_done || now > 0 && now < left).then_some((now, is_done))
+                (is_done || now > 0 && now != left).then_some((now, is_done))
             });
         }
     }
@@ -37,8 +39,32 @@ impl Cluster {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
+    /// Of how many of these pairs a node is a replica.
+    fn pairs_of(&self, node: &str, pairs: usize) -> usize {
+        block_on(async {
+            let (client, mut held) = (client(self, &["n1"]), 0);
+            for n in 0..pairs {
+                let ring = client.ring(Some(format!("key-{n}").as_bytes())).await.unwrap();
+                let place = ring.place.unwrap();
+                held += usize::from(place.replicas.iter().any(|replica| replica == node));
+            }
+            held
+        })
+    }
+
+    /// Starts `kvbench` with these words, through the first three nodes.
+    fn kvbench(&self, words: &str) -> Process {
+        let endpoints: Vec<&str> = self.nodes[..3].iter().map(|node| &*node.client).collect();
+        let mut command = binary("kvbench");
+        command.args(words.split(' ')).args(["-e", &endpoints.join(",")]);
+        Process::start("kvbench", command)
+    }
+
     fn assert_filled(&self, node: &str, pairs: usize) {
-        let text = self.run(node, &["export", "-r", "all"]);
+        let output = self.kvctl(node, &["export", "-r", "all"]);
+        assert_success(&output, "export");
+        // What `kvbench` writes beside them is no text.
+        let text = String::from_utf8_lossy(&output.stdout);
         let mut found: Vec<&str> = text.lines().filter(|it| it.starts_with("key-")).collect();
         found.sort_unstable();
         let mut expected: Vec<String> = (0..pairs).map(|n| format!("key-{n}\tvalue-{n}")).collect();
@@ -59,8 +85,19 @@ fn a_new_node_takes_its_share_and_one_that_leaves_hands_it_on() {
     let shares = layout["nodes"].as_array().unwrap().iter().map(|node| &node["partitions"]);
     assert!(shares.clone().all(|share| *share == 192), "{layout}");
     cluster.assert_filled("n4", 500);
+    // Each pair has come once, though three nodes had it.
+    let fetched = cluster.node("n4").figure("kvorum_repair_keys_total");
+    assert_eq!(fetched, cluster.pairs_of("n4", 500) as f64);
 
+    cluster.run("n1", &["layout", "rate", "8MiB"]);
     let leave = cluster.run("n1", &["layout", "plan", "leave", "n2"]);
+    assert!(leave.contains("that takes about") && leave.contains("8.4 MB a second"), "{leave}");
+    for (replication, warning) in
+        [("1", "a lost disk loses data"), ("dc1=3,rome=1", "data centre rome is to have replicas")]
+    {
+        let plan = cluster.run("n1", &["layout", "plan", "replicate", replication]);
+        assert!(plan.contains(warning), "{plan}");
+    }
     assert!(leave.contains("192 replicas to move") && leave.contains("from n2 to"), "{leave}");
     cluster.run("n3", &["node", "leave", "n2"]);
     cluster.wait_until_moved("n1", 3);
@@ -74,6 +111,8 @@ fn a_new_node_takes_its_share_and_one_that_leaves_hands_it_on() {
         (&["node", "leave", "n9"][..], 1),
         (&["node", "leave", "n1"], 4),
         (&["node", "set", "n1", "--dc", "a=b"], 4),
+        (&["node", "set", "n1"], 2),
+        (&["node", "replace", "n1", "n3"], 4),
         (&["layout", "replicate", "rome=3"], 4),
     ] {
         let refused = cluster.kvctl("n1", change);
@@ -133,19 +172,34 @@ fn a_dead_node_is_replaced_by_an_empty_one() {
 mod long {
     use super::*;
 
-    /// Three nodes become six and three again. Whoever comes is killed twice on its way; others are
-    /// killed, paused and cut off.
+    const VERIFY: &str = "verify -o json --duration 30m";
+
+    fn assert_nothing_is_lost_or_stale(mut verify: Process) {
+        verify.signal(Signal::INT);
+        let mut json = String::new();
+        while !json.ends_with("}\n") {
+            json += &(verify.line("") + "\n");
+        }
+        assert_eq!(verify.wait().code(), Some(0), "{json}");
+    }
+
+    /// Three nodes become six and three again, under half the load that three can take. Whoever
+    /// comes is killed twice on its way; others are killed, paused and cut off.
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn nodes_come_and_go_under_load_and_no_write_is_lost_whoever_is_killed() {
         let network = Network::new();
         let mut cluster = Cluster::behind(&network, 3, &["--transfer-rate", "2MiB"]);
         cluster.fill(5000);
-        let endpoints: Vec<&str> = cluster.nodes.iter().map(|node| &*node.client).collect();
-        let mut command = binary("kvbench");
-        command.args(["verify", "-o", "json", "--timeout", "5s", "--duration", "45s"]);
-        command.args(["-e", &endpoints.join(",")]);
-        let mut verify = Process::start("kvbench", command);
+        assert!(cluster.kvbench("load --records 1000 --value-size 100").wait().success());
+        let run = "run --workload a --records 1000 --value-size 100 --clients 16";
+        let report = cluster.path("report.json");
+        let most = format!("{run} --duration 2s --report {}", report.display());
+        assert!(cluster.kvbench(&most).wait().success());
+        let report: Value = serde_json::from_slice(&std::fs::read(report).unwrap()).unwrap();
+        let rate = report["throughput"].as_f64().unwrap() / 2.0;
+        let load = cluster.kvbench(&format!("{run} --duration 30m --rate {rate:.0}"));
+        let verify = cluster.kvbench(VERIFY);
         for _ in 0..3 {
             cluster.join(&["--transfer-rate", "2MiB"]);
         }
@@ -166,12 +220,51 @@ mod long {
         cluster.node_mut("n3").kill();
         cluster.node_mut("n3").restart();
         cluster.wait_until_moved("n1", 3);
-        let mut json = String::new();
-        while !json.ends_with("}\n") {
-            json += &(verify.line("") + "\n");
-        }
-        assert_eq!(verify.wait().code(), Some(0), "{json}");
+        assert!(load.ended().is_none(), "the load has lasted");
+        drop(load);
+        assert_nothing_is_lost_or_stale(verify);
         cluster.assert_filled("n1", 5000);
+    }
+
+    /// The newcomer is killed half-way, twice, and given up. The node that is asked for that is
+    /// killed, too. Another one takes the places, and the first one erases what it had fetched.
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn a_newcomer_that_dies_half_way_is_given_up_and_another_one_takes_its_places() {
+        let mut cluster = Cluster::found(3, &["--partitions", "16"], &[]);
+        cluster.fill(5000);
+        let verify = cluster.kvbench(VERIFY);
+        cluster.join(&["--join", "manual", "--transfer-rate", "2KiB"]);
+        wait_for("n4 is added", || {
+            cluster.kvctl("n1", &["node", "add", "n4"]).status.success().then_some(())
+        });
+        for is_last in [false, true] {
+            let fetched = || cluster.node("n4").figure("kvorum_repair_keys_total");
+            wait_for("n4 has fetched something", || (fetched() > 0.0).then_some(()));
+            cluster.node_mut("n4").kill();
+            if !is_last {
+                cluster.node_mut("n4").restart();
+            }
+        }
+        assert_ne!(cluster.layout("n1").unwrap()["moves"], Value::Array(Vec::new()));
+        cluster.join(&["--join", "manual"]);
+        wait_for("n4 is down, and n5 is up", || {
+            let states = cluster.states("n1")?;
+            let is = |name: &str, state: &str| states.contains(&(name.into(), state.into()));
+            (is("n4", "down") && is("n5", "up")).then_some(())
+        });
+        cluster.run("n1", &["node", "replace", "n4", "n5"]);
+        cluster.node_mut("n1").kill();
+        cluster.node_mut("n1").restart();
+        cluster.wait_until_moved("n2", 4);
+        assert_nothing_is_lost_or_stale(verify);
+        cluster.assert_filled("n5", 5000);
+
+        // Each removal is an operation of its engine, and it is given nothing else to store.
+        cluster.node_mut("n4").restart();
+        let erased = || cluster.node("n4").figure("kvorum_lsm_operations_total");
+        wait_for("n4 erases what it had fetched", || (erased() > 0.0).then_some(()));
+        cluster.assert_filled("n4", 5000);
     }
 
     #[test]

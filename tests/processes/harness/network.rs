@@ -62,15 +62,15 @@ impl Network {
             let listener = TcpListener::from_std(listener).unwrap();
             while let Ok((stream, from)) = listener.accept().await {
                 let Some(network) = network.upgrade() else { return };
-                // A connection whose owner has closed it already is nobody's, and is closed.
-                if let Some(owner) = network.owner(from, address) {
-                    tokio::spawn(carry(
-                        stream,
-                        peer,
-                        pair(&owner, &node),
-                        network.cuts.subscribe(),
-                    ));
-                }
+                let (cuts, node) = (network.cuts.subscribe(), node.clone());
+                // It takes long, and the other connections must go on meanwhile.
+                let owner = tokio::task::spawn_blocking(move || network.owner(from, address));
+                tokio::spawn(async move {
+                    // A connection whose owner has closed it already is nobody's, and is closed.
+                    if let Ok(Some(owner)) = owner.await {
+                        carry(stream, peer, pair(&owner, &node), cuts).await;
+                    }
+                });
             }
         });
         address.to_string()
