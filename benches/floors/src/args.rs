@@ -209,6 +209,9 @@ pub(crate) struct GrowArgs {
     /// How many rounds, each with a new cluster
     #[arg(long, value_name = "R", default_value = "3")]
     pub(crate) rounds: NonZeroU32,
+    /// Keep the first three nodes on one processor; those that join, and the clients, on another
+    #[arg(long)]
+    pub(crate) apart: bool,
     /// How many records are loaded
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     pub(crate) records: u64,

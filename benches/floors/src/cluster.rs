@@ -10,6 +10,7 @@ use tempfile::TempDir;
 
 use crate::args::Engine;
 use crate::cpu;
+use crate::processors::{Processors, confine};
 
 /// How many nodes a usual cluster has.
 pub(crate) const NODES: usize = 3;
@@ -72,6 +73,16 @@ impl Cluster {
         // It tells of nodes that come and go.
         std::thread::spawn(move || lines.map_while(Result::ok).count());
         Ok(cluster)
+    }
+
+    /// Keeps the nodes that there are on one processor. Those that are added run on another, and so
+    /// does all else that this thread starts, until what is returned is dropped.
+    pub(crate) fn keep_apart(&self) -> Result<Processors> {
+        let processors = Processors::allowed()?;
+        let [first, second] = processors.two()?;
+        confine(&self.processes, first)?;
+        confine(&[self.parent.id(), std::process::id()], second)?;
+        Ok(processors)
     }
 
     /// Waits until the compactions are done that loading has left, for two minutes at most.

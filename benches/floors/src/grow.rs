@@ -1,5 +1,6 @@
 //! `floors grow`: three nodes become six and three again, under half the load that three can take.
 
+use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -26,6 +27,18 @@ struct Holder {
     partitions: u32,
 }
 
+/// What is needed of `kvctl repair`.
+#[derive(Deserialize)]
+struct Repairs {
+    nodes: Vec<Repair>,
+}
+
+#[derive(Deserialize)]
+struct Repair {
+    name: String,
+    keys: u64,
+}
+
 pub(crate) fn grow(args: &GrowArgs) -> Result<()> {
     let rounds: Vec<_> = (0..args.rounds.get()).map(|_| round(args)).collect::<Result<_>>()?;
     let [joining, leaving] = [0, 1].map(|phase| median(rounds.iter().map(|round| round[phase])));
@@ -36,15 +49,21 @@ pub(crate) fn grow(args: &GrowArgs) -> Result<()> {
 /// The 99th percentiles while nodes join and while they leave, as ratios to that of before.
 fn round(args: &GrowArgs) -> Result<[f64; 2]> {
     let it = UnderLoad::start(args.programs.as_deref(), args.records)?;
+    let _apart = args.apart.then(|| it.cluster.keep_apart()).transpose()?;
     let most = it.during("--clients 64", || rest(10))?.throughput;
     let options = format!("--clients 256 --rate {:.0}", most / 2.0);
     println!("three nodes do {most:.0} ops/s for 64 clients");
-    println!("         seconds    ops/s  errors  p50 ms  p99 ms");
+    println!("         seconds    ops/s  errors  p50 ms  p99 ms  fetched");
     let phase = |name: &str, work: &dyn Fn() -> Result<()>| -> Result<f64> {
+        let before = fetched(&it)?;
         let course = it.during(&options, work)?;
+        let more = |(node, keys): (String, u64)| keys - before.get(&node).unwrap_or(&0);
+        // Three of six nodes hold half of the three replicas of each record.
+        let fetched =
+            fetched(&it)?.into_iter().map(more).sum::<u64>() as f64 / (1.5 * args.records as f64);
         let (p50, p99) = (course.overall_latency_us.p50 / 1e3, course.overall_latency_us.p99 / 1e3);
         println!(
-            "{name:8} {:7.0} {:8.0} {:7} {p50:7.1} {p99:7.1}",
+            "{name:8} {:7.0} {:8.0} {:7} {p50:7.1} {p99:7.1} {fetched:8.2}",
             course.seconds, course.throughput, course.errors
         );
         Ok(p99)
@@ -62,6 +81,14 @@ fn round(args: &GrowArgs) -> Result<[f64; 2]> {
     })?;
     println!("{}", verify.interrupt()?);
     Ok([joining / before, leaving / before])
+}
+
+/// How many records each member has fetched from others.
+fn fetched(it: &UnderLoad) -> Result<BTreeMap<String, u64>> {
+    // With a rate it begins nothing, and this is the one that holds.
+    let repairs: Repairs = serde_json::from_str(&it.kvctl("repair --rate auto -o json")?)
+        .context("what kvctl shows of repair is not as expected")?;
+    Ok(repairs.nodes.into_iter().map(|node| (node.name, node.keys)).collect())
 }
 
 fn rest(seconds: u64) -> Result<()> {

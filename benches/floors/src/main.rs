@@ -13,6 +13,7 @@ mod grow;
 mod kvbench;
 mod links;
 mod processes;
+mod processors;
 mod quorum;
 mod redis;
 mod report;
