@@ -10,6 +10,7 @@ mod centres;
 mod check;
 mod clock;
 mod cluster_key;
+mod control_plane;
 mod cut;
 mod damage;
 mod descriptors;

@@ -9,6 +9,7 @@
 //! | nodes that come and go | `control/nodes.rs` |
 //! | what is known of the members | `control/members.rs` |
 //! | whether this process may speak for its node | `control/tenure.rs` |
+//! | what the shards report | `control/reports.rs` |
 //! | what it may have lost | `control/losses.rs` |
 
 mod agreed;
@@ -26,6 +27,7 @@ mod note;
 mod outcome;
 mod proposing;
 mod recovery;
+mod reports;
 mod status;
 mod straying;
 mod tenure;
@@ -52,14 +54,15 @@ pub use nodes::NodeChange;
 pub use note::Note;
 pub use outcome::{ChangeError, ChangeErrorKind, ChangeOutcome, Changed};
 pub use recovery::{ClusterMember, ClusterStatus};
+pub use reports::MergedReports;
 pub use status::{MemberState, MemberStatus, Status};
 pub use tenure::Remembered;
 pub use voting::Seat;
 
 use crate::{
     ActorId, Address, Agreement, Bar, ClockFault, ClusterId, ClusterVersion, ControlBody,
-    ControlMessage, DirectoryId, HintQueue, Layout, NodeId, Now, RepairProgress, Report,
-    ShardIndex, StoreError, View, ViewMember,
+    ControlMessage, DirectoryId, HintQueue, Layout, NodeId, Now, RepairProgress, ShardIndex,
+    StoreError, View, ViewMember,
 };
 use agreed::Agreed;
 use ceiling::Ceiling;
@@ -298,7 +301,7 @@ impl Control {
                     return;
                 }
             }
-            ControlInput::Reported(report) => self.reported(now, report, out),
+            ControlInput::Reported(report) => return self.handle_reports(now, report.into(), out),
             ControlInput::StoreSize(bytes) => self.measured(bytes),
             ControlInput::Load(load) => self.is_busy(load),
             ControlInput::DiskLow(is_low) => self.disk_is_low(is_low),
@@ -434,53 +437,6 @@ impl Control {
             // Only who belongs to no cluster, or to another, has asked.
             ControlBody::Located { .. } => {}
             ControlBody::Cluster(cluster) => self.cluster_told(cluster),
-        }
-    }
-
-    fn reported(&mut self, now: Now, report: Report, out: &mut impl Extend<ControlEffect>) {
-        match report {
-            Report::WriteRefused => self.clock_refusals += 1,
-            Report::ClockDrift { from, ahead_ms } => {
-                self.clock_drifts += 1;
-                if due(&mut self.last_drift, now.elapsed, PATIENCE) {
-                    note(out, Note::ClockDrift { name: self.name_of(from), ahead_ms });
-                }
-            }
-            Report::Hints { shard, queues } => {
-                self.hints.insert(shard, queues);
-                self.settle_debts();
-            }
-            Report::HintDropped { target, partition } => {
-                self.hints_dropped += 1;
-                self.dirty.insert((target, partition), self.now.unix_ms);
-            }
-            Report::Pull { shard, progress, filled } => self.pulled(shard, progress, filled),
-            Report::RowChanged { known_by } => self.fetch_cluster_from(known_by, out),
-            Report::Repair { shard, progress, agreements } => {
-                for agreement in &agreements {
-                    let pair = (agreement.node, agreement.partition);
-                    if self.dirty.get(&pair).is_some_and(|missed| *missed < agreement.same_ms) {
-                        self.dirty.remove(&pair);
-                    }
-                }
-                self.repairs.insert(shard, (progress, agreements));
-                self.judge_agreements();
-            }
-            Report::Pruned { discards, .. } => {
-                self.pruned = self.pruned.saturating_add(discards.len() as u64);
-            }
-            Report::PeerFailed(id) => {
-                self.gossips(
-                    gossip::Input::Evidence { id, evidence: gossip::Evidence::Failed },
-                    out,
-                );
-            }
-            Report::StoreFailed(error) => {
-                self.store_failed = Some(error.clone());
-                self.meta.store_failed = true;
-                self.tell_meta();
-                note(out, Note::StoreFailed { error });
-            }
         }
     }
 

@@ -19,6 +19,7 @@ use kvorum_ring::PartitionId;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::clock::{Clock, JudgedClock};
+use crate::control_inbox::{ControlInbox, Received};
 use crate::data_dir::{DataDirError, Run};
 use crate::doubt;
 use crate::dropped_data::DroppedData;
@@ -37,17 +38,13 @@ const STORE_SIZE_INTERVAL: Duration = Duration::from_secs(2);
 /// Saving is tried many times a second; that it fails is said this often.
 const SAVE_FAILURE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What the control thread is told.
+/// A request of an operator to the control thread.
 #[derive(Debug)]
 pub(crate) enum ControlEvent {
-    Input(ControlInput),
     /// An operator asks for the status.
     Status(oneshot::Sender<Status>),
     /// An operator asks what has become of the members after the event with this number.
-    Events {
-        after: u64,
-        reply: oneshot::Sender<Result<Vec<MemberEvent>, u64>>,
-    },
+    Events { after: u64, reply: oneshot::Sender<Result<Vec<MemberEvent>, u64>> },
     /// An operator asks how replicas are repaired, and may have everything compared now, or change
     /// the pace.
     Repair {
@@ -64,11 +61,7 @@ pub(crate) enum ControlEvent {
     /// An operator asks what the nodes have agreed on.
     ClusterStatus(oneshot::Sender<ClusterStatus>),
     /// Most of the voters are lost.
-    Recover {
-        is_forced: bool,
-        secret: Secret,
-        reply: oneshot::Sender<Result<(), String>>,
-    },
+    Recover { is_forced: bool, secret: Secret, reply: oneshot::Sender<Result<(), String>> },
     /// An operator asks for a change of the keyspaces.
     ChangeCatalog {
         change: CatalogChange,
@@ -76,16 +69,9 @@ pub(crate) enum ControlEvent {
         reply: oneshot::Sender<ChangeOutcome>,
     },
     /// An operator asks for a change of who holds data.
-    ChangeNodes {
-        change: NodeChange,
-        timeout: Duration,
-        reply: oneshot::Sender<ChangeOutcome>,
-    },
+    ChangeNodes { change: NodeChange, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
     /// An operator asks what would follow on that.
-    PlanNodes {
-        change: NodeChange,
-        reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>>,
-    },
+    PlanNodes { change: NodeChange, reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>> },
 }
 
 /// What the rest of the node may know of the control part at any time.
@@ -122,9 +108,9 @@ pub(crate) struct ControlLoop {
     pub(crate) saves: Run,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
-    pub(crate) events: mpsc::Receiver<ControlEvent>,
+    pub(crate) inbox: ControlInbox,
     /// To itself: completed saves.
-    pub(crate) own: mpsc::Sender<ControlEvent>,
+    pub(crate) own: mpsc::Sender<ControlInput>,
     pub(crate) snapshot: watch::Sender<Snapshot>,
     /// The number of the last event of a member.
     pub(crate) last_event: watch::Sender<u64>,
@@ -147,7 +133,7 @@ pub(crate) struct ControlLoop {
 }
 
 impl ControlLoop {
-    /// Runs until every sender of events is gone, which is when the node has stopped.
+    /// Runs until it is aborted, when the node has stopped.
     pub(crate) async fn run(mut self, mut control: Control, first: Vec<ControlEffect>) {
         let (own, seal, traffic) = (self.own.clone(), self.seal.clone(), Arc::clone(&self.traffic));
         let (seeds, protocols) = (self.seeds.clone(), self.protocols.clone());
@@ -158,55 +144,12 @@ impl ControlLoop {
         let mut effects = Vec::new();
         loop {
             tokio::select! {
-                event = self.events.recv() => match event {
-                    Some(ControlEvent::Input(input)) => {
-                        control.handle(self.clock.now(), input, &mut effects);
+                received = self.inbox.receive() => match received {
+                    Received::Input(input) => control.handle(self.clock.now(), input, &mut effects),
+                    Received::Reports(reports) => {
+                        control.handle_reports(self.clock.now(), *reports, &mut effects);
                     }
-                    Some(ControlEvent::ChangeCatalog { change, timeout, reply }) => {
-                        let ticket = self.changes.begin(reply);
-                        let input = ControlInput::ChangeCatalog { ticket, change, timeout };
-                        control.handle(self.clock.now(), input, &mut effects);
-                    }
-                    Some(ControlEvent::ChangeNodes { change, timeout, reply }) => {
-                        let ticket = self.changes.begin(reply);
-                        let input = ControlInput::ChangeNodes { ticket, change, timeout };
-                        control.handle(self.clock.now(), input, &mut effects);
-                    }
-                    Some(ControlEvent::PlanNodes { change, reply }) => {
-                        drop(reply.send(control.plan(&change)));
-                    }
-                    Some(ControlEvent::Repair { begin, bytes_per_second, transfer, reply }) => {
-                        self.change_repair(begin, bytes_per_second);
-                        if let Some(rate) = transfer {
-                            self.transfer = Some(rate).filter(|rate| *rate > 0);
-                            let part = self.transfer.map(|rate| self.part(rate));
-                            self.post(|| Input::TransferRate(part));
-                        }
-                        let (progress, agreements) = control.repairs();
-                        let (run, bytes_per_second) = self.repair;
-                        let bytes_per_second = bytes_per_second.unwrap_or(0);
-                        let transfer = self.transfer.unwrap_or(0);
-                        let repairs =
-                            Repairs { progress, agreements, run, bytes_per_second, transfer };
-                        drop(reply.send(repairs));
-                    }
-                    Some(ControlEvent::Hints(reply)) => drop(reply.send(control.hints().0)),
-                    Some(ControlEvent::Verify(reply)) => drop(reply.send(self.verifier.begin())),
-                    Some(ControlEvent::Events { after, reply }) => {
-                        drop(reply.send(control.events().after(after)));
-                    }
-                    Some(ControlEvent::ClusterStatus(reply)) => {
-                        drop(reply.send(control.cluster_status()));
-                    }
-                    Some(ControlEvent::Recover { is_forced, secret, reply }) => {
-                        let now = self.clock.now();
-                        let recovered = control.recover(now, is_forced, secret, &mut effects);
-                        drop(reply.send(recovered));
-                    }
-                    Some(ControlEvent::Status(reply)) => {
-                        drop(reply.send(control.status(self.clock.now().elapsed)));
-                    }
-                    None => return,
+                    Received::Operator(event) => self.answer(event, &mut control, &mut effects),
                 },
                 () = self.clock.sleep_until(control.next_timeout()) => {
                     control.handle_timeout(self.clock.now(), &mut effects);
@@ -221,6 +164,64 @@ impl ControlLoop {
                 self.perform(std::mem::take(&mut effects), &mut lanes);
             }
             self.tell(&control);
+            // Gossip leaves through other tasks of this thread, which a full inbox must not delay.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn answer(
+        &mut self,
+        event: ControlEvent,
+        control: &mut Control,
+        effects: &mut Vec<ControlEffect>,
+    ) {
+        match event {
+            // The operator has given up while the request was queued.
+            ControlEvent::ChangeCatalog { reply, .. } | ControlEvent::ChangeNodes { reply, .. }
+                if reply.is_closed() => {}
+            ControlEvent::ChangeCatalog { change, timeout, reply } => {
+                let ticket = self.changes.begin(reply);
+                let input = ControlInput::ChangeCatalog { ticket, change, timeout };
+                control.handle(self.clock.now(), input, effects);
+            }
+            ControlEvent::ChangeNodes { change, timeout, reply } => {
+                let ticket = self.changes.begin(reply);
+                let input = ControlInput::ChangeNodes { ticket, change, timeout };
+                control.handle(self.clock.now(), input, effects);
+            }
+            ControlEvent::PlanNodes { change, reply } => {
+                drop(reply.send(control.plan(&change)));
+            }
+            ControlEvent::Repair { begin, bytes_per_second, transfer, reply } => {
+                self.change_repair(begin, bytes_per_second);
+                if let Some(rate) = transfer {
+                    self.transfer = Some(rate).filter(|rate| *rate > 0);
+                    let part = self.transfer.map(|rate| self.part(rate));
+                    self.post(|| Input::TransferRate(part));
+                }
+                let (progress, agreements) = control.repairs();
+                let (run, bytes_per_second) = self.repair;
+                let bytes_per_second = bytes_per_second.unwrap_or(0);
+                let transfer = self.transfer.unwrap_or(0);
+                let repairs = Repairs { progress, agreements, run, bytes_per_second, transfer };
+                drop(reply.send(repairs));
+            }
+            ControlEvent::Hints(reply) => drop(reply.send(control.hints().0)),
+            ControlEvent::Verify(reply) => drop(reply.send(self.verifier.begin())),
+            ControlEvent::Events { after, reply } => {
+                drop(reply.send(control.events().after(after)));
+            }
+            ControlEvent::ClusterStatus(reply) => {
+                drop(reply.send(control.cluster_status()));
+            }
+            ControlEvent::Recover { is_forced, secret, reply } => {
+                let now = self.clock.now();
+                let recovered = control.recover(now, is_forced, secret, effects);
+                drop(reply.send(recovered));
+            }
+            ControlEvent::Status(reply) => {
+                drop(reply.send(control.status(self.clock.now().elapsed)));
+            }
         }
     }
 
@@ -319,7 +320,7 @@ impl ControlLoop {
             };
             let input = write().unwrap_or_else(failed);
             // The loop has gone when the node has stopped.
-            let _ = own.blocking_send(ControlEvent::Input(input));
+            let _ = own.blocking_send(input);
         });
     }
 
@@ -327,7 +328,7 @@ impl ControlLoop {
         let own = self.own.clone();
         tokio::task::spawn_blocking(move || {
             let saved = write().map_err(|error| error.to_string());
-            let _ = own.blocking_send(ControlEvent::Input(ControlInput::IdentitySaved(saved)));
+            let _ = own.blocking_send(ControlInput::IdentitySaved(saved));
         });
     }
 
@@ -354,8 +355,7 @@ impl ControlLoop {
     fn measure_store(&self) {
         let (engine, own) = (Arc::clone(&self.engine), self.own.clone());
         tokio::task::spawn_blocking(move || {
-            let _ = own
-                .blocking_send(ControlEvent::Input(ControlInput::StoreSize(engine.size_bytes())));
+            let _ = own.blocking_send(ControlInput::StoreSize(engine.size_bytes()));
         });
     }
 

@@ -13,7 +13,6 @@ use std::time::Duration;
 use kvorum_node::{ControlInput, Input};
 use tokio::sync::mpsc;
 
-use crate::control_loop::ControlEvent;
 use crate::mailbox::{Mail, Mailbox};
 use crate::memory::Shares;
 
@@ -115,7 +114,7 @@ pub(crate) async fn watch(
     room: Arc<Room>,
     directory: PathBuf,
     mailboxes: Arc<[Arc<Mailbox>]>,
-    control: mpsc::Sender<ControlEvent>,
+    control: mpsc::Sender<ControlInput>,
 ) {
     let mut ticks = tokio::time::interval(EVERY);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -146,7 +145,7 @@ pub(crate) async fn watch(
                 "the disk of {place} has room again, {free} MiB: this node takes writes"
             );
         }
-        if control.send(ControlEvent::Input(ControlInput::DiskLow(is_low))).await.is_err() {
+        if control.send(ControlInput::DiskLow(is_low)).await.is_err() {
             return;
         }
     }

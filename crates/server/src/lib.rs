@@ -18,6 +18,7 @@ mod clock;
 pub mod cluster_key;
 mod cluster_service;
 pub mod config;
+mod control_inbox;
 mod control_loop;
 mod damage;
 pub mod data_dir;

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use kvorum_node::{Address, Control, HintsConfig, Limits, Shard, ShardIndex, View};
 use kvorum_wire::plain;
-use tokio::sync::{Barrier, mpsc, watch};
+use tokio::sync::{Barrier, watch};
 use tokio::task::JoinHandle;
 
 use crate::accept::{self, Refusals, accept};
 use crate::cluster_key::ClusterKey;
 use crate::config::{Config, Tuning, default_hints};
+use crate::control_inbox::ControlInbox;
 use crate::control_loop::{ControlLoop, Snapshot};
 use crate::damage::Damages;
 use crate::data_dir::{DataDir, Run};
@@ -49,8 +50,6 @@ const MAX_CLIENTS: usize = 4096;
 const MAX_PEERS: usize = 1024;
 /// When it is tried again to note that the store has failed.
 const NOTED_AGAIN: Duration = Duration::from_secs(1);
-/// What the control task has not taken up yet.
-const CONTROL_EVENTS: usize = 4096;
 
 /// Why a run ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -116,7 +115,7 @@ impl Running {
         let (seal, traffic) = (Seal::new(cluster_key.as_ref()), Arc::new(Traffic::default()));
         let nothing = View::new(me, None, None, Arc::default(), BTreeMap::new(), &config.dc, None);
         let unpublished = Arc::new(nothing);
-        let (events, control_events) = mpsc::channel(CONTROL_EVENTS);
+        let (to_control, inbox) = ControlInbox::new(config.shards);
         let (snapshot, snapshots) = watch::channel(Snapshot::of_nothing(&unpublished));
         let (taking_over, took_over) = watch::channel(false);
         let (last_event, events_told) = watch::channel(0);
@@ -134,8 +133,8 @@ impl Running {
             saves: saves.clone(),
             engine: Arc::clone(&store.engine),
             mailboxes: Arc::clone(&mailboxes),
-            events: control_events,
-            own: events.clone(),
+            inbox,
+            own: to_control.local.clone(),
             protocols: tuning.peer_protocols.clone(),
             snapshot,
             last_event,
@@ -159,7 +158,7 @@ impl Running {
             engine: Arc::clone(&store.engine),
             disks: Arc::clone(&store.disks),
             mailboxes: Arc::clone(&mailboxes),
-            control: events.clone(),
+            reports: to_control.reports,
             seal: seal.clone(),
             protocols: tuning.peer_protocols.clone(),
         };
@@ -168,7 +167,8 @@ impl Running {
             name: config.name.clone(),
             wrong_port: wrong_port.clone(),
             process: actor,
-            control: events.clone(),
+            control: to_control.operators,
+            peer_messages: to_control.peers,
             snapshot: snapshots.clone(),
             clock,
             warnings,
@@ -186,7 +186,12 @@ impl Running {
         if config.engine != EngineKind::Memory {
             let directory = data_dir.path().join(config.engine.to_string());
             let (room, mailboxes) = (Arc::clone(&room), Arc::clone(&mailboxes));
-            tasks.push(tokio::spawn(disk_room::watch(room, directory, mailboxes, events)));
+            tasks.push(tokio::spawn(disk_room::watch(
+                room,
+                directory,
+                mailboxes,
+                to_control.local,
+            )));
         }
         let descriptors = Bounds::of(descriptors::limit());
         let refusals = ["client", "peer"].map(|port| Arc::new(Refusals::new(port)));

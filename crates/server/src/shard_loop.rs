@@ -14,14 +14,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvorum_node::{
-    ControlInput, DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, Now, PeerShard, RequestPhase,
-    Shard, ShardIndex,
+    DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, Now, PeerShard, RequestPhase, Shard,
+    ShardIndex,
 };
 use kvorum_ring::PartitionId;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 
 use crate::clock::Clock;
-use crate::control_loop::ControlEvent;
+use crate::control_inbox::ReportSlots;
 use crate::disk_pool::{DiskPool, Job, Read};
 use crate::engine::{Engine, Submitted, TryGet};
 use crate::mailbox::{Mail, Mailbox};
@@ -51,7 +51,7 @@ pub(crate) struct Shared {
     pub(crate) disks: Arc<DiskPool>,
     /// Of every shard, by its number.
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
-    pub(crate) control: mpsc::Sender<ControlEvent>,
+    pub(crate) reports: Arc<ReportSlots>,
     pub(crate) seal: Seal,
     pub(crate) protocols: RangeInclusive<u32>,
 }
@@ -265,13 +265,7 @@ impl ShardLoop {
                 Effect::Scan { op, range, limit_bytes, until } => {
                     self.read_disk(op, Read::Scan(range, limit_bytes), until);
                 }
-                Effect::Report(report) => {
-                    // A full queue drops a report: each is repeated as long as its cause lasts.
-                    let _ = self
-                        .shared
-                        .control
-                        .try_send(ControlEvent::Input(ControlInput::Reported(report)));
-                }
+                Effect::Report(report) => self.shared.reports.add(self.index.0.into(), report),
             }
         }
         self.effects = effects;

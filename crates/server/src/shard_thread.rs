@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use kvorum_node::{ActorId, Shard, ShardIndex};
+use kvorum_node::{ActorId, ControlMessage, Shard, ShardIndex};
 use kvorum_wire::{MAX_REQUEST_BYTES, plain, v1};
 use tokio::sync::{Barrier, mpsc, watch};
 use tonic::service::Routes;
@@ -70,6 +70,7 @@ pub(crate) struct Services {
     pub(crate) wrong_port: WrongPort,
     pub(crate) process: ActorId,
     pub(crate) control: mpsc::Sender<ControlEvent>,
+    pub(crate) peer_messages: mpsc::Sender<ControlMessage>,
     pub(crate) snapshot: watch::Receiver<Snapshot>,
     pub(crate) clock: Clock,
     pub(crate) warnings: Vec<String>,
@@ -127,6 +128,7 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         wrong_port,
         process,
         control,
+        peer_messages,
         snapshot,
         clock,
         warnings,
@@ -146,7 +148,7 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
     };
     let admin = AdminService {
         name,
-        control: control.clone(),
+        control,
         snapshot: snapshot.clone(),
         clock,
         warnings,
@@ -177,8 +179,14 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         // What grpc_cli, Postman and others still speak.
         .add_service(reflection().build_v1alpha().expect(COMPILED))
         .serve_with_incoming_shutdown(clients, until(stopped.clone()));
-    let peer_service =
-        PeerService { protocols, process, control, snapshot: snapshot.clone(), seal, traffic };
+    let peer_service = PeerService {
+        protocols,
+        process,
+        control: peer_messages,
+        snapshot: snapshot.clone(),
+        seal,
+        traffic,
+    };
     let peer_service = Arc::new(peer_service);
     let lanes = Arc::clone(&peer_service);
     let peers = for_grpc(peers, move |socket| {

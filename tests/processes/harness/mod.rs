@@ -9,6 +9,7 @@ mod node;
 mod process;
 mod small_disk;
 mod terminal;
+mod threads;
 
 use std::ffi::OsStr;
 use std::io::Write;
@@ -28,6 +29,7 @@ pub(crate) use node::{Node, free_port};
 pub(crate) use process::{Process, memory};
 pub(crate) use small_disk::SmallDisk;
 pub(crate) use terminal::on_terminal;
+pub(crate) use threads::PausedThreads;
 
 /// How long anything that should happen may take on a slow machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);

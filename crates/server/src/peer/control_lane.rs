@@ -15,7 +15,6 @@ use tonic::Request;
 use tonic::metadata::MetadataMap;
 
 use crate::clock::Clock;
-use crate::control_loop::ControlEvent;
 use crate::outbox::Outbox;
 use crate::peer::control_codec;
 use crate::peer::inbound::PROCESS;
@@ -36,7 +35,7 @@ pub(crate) struct Lanes {
     me: NodeId,
     watch: SeedWatch,
     /// To the loop: what becomes of lanes.
-    own: mpsc::Sender<ControlEvent>,
+    own: mpsc::Sender<ControlInput>,
     seal: Seal,
     protocols: RangeInclusive<u32>,
     traffic: Arc<Traffic>,
@@ -83,7 +82,7 @@ impl Lanes {
     pub(crate) fn new(
         me: NodeId,
         watch: SeedWatch,
-        own: mpsc::Sender<ControlEvent>,
+        own: mpsc::Sender<ControlInput>,
         seal: Seal,
         protocols: RangeInclusive<u32>,
         traffic: Arc<Traffic>,
@@ -117,7 +116,7 @@ impl ControlLane {
         to: &Address,
         metadata: MetadataMap,
         watch: SeedWatch,
-        control: mpsc::Sender<ControlEvent>,
+        control: mpsc::Sender<ControlInput>,
     ) -> Self {
         let outbox = Outbox::new(CONTROL_LIMIT);
         let task = tokio::spawn(keep_connected(
@@ -144,15 +143,13 @@ async fn keep_connected(
     metadata: MetadataMap,
     outbox: Arc<Outbox<v1::SealedFrame>>,
     watch: SeedWatch,
-    control: mpsc::Sender<ControlEvent>,
+    control: mpsc::Sender<ControlInput>,
 ) {
     let mut backoff = Backoff::new();
     let mut last_used = tokio::time::Instant::now();
     let mut refusal_told: Option<Instant> = None;
-    // Evidence that is lost in a full queue is no loss: gossip finds out by itself.
-    let tell = |input: fn(Address) -> ControlInput| {
-        drop(control.try_send(ControlEvent::Input(input(Arc::clone(&address)))));
-    };
+    // Sending fails only when the node has stopped.
+    let tell = |input: fn(Address) -> ControlInput| control.send(input(Arc::clone(&address)));
     loop {
         let began = Instant::now();
         match connect(&address).await {
@@ -168,7 +165,7 @@ async fn keep_connected(
                         let is_node = !matches!(met, Met::Stranger(_));
                         watch.met(&address, met);
                         outbox.accept();
-                        tell(ControlInput::LaneUp);
+                        let _ = tell(ControlInput::LaneUp).await;
                         last_used = tokio::time::Instant::now();
                         let mut nothing = response.into_inner();
                         let ended = loop {
@@ -208,7 +205,7 @@ async fn keep_connected(
                 watch.met(&address, Met::Nobody(error));
             }
         }
-        tell(ControlInput::LaneDown);
+        let _ = tell(ControlInput::LaneDown).await;
         drop(outbox.close());
         if last_used.elapsed() > IDLE {
             return;

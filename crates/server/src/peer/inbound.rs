@@ -7,13 +7,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_core::Stream;
-use kvorum_node::{ActorId, ClusterId, ControlInput, NodeId, PeerShard, ShardIndex};
+use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIndex};
 use kvorum_wire::v1;
 use tokio::sync::{mpsc, watch};
+use tokio_stream::StreamExt as _;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::control_loop::{ControlEvent, Snapshot};
+use crate::control_loop::Snapshot;
 use crate::outbox::ResponseStream;
 use crate::peer::control_codec;
 use crate::peer::lane::{NEWEST, OLDEST};
@@ -31,7 +32,7 @@ pub(crate) struct PeerService {
     /// The versions of the peer protocol that this node speaks.
     pub(crate) protocols: RangeInclusive<u32>,
     pub(crate) process: ActorId,
-    pub(crate) control: mpsc::Sender<ControlEvent>,
+    pub(crate) control: mpsc::Sender<ControlMessage>,
     pub(crate) snapshot: watch::Receiver<Snapshot>,
     pub(crate) seal: Seal,
     pub(crate) traffic: Arc<Traffic>,
@@ -81,37 +82,11 @@ impl v1::peer_server::Peer for PeerService {
         caller(request.metadata(), &self.protocols())?;
         let (control, seal, traffic) =
             (self.control.clone(), self.seal.clone(), Arc::clone(&self.traffic));
-        let deliver = move |message: v1::ControlFrames| {
-            for sealed in message.frames {
-                let (bytes, told) = (prost::Message::encoded_len(&sealed), sealed.clone());
-                let frame = seal.open(sealed).map_err(|refusal| {
-                    let (address, cluster) = told_of(&told);
-                    traffic.refuse(refusal, "a control message", &address, cluster);
-                    // The sender ought to know why nobody listens to it.
-                    Status::failed_precondition(refusal.to_string())
-                })?;
-                traffic.received.count(&frame, bytes);
-                let reply_to = frame.reply_to.clone();
-                match control_codec::control_message(frame) {
-                    // A full queue drops gossip, which is said again and again.
-                    Ok(message) => {
-                        drop(control.try_send(ControlEvent::Input(ControlInput::Message(message))));
-                    }
-                    Err(bad) => {
-                        tracing::debug!("a control frame cannot be understood: {bad}");
-                        traffic.refuse(
-                            Refusal::Malformed,
-                            "a control message",
-                            &reply_to,
-                            told_of(&told).1,
-                        );
-                    }
-                }
-            }
-            Ok(())
-        };
-        let mut response: Response<Self::ControlStream> =
-            Response::new(Box::pin(Inbound { incoming: request.into_inner(), deliver }));
+        let delivered = tokio_stream::once(request.into_inner()).then(move |incoming| {
+            deliver_control(incoming, control.clone(), seal.clone(), Arc::clone(&traffic))
+        });
+        let failure = delivered.filter_map(|ended| ended.err().map(Err));
+        let mut response: Response<Self::ControlStream> = Response::new(Box::pin(failure));
         let process = self.process.to_string().parse().expect("hexadecimal digits are metadata");
         response.metadata_mut().insert(PROCESS, process);
         Ok(response)
@@ -124,6 +99,39 @@ impl v1::peer_server::Peer for PeerService {
         let (metadata, _, incoming) = request.into_parts();
         self.open_lane(&metadata, incoming)
     }
+}
+
+/// Passes the messages of one control stream to the control thread. While its queue is full the
+/// stream is not read, so that a sender that floods this node loses only its own messages.
+async fn deliver_control(
+    mut incoming: Streaming<v1::ControlFrames>,
+    control: mpsc::Sender<ControlMessage>,
+    seal: Seal,
+    traffic: Arc<Traffic>,
+) -> Result<(), Status> {
+    const WHAT: &str = "a control message";
+    while let Some(v1::ControlFrames { frames }) = incoming.message().await? {
+        for sealed in frames {
+            let (bytes, told) = (prost::Message::encoded_len(&sealed), sealed.clone());
+            let frame = seal.open(sealed).map_err(|refusal| {
+                let (address, cluster) = told_of(&told);
+                traffic.refuse(refusal, WHAT, &address, cluster);
+                // The sender ought to know why nobody listens to it.
+                Status::failed_precondition(refusal.to_string())
+            })?;
+            traffic.received.count(&frame, bytes);
+            let reply_to = frame.reply_to.clone();
+            match control_codec::control_message(frame) {
+                // Sending fails only when the node has stopped.
+                Ok(message) => drop(control.send(message).await),
+                Err(bad) => {
+                    tracing::debug!("a control frame cannot be understood: {bad}");
+                    traffic.refuse(Refusal::Malformed, WHAT, &reply_to, told_of(&told).1);
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 impl PeerService {

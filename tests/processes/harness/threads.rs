@@ -1,0 +1,44 @@
+//! Pauses single threads of a process under test, as a blocked system call would. Linux only.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+
+/// Signals stop whole processes, so this takes `ptrace`, which Rust offers only as unsafe code.
+/// The threads resume when their tracer exits.
+const TRACER: &str = "
+import ctypes, os, sys
+SEIZE, INTERRUPT, WALL = 0x4206, 0x4207, 0x40000000
+ptrace = ctypes.CDLL(None).ptrace
+for thread in map(int, sys.argv[1:]):
+    if ptrace(SEIZE, thread, None, None) or ptrace(INTERRUPT, thread, None, None):
+        sys.exit(1)
+    os.waitpid(thread, WALL)
+print('paused', flush=True)
+sys.stdin.read()
+";
+
+/// Threads that stay paused until this is dropped.
+pub(crate) struct PausedThreads(Child);
+
+impl PausedThreads {
+    /// Pauses the main thread, which is a node's control thread. None where that is not possible.
+    pub(crate) fn main(process: u32) -> Option<Self> {
+        Self::pause(&[process.to_string()])
+    }
+
+    fn pause(ids: &[String]) -> Option<Self> {
+        let mut tracer = Command::new("python3");
+        tracer.args(["-c", TRACER]).args(ids).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut paused = Self(tracer.spawn().ok()?);
+        let mut line = String::new();
+        BufReader::new(paused.0.stdout.take()?).read_line(&mut line).ok()?;
+        (line == "paused\n").then_some(paused)
+    }
+}
+
+impl Drop for PausedThreads {
+    fn drop(&mut self) {
+        // Waiting closes the tracer's input, which ends it.
+        let _ = self.0.wait();
+    }
+}
