@@ -48,6 +48,7 @@ mod restarting;
 mod restoring;
 mod retries;
 mod seeds;
+mod stalls;
 mod stopping;
 mod trace;
 mod twin;

@@ -8,7 +8,7 @@ use crate::harness::{Cluster, finish};
 const PROJECT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// Whether this machine's Python can generate stubs.
-fn has_grpc() -> bool {
+pub(crate) fn has_grpc() -> bool {
     let mut python = Command::new("python3");
     python.args(["-c", "import grpc, grpc_tools"]);
     python.output().is_ok_and(|output| output.status.success())

@@ -6,12 +6,14 @@
 mod refusals;
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvorum_wire::plain::Preface;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
@@ -20,8 +22,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
-use tonic::transport::server::{Connected, TcpConnectInfo};
+use tonic::transport::server::Connected;
 
+use crate::arrival::{Backlog, STALL, SharedBacklog, StallWatch, has_unread_bytes};
 use crate::descriptors::Bound;
 
 pub(crate) use refusals::Refusals;
@@ -41,6 +44,9 @@ pub(crate) struct Accepted {
     permit: OwnedSemaphorePermit,
     /// What it has begun with.
     preface: &'static Preface,
+    /// The start of a stall of the accepting thread that it may have waited through.
+    delayed_since: Option<Instant>,
+    handed_over: Instant,
 }
 
 /// How many connections are let in at a time.
@@ -59,15 +65,17 @@ pub(crate) async fn accept(
     threads: Vec<mpsc::Sender<Accepted>>,
     limits: Limits,
     refusals: Arc<Refusals>,
+    stalls: Arc<StallWatch>,
 ) {
     let permits = Arc::new(Semaphore::new(limits.connections));
     let mut arriving: VecDeque<JoinHandle<()>> = VecDeque::new();
     let threads: Arc<[_]> = threads.into();
     // A client opens one of each kind. With one turn for both, the busy ones would meet.
     let turns = Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]);
+    let mut delayed_since = None;
     loop {
-        match listener.accept().await {
-            Ok((stream, _)) => {
+        match next_connection(&listener, &stalls, &mut delayed_since).await {
+            Ok(stream) => {
                 let is_short = !limits.descriptors.allows(&stream);
                 if is_short || arriving.len() >= limits.connections {
                     arriving.retain(|arrival| !arrival.is_finished());
@@ -88,6 +96,7 @@ pub(crate) async fn accept(
                 };
                 let (threads, turns) = (Arc::clone(&threads), Arc::clone(&turns));
                 let (permits, refusals) = (Arc::clone(&permits), Arc::clone(&refusals));
+                let stalls = Arc::clone(&stalls);
                 arriving.push_back(tokio::spawn(async move {
                     let Ok(Some((stream, preface))) =
                         tokio::time::timeout(PREFACE_TIMEOUT, greet(stream, plain)).await
@@ -100,8 +109,11 @@ pub(crate) async fn accept(
                     let Ok(stream) = stream.into_std() else { return };
                     let turn = turns[usize::from(preface == plain)].fetch_add(1, Ordering::Relaxed);
                     let thread = &threads[turn % threads.len()];
+                    let handed_over = Instant::now();
+                    let delayed_since = delayed_since.or(stalls.moment().stalled_since);
+                    let accepted = Accepted { stream, permit, preface, delayed_since, handed_over };
                     // The thread has gone when the node is stopping.
-                    let _ = thread.send(Accepted { stream, permit, preface }).await;
+                    let _ = thread.send(accepted).await;
                 }));
             }
             Err(error) => {
@@ -111,6 +123,25 @@ pub(crate) async fn accept(
             }
         }
     }
+}
+
+/// Accepts a connection. After a stall, `delayed_since` holds its start until the listen backlog is
+/// empty.
+async fn next_connection(
+    listener: &TcpListener,
+    stalls: &StallWatch,
+    delayed_since: &mut Option<Instant>,
+) -> io::Result<TcpStream> {
+    poll_fn(|cx| {
+        let has_budget = tokio::task::coop::has_budget_remaining();
+        let accepted = listener.poll_accept(cx);
+        *delayed_since = match accepted {
+            Poll::Pending if has_budget => None,
+            _ => delayed_since.or(stalls.moment().stalled_since),
+        };
+        accepted.map_ok(|(stream, _)| stream)
+    })
+    .await
 }
 
 /// Takes the preface from the stream; none when something else comes.
@@ -141,30 +172,58 @@ pub(crate) struct Connection {
     stream: TcpStream,
     /// What is left of the preface, which was taken from the stream and is read first.
     preface: &'static [u8],
+    backlog: SharedBacklog,
     _permit: OwnedSemaphorePermit,
+}
+
+/// What a gRPC call knows of its connection.
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectionInfo {
+    pub(crate) caller: Option<SocketAddr>,
+    pub(crate) backlog: SharedBacklog,
+}
+
+impl ConnectionInfo {
+    pub(crate) fn of<T>(request: &tonic::Request<T>) -> &Self {
+        request.extensions().get().expect("every call arrives on a `Connection`")
+    }
 }
 
 /// The connections that speak HTTP/2. Each of the others is served by a task of its own.
 pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
     connections: mpsc::Receiver<Accepted>,
-    serve_plain: impl Fn(TcpStream) -> F,
+    stalls: Arc<StallWatch>,
+    serve_plain: impl Fn(TcpStream, Backlog) -> F,
 ) -> impl Stream<Item = io::Result<Connection>> {
-    ReceiverStream::new(connections).filter_map(move |accepted| match Connection::open(accepted) {
-        Ok(Connection { stream, preface, _permit: permit }) if preface != PREFACE => {
-            let serving = serve_plain(stream);
-            tokio::spawn(async move {
-                serving.await;
-                drop(permit);
-            });
-            None
+    ReceiverStream::new(connections).filter_map(move |accepted| {
+        if accepted.preface == PREFACE {
+            return Some(Connection::open(accepted, &stalls));
         }
-        other => Some(other),
+        let backlog = accepted.backlog(&stalls);
+        let serving = match TcpStream::from_std(accepted.stream) {
+            Ok(stream) => serve_plain(stream, backlog),
+            Err(error) => return Some(Err(error)),
+        };
+        tokio::spawn(async move {
+            serving.await;
+            drop(accepted.permit);
+        });
+        None
     })
 }
 
+impl Accepted {
+    /// What may have piled up on the way to the shard thread that `stalls` watches.
+    fn backlog(&self, stalls: &Arc<StallWatch>) -> Backlog {
+        let queued_since = Some(self.handed_over).filter(|since| since.elapsed() >= STALL);
+        Backlog::new(Arc::clone(stalls), self.delayed_since.or(queued_since))
+    }
+}
+
 impl Connection {
-    fn open(accepted: Accepted) -> io::Result<Self> {
+    fn open(accepted: Accepted, stalls: &Arc<StallWatch>) -> io::Result<Self> {
         Ok(Self {
+            backlog: SharedBacklog::new(accepted.backlog(stalls)),
             stream: TcpStream::from_std(accepted.stream)?,
             preface: accepted.preface,
             _permit: accepted.permit,
@@ -173,10 +232,10 @@ impl Connection {
 }
 
 impl Connected for Connection {
-    type ConnectInfo = TcpConnectInfo;
+    type ConnectInfo = ConnectionInfo;
 
-    fn connect_info(&self) -> TcpConnectInfo {
-        self.stream.connect_info()
+    fn connect_info(&self) -> ConnectionInfo {
+        ConnectionInfo { caller: self.stream.peer_addr().ok(), backlog: self.backlog.clone() }
     }
 }
 
@@ -192,7 +251,12 @@ impl AsyncRead for Connection {
             self.preface = later;
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut self.stream).poll_read(cx, buf)
+        let before = buf.filled().len();
+        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
+        let mut backlog = self.backlog.lock();
+        backlog.record_read(None, || buf.filled().len() - before);
+        backlog.check_drained(|| !has_unread_bytes(&self.stream));
+        polled
     }
 }
 

@@ -5,7 +5,6 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use kvorum_wire::v1;
 use prost::Message as _;
@@ -15,6 +14,7 @@ use v1::error::Kind;
 use v1::request::Operation;
 use v1::response::Result as Answer;
 
+use crate::call_time::CallTime;
 use crate::session::PART;
 use crate::shard_loop::{self, Answered, SESSION_BYTES, Unread};
 
@@ -44,7 +44,7 @@ impl Turnstile {
 /// until their caller has read them comes with them.
 pub(crate) async fn batch(
     operations: Vec<Operation>,
-    ends: Duration,
+    time: CallTime,
     caller: Option<SocketAddr>,
     turnstile: &Turnstile,
 ) -> Result<(Vec<v1::Response>, Unread), Status> {
@@ -78,7 +78,7 @@ pub(crate) async fn batch(
             let bytes = expected(&operation);
             begun.push_back((
                 bytes,
-                shard_loop::with(|shard_loop| shard_loop.call(operation, ends, caller)),
+                shard_loop::with(|shard_loop| shard_loop.call(operation, time, caller)),
             ));
         }
         let Some((bytes, reply)) = begun.pop_front() else { break };

@@ -1,34 +1,102 @@
 //! How long the caller of a unary call waits for it, as gRPC says it: the header `grpc-timeout`, up
 //! to eight digits and a unit. It counts from when the header came; a large value may take a while
 //! to follow.
+//!
+//! For a write, that is the earliest time at which the header may have arrived (`arrival.rs`). A
+//! read counts from when the header was read: a late one does no harm.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use kvorum_wire::v1::request::Operation;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
-use crate::shard_loop;
+use crate::accept::ConnectionInfo;
 
-/// When a call ends, by this node's time: so much before its caller gives up that the outcome still
-/// reaches it.
+/// The time that a unary call has.
 #[derive(Clone, Copy, Debug)]
-struct Ends(Duration);
+pub(crate) struct CallTime {
+    /// The earliest time at which its request may have been complete.
+    arrived: Instant,
+    /// When it ends: so much before its caller gives up that the outcome still reaches it.
+    pub(crate) ends: Option<Instant>,
+}
 
-/// Notes when a call ends, as soon as its header has come.
+/// What is noted with the header of a call.
+#[derive(Clone, Copy, Debug)]
+struct Header {
+    read: Instant,
+    delayed_since: Option<Instant>,
+    timeout: Option<Duration>,
+}
+
+/// Notes when the header of a call has come.
 ///
 /// # Errors
 /// None.
 pub(crate) fn note(mut request: Request<()>) -> Result<Request<()>, Status> {
-    let now = shard_loop::with(|shard_loop| shard_loop.elapsed());
-    let ends =
-        at_most(request.metadata()).map_or(Duration::MAX, |at_most| now.saturating_add(at_most));
-    request.extensions_mut().insert(Ends(ends));
+    let (read, timeout) = (Instant::now(), at_most(request.metadata()));
+    let delayed_since = ConnectionInfo::of(&request).backlog.lock().delayed_since();
+    request.extensions_mut().insert(Header { read, delayed_since, timeout });
     Ok(request)
 }
 
-/// When a call ends, which was noted; [`Duration::MAX`] if its caller names no end.
-pub(crate) fn ends<T>(request: &Request<T>) -> Duration {
-    request.extensions().get().map_or(Duration::MAX, |Ends(ends)| *ends)
+impl Header {
+    fn of<T>(request: &Request<T>) -> Self {
+        *request.extensions().get().expect("the service notes the header of each call")
+    }
+
+    fn ends(self, start: Instant) -> Option<Instant> {
+        start.checked_add(self.timeout?)
+    }
+}
+
+impl CallTime {
+    pub(crate) fn unlimited() -> Self {
+        Self { arrived: Instant::now(), ends: None }
+    }
+
+    pub(crate) fn of_read<T>(request: &Request<T>) -> Self {
+        let header = Header::of(request);
+        Self { arrived: header.read, ends: header.ends(header.read) }
+    }
+
+    /// After a stall this first lets the connection read its backlog. If the caller's cancellation
+    /// is in there, the transport drops the call while it waits here.
+    pub(crate) async fn of_write<T>(request: &Request<T>) -> Self {
+        let (header, backlog) = (Header::of(request), &ConnectionInfo::of(request).backlog);
+        let now = Instant::now();
+        let delayed_since = header.delayed_since.or_else(|| backlog.lock().delayed_since());
+        if delayed_since.is_some() {
+            loop {
+                let is_catching_up = backlog.lock().is_catching_up();
+                // Once more after the last read: the transport looks only when the call waits.
+                tokio::task::yield_now().await;
+                if !is_catching_up {
+                    break;
+                }
+            }
+        }
+        let ends = header.ends(header.delayed_since.unwrap_or(header.read));
+        Self { arrived: delayed_since.unwrap_or(now), ends }
+    }
+
+    /// From when the `timeout_ms` of an operation of this call counts. The default timeout is not
+    /// the caller's, so a stall does not use it up if the caller has named a deadline.
+    pub(crate) fn timeout_starts(self, operation: &Operation) -> Instant {
+        let timeout_ms = match operation {
+            Operation::Put(put) => put.timeout_ms,
+            Operation::Delete(delete) => delete.timeout_ms,
+            Operation::Get(_) | Operation::Scan(_) => 0,
+        };
+        if timeout_ms == 0 && self.ends.is_some() { Instant::now() } else { self.arrived }
+    }
+
+    /// What is left of a timeout.
+    pub(crate) fn remaining(self, timeout: Duration) -> Duration {
+        let left = timeout.saturating_sub(self.arrived.elapsed());
+        self.ends.map_or(left, |ends| left.min(ends.saturating_duration_since(Instant::now())))
+    }
 }
 
 fn at_most(metadata: &MetadataMap) -> Option<Duration> {

@@ -40,6 +40,11 @@ impl Clock {
         self.epoch.elapsed()
     }
 
+    /// [`Now::elapsed`] at an earlier moment.
+    pub(crate) fn elapsed_at(self, moment: Instant) -> Duration {
+        moment.saturating_duration_since(self.epoch)
+    }
+
     /// Sleeps until a machine's moment; for ever when it has none.
     pub(crate) async fn sleep_until(self, at: Option<Duration>) {
         match at {

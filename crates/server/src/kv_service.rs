@@ -13,8 +13,10 @@ use tonic::{Request, Response, Status, Streaming};
 use v1::request::Operation;
 use v1::response::Result as Answer;
 
+use crate::accept::ConnectionInfo;
+use crate::arrival::Arrivals;
 use crate::batch::{Turnstile, batch};
-use crate::call_time;
+use crate::call_time::CallTime;
 use crate::client_codec::status;
 use crate::outbox::ResponseStream;
 use crate::session::SessionStream;
@@ -47,10 +49,10 @@ impl KvService {
 /// is a status.
 async fn call(
     operation: Operation,
-    ends: Duration,
+    time: CallTime,
     caller: Option<SocketAddr>,
 ) -> Result<(Answer, Unread), Status> {
-    let reply = shard_loop::with(|shard_loop| shard_loop.call(operation, ends, caller));
+    let reply = shard_loop::with(|shard_loop| shard_loop.call(operation, time, caller));
     // Without a reply the node is stopping, and whether the operation was applied is unknown.
     let Answered { response, unread } = reply.await.map_err(|_| {
         status(v1::Error {
@@ -78,8 +80,8 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::GetRequest>,
     ) -> Result<Response<v1::GetResponse>, Status> {
-        let (ends, caller) = (call_time::ends(&request), request.remote_addr());
-        match call(Operation::Get(request.into_inner()), ends, caller).await? {
+        let (time, caller) = (CallTime::of_read(&request), ConnectionInfo::of(&request).caller);
+        match call(Operation::Get(request.into_inner()), time, caller).await? {
             (Answer::Get(get), unread) => Ok(unread.until_read(get)),
             _ => Err(unexpected()),
         }
@@ -89,8 +91,9 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::PutRequest>,
     ) -> Result<Response<v1::PutResponse>, Status> {
-        let (ends, caller) = (call_time::ends(&request), request.remote_addr());
-        match call(Operation::Put(request.into_inner()), ends, caller).await? {
+        let (time, caller) =
+            (CallTime::of_write(&request).await, ConnectionInfo::of(&request).caller);
+        match call(Operation::Put(request.into_inner()), time, caller).await? {
             (Answer::Put(put), _) => Ok(Response::new(put)),
             _ => Err(unexpected()),
         }
@@ -100,8 +103,9 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::DeleteResponse>, Status> {
-        let (ends, caller) = (call_time::ends(&request), request.remote_addr());
-        match call(Operation::Delete(request.into_inner()), ends, caller).await? {
+        let (time, caller) =
+            (CallTime::of_write(&request).await, ConnectionInfo::of(&request).caller);
+        match call(Operation::Delete(request.into_inner()), time, caller).await? {
             (Answer::Delete(delete), _) => Ok(Response::new(delete)),
             _ => Err(unexpected()),
         }
@@ -111,9 +115,9 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::BatchGetRequest>,
     ) -> Result<Response<v1::BatchGetResponse>, Status> {
-        let (ends, caller) = (call_time::ends(&request), request.remote_addr());
+        let (time, caller) = (CallTime::of_read(&request), ConnectionInfo::of(&request).caller);
         let gets = request.into_inner().gets.into_iter().map(Operation::Get).collect();
-        let (results, unread) = batch(gets, ends, caller, &self.batches).await?;
+        let (results, unread) = batch(gets, time, caller, &self.batches).await?;
         Ok(unread.until_read(v1::BatchGetResponse { results }))
     }
 
@@ -121,9 +125,10 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::BatchPutRequest>,
     ) -> Result<Response<v1::BatchPutResponse>, Status> {
-        let (ends, caller) = (call_time::ends(&request), request.remote_addr());
+        let (time, caller) =
+            (CallTime::of_write(&request).await, ConnectionInfo::of(&request).caller);
         let puts = request.into_inner().puts.into_iter().map(Operation::Put).collect();
-        let (results, _) = batch(puts, ends, caller, &self.batches).await?;
+        let (results, _) = batch(puts, time, caller, &self.batches).await?;
         Ok(Response::new(v1::BatchPutResponse { results }))
     }
 
@@ -140,7 +145,9 @@ impl v1::kv_server::Kv for KvService {
             let _permit = permit;
             loop {
                 // The caller's end is that of the whole stream.
-                let page = match call(Operation::Scan(scan.clone()), Duration::MAX, None).await {
+                let page = match call(Operation::Scan(scan.clone()), CallTime::unlimited(), None)
+                    .await
+                {
                     Ok((Answer::Scan(page), _)) => page,
                     Ok(_) => {
                         return drop(pages.send_timeout(Err(unexpected()), SCAN_PATIENCE).await);
@@ -173,7 +180,9 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<Streaming<v1::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let mut session = SessionStream::open(request.into_inner(), self.process);
+        let connection = ConnectionInfo::of(&request).backlog.clone();
+        let requests = Arrivals::grpc(request.into_inner(), connection);
+        let mut session = SessionStream::open(requests, self.process);
         session.metadata_mut().insert(plain::OFFER_HEADER, 1.into());
         Ok(session.map(|answers| Box::pin(answers) as Self::SessionStream))
     }

@@ -10,6 +10,7 @@
 
 mod accept;
 mod admin_service;
+mod arrival;
 mod batch;
 mod call_time;
 mod checkup;

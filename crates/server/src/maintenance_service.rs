@@ -5,6 +5,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
 use crate::admin_service::AdminService;
+use crate::call_time::CallTime;
 use crate::trace::trace;
 use crate::verify;
 
@@ -30,7 +31,11 @@ impl v1::maintenance_server::Maintenance for AdminService {
         &self,
         request: Request<v1::TraceRequest>,
     ) -> Result<Response<v1::TraceResponse>, Status> {
+        let time = match request.get_ref().value {
+            Some(_) => CallTime::of_write(&request).await,
+            None => CallTime::of_read(&request),
+        };
         let view = self.snapshot.borrow().view.clone();
-        trace(&view, request.into_inner()).await.map(Response::new)
+        trace(&view, request.into_inner(), time).await.map(Response::new)
     }
 }

@@ -12,6 +12,7 @@ use tokio::sync::{Barrier, watch};
 use tokio::task::JoinHandle;
 
 use crate::accept::{self, Refusals, accept};
+use crate::arrival::StallWatch;
 use crate::cluster_key::ClusterKey;
 use crate::config::{Config, Tuning, default_hints};
 use crate::control_inbox::ControlInbox;
@@ -88,6 +89,8 @@ impl Running {
         data_dir: Arc<DataDir>,
         damages: Arc<Damages>,
     ) -> Result<Self, ServerError> {
+        // Opening the store blocks this thread, while requests wait in the listen backlog.
+        let stalls = StallWatch::start();
         let key = config.cluster_key_file.as_deref().map(ClusterKey::read).transpose()?;
         let (cluster_key, key_warning) = key.unzip();
         let saves = Run::begin(&data_dir);
@@ -217,7 +220,7 @@ impl Running {
         let ready = Ready { name: config.name.clone(), id: me, client, peer, http };
         let listener = http::Bounded::new(ports.http.listener, descriptors.http);
         tasks.push(tokio::spawn(serve_http(listener, sources, stopped, wrong_port)));
-        let accepting = take_in(ports.client, ports.peer, &threads, &descriptors, refusals);
+        let accepting = take_in(ports.client, ports.peer, &threads, &descriptors, refusals, stalls);
         Ok(Self {
             ready,
             data_dir,
@@ -349,15 +352,23 @@ fn take_in(
     threads: &[ShardThread],
     descriptors: &Bounds,
     [of_clients, of_peers]: [Arc<Refusals>; 2],
+    stalls: Arc<StallWatch>,
 ) -> [JoinHandle<()>; 2] {
     let queues = threads.iter().map(|thread| (thread.clients.clone(), thread.peers.clone()));
     let (client_queues, peer_queues) = queues.unzip();
     let limits = accept::Limits { connections: MAX_CLIENTS, descriptors: descriptors.clients };
-    let clients = accept(client.listener, plain::SESSION, client_queues, limits, of_clients);
+    let clients = accept(
+        client.listener,
+        plain::SESSION,
+        client_queues,
+        limits,
+        of_clients,
+        Arc::clone(&stalls),
+    );
     // Each has two lanes for each of its shards, and one for control; one more while it reconnects.
     let connections = MAX_PEERS * (2 * threads.len() + 2);
     let limits = accept::Limits { connections, descriptors: descriptors.peers };
-    let peers = accept(peer.listener, plain::LANE, peer_queues, limits, of_peers);
+    let peers = accept(peer.listener, plain::LANE, peer_queues, limits, of_peers, stalls);
     [tokio::spawn(clients), tokio::spawn(peers)]
 }
 

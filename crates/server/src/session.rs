@@ -12,8 +12,10 @@ use kvorum_node::ActorId;
 use kvorum_wire::v1;
 use tonic::{Code, Response, Status};
 
+use crate::arrival::Arrivals;
 use crate::outbox::Outbox;
 use crate::shard_loop;
+use crate::transit::Transit;
 
 /// So many requests of a session, or of a batch, are begun before others have their turn: answers
 /// that are due do not wait for the whole of a large message.
@@ -45,10 +47,10 @@ impl Turns {
 /// `kv.proto`.
 const PROCESS_HEADER: &str = "kvorum-process";
 
-/// The answers to the requests that come by `R`: by gRPC, or by a plain stream.
-pub(crate) struct SessionStream<R> {
+/// The answers to the requests that come by gRPC or by a plain stream.
+pub(crate) struct SessionStream {
     id: u64,
-    incoming: R,
+    incoming: Arrivals<v1::SessionRequest>,
     outbox: Arc<Outbox<v1::Response>>,
     /// The weight of the message that the transport took last. It takes the next when that one is
     /// on its way.
@@ -61,13 +63,13 @@ pub(crate) struct SessionStream<R> {
     too_long: Option<Status>,
 }
 
-impl<R: Stream<Item = Result<v1::SessionRequest, Status>> + Unpin> SessionStream<R> {
-    pub(crate) fn open(incoming: R, process: ActorId) -> Response<Self> {
+impl SessionStream {
+    pub(crate) fn open(incoming: Arrivals<v1::SessionRequest>, process: ActorId) -> Response<Self> {
         // Bounded by the requests in flight rather than by bytes: a reply is never refused.
         let outbox = Outbox::new(usize::MAX);
         let id = shard_loop::with(|shard_loop| {
-            let now = shard_loop.elapsed();
-            shard_loop.sessions.open(Arc::clone(&outbox), now)
+            let transit = Transit::accepted(shard_loop.elapsed(), incoming.is_delayed());
+            shard_loop.sessions.open(Arc::clone(&outbox), transit)
         });
         let mut response = Response::new(Self {
             id,
@@ -92,9 +94,9 @@ impl<R: Stream<Item = Result<v1::SessionRequest, Status>> + Unpin> SessionStream
         // So who does not read answers is asked nothing more either.
         while !self.ended && self.outbox.bytes() == 0 {
             match Pin::new(&mut self.incoming).poll_next(cx) {
-                Poll::Ready(Some(Ok(message))) => {
+                Poll::Ready(Some(Ok((message, arrived)))) => {
                     shard_loop::with(|shard_loop| {
-                        shard_loop.session_requests(self.id, message.requests);
+                        shard_loop.session_requests(self.id, message.requests, arrived);
                     });
                 }
                 Poll::Ready(Some(Err(status))) if status.code() == Code::OutOfRange => {
@@ -115,7 +117,7 @@ impl<R: Stream<Item = Result<v1::SessionRequest, Status>> + Unpin> SessionStream
     }
 }
 
-impl<R: Stream<Item = Result<v1::SessionRequest, Status>> + Unpin> Stream for SessionStream<R> {
+impl Stream for SessionStream {
     type Item = Result<v1::SessionResponse, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
@@ -128,7 +130,9 @@ impl<R: Stream<Item = Result<v1::SessionRequest, Status>> + Unpin> Stream for Se
         }
         let mut waits = shard_loop::with(|shard_loop| shard_loop.sessions.waits(self.id));
         let answers_wait = self.outbox.bytes() > 0;
-        if self.turns.begins(waits, answers_wait) {
+        // After a stall, the client's cancellation may be right behind its requests.
+        let is_ready = waits && !self.incoming.is_catching_up();
+        if self.turns.begins(is_ready, answers_wait) {
             waits = shard_loop::with(|shard_loop| {
                 shard_loop.session_proceed(self.id, PART);
                 shard_loop.sessions.waits(self.id)
@@ -151,7 +155,7 @@ impl<R: Stream<Item = Result<v1::SessionRequest, Status>> + Unpin> Stream for Se
     }
 }
 
-impl<R> Drop for SessionStream<R> {
+impl Drop for SessionStream {
     fn drop(&mut self) {
         shard_loop::with(|shard_loop| shard_loop.sessions.close(self.id));
     }

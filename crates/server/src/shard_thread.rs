@@ -21,6 +21,7 @@ use v1::peer_server::PeerServer;
 
 use crate::accept::{Accepted, for_grpc};
 use crate::admin_service::AdminService;
+use crate::arrival::{Arrivals, StallWatch};
 use crate::call_time;
 use crate::clock::Clock;
 use crate::control_loop::{ControlEvent, Snapshot};
@@ -139,6 +140,7 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         mut stopped,
         all_drained,
     } = services;
+    let stalls = StallWatch::start();
     let (reporter, health_service) = tonic_health::server::health_reporter();
     health::begin(&reporter).await;
     let reflection = || {
@@ -160,10 +162,12 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         .max_encoding_message_size(MAX_CLIENT_ANSWER);
     // Each plain session holds a receiver until its last answer has left.
     let (plain_sessions, is_open) = watch::channel(());
-    let clients = for_grpc(clients, move |socket| {
+    let clients = for_grpc(clients, Arc::clone(&stalls), move |socket, backlog| {
         let is_open = is_open.clone();
         async move {
-            let open = |_: &_, requests| Ok(SessionStream::open(requests, process));
+            let open = |_: &_, requests| {
+                Ok(SessionStream::open(Arrivals::plain(requests, backlog), process))
+            };
             plain::serve(socket, plain::SESSION, MAX_REQUEST_BYTES, open).await;
             drop(is_open);
         }
@@ -173,7 +177,7 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         .add_service(InterceptedService::new(kv, call_time::note))
         .add_service(AdminServer::new(admin.clone()))
         .add_service(ClusterServer::new(admin.clone()))
-        .add_service(MaintenanceServer::new(admin))
+        .add_service(MaintenanceServer::with_interceptor(admin, call_time::note))
         .add_service(health_service)
         .add_service(reflection().build_v1().expect(COMPILED))
         // What grpc_cli, Postman and others still speak.
@@ -189,9 +193,10 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
     };
     let peer_service = Arc::new(peer_service);
     let lanes = Arc::clone(&peer_service);
-    let peers = for_grpc(peers, move |socket| {
+    let peers = for_grpc(peers, stalls, move |socket, backlog| {
         let lanes = Arc::clone(&lanes);
-        let open = move |metadata: &_, frames| lanes.open_lane(metadata, frames);
+        let open =
+            move |metadata: &_, frames| lanes.open_lane(metadata, Arrivals::plain(frames, backlog));
         plain::serve(socket, plain::LANE, MAX_MESSAGE, open)
     });
     let peer_service = PeerServer::from_arc(peer_service)

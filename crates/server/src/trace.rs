@@ -9,6 +9,7 @@ use kvorum_node::{
 use kvorum_wire::v1;
 use tonic::Status;
 
+use crate::call_time::CallTime;
 use crate::client_codec;
 use crate::shard_loop;
 use crate::why::{refused, waits};
@@ -24,6 +25,7 @@ pub(crate) struct Followed {
 pub(crate) async fn trace(
     view: &View,
     request: v1::TraceRequest,
+    time: CallTime,
 ) -> Result<v1::TraceResponse, Status> {
     let v1::TraceRequest { keyspace, key, value, timeout_ms } = request;
     let keyspace = client_codec::keyspace(view, &keyspace).map_err(refused)?;
@@ -42,7 +44,8 @@ pub(crate) async fn trace(
         },
     };
     let is_write = operation.is_write();
-    let request = Request { keyspace: keyspace.id, timeout: waits(timeout_ms), operation };
+    let request =
+        Request { keyspace: keyspace.id, timeout: time.remaining(waits(timeout_ms)), operation };
     let followed = shard_loop::with(|shard_loop| shard_loop.follow(request)).await;
     let Followed { response, steps } = followed.unwrap_or_else(|_| {
         let kind = if is_write { FailureKind::Indeterminate } else { FailureKind::Rejected };

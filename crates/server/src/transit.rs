@@ -13,6 +13,8 @@
 
 use std::time::Duration;
 
+use crate::arrival::STALL;
+
 /// Two clocks drift apart by no more than one part in so many: NTP slews each by half of that at
 /// most.
 const DRIFT: u32 = 1000;
@@ -28,24 +30,29 @@ pub(crate) struct Transit {
     quickest_at: Duration,
     /// The first and the last of those requests that came too late, if none has come in time since.
     late: Option<(Duration, Duration)>,
+    /// Whether the opening of the connection, or any message, has arrived without a stall of this
+    /// node. Until then even the quickest may have been held up.
+    is_calibrated: bool,
 }
 
 impl Transit {
     /// The connection that the sender had asked for is accepted.
-    pub(crate) fn accepted(now: Duration) -> Self {
-        Self { began: nanos(now), quickest_at: now, late: None }
+    pub(crate) fn accepted(now: Duration, is_delayed: bool) -> Self {
+        Self { began: nanos(now), quickest_at: now, late: None, is_calibrated: !is_delayed }
     }
 
-    /// The moment that a message names which has arrived now, by this node's time; `told_ms` is it
-    /// by the sender's.
-    pub(crate) fn moment(&mut self, told_ms: i64, now: Duration) -> Duration {
+    /// The moment that a message names, by this node's time; `told_ms` is it by the sender's. The
+    /// message is read now, and has not arrived before `arrived`.
+    pub(crate) fn moment(&mut self, told_ms: i64, arrived: Duration, now: Duration) -> Duration {
+        self.is_calibrated |= now.saturating_sub(arrived) < STALL;
         let began = nanos(now).saturating_sub(told_ms.saturating_mul(1_000_000).clamp(-MOST, MOST));
         let drift = nanos(now.saturating_sub(self.quickest_at) / DRIFT);
         let held_up = Duration::from_nanos(u64::try_from(began - self.began - drift).unwrap_or(0));
         if held_up.is_zero() {
             (self.began, self.quickest_at) = (began, now);
         }
-        now.saturating_sub(held_up)
+        let moment = now.saturating_sub(held_up);
+        if self.is_calibrated { moment } else { moment.min(arrived) }
     }
 
     /// Notes until when somebody waits for a request that has come.
@@ -78,13 +85,13 @@ mod tests {
 
     /// The sender asked for the connection when this node's time was 5000 ms.
     fn opened() -> Transit {
-        Transit::accepted(ms(5_003))
+        Transit::accepted(ms(5_003), false)
     }
 
     /// How long a message seems to be held up that leaves so long after that, and takes so long.
     fn held_up(transit: &mut Transit, left_ms: u64, takes_ms: u64) -> u64 {
         let now = ms(5_000 + left_ms + takes_ms);
-        (now - transit.moment(left_ms as i64, now)).as_millis() as u64
+        (now - transit.moment(left_ms as i64, now, now)).as_millis() as u64
     }
 
     #[test]
@@ -100,6 +107,17 @@ mod tests {
     #[test]
     fn a_first_message_that_was_held_up_is_known_by_when_the_connection_was_accepted() {
         assert_eq!(held_up(&mut opened(), 4, 2_000), 1_994);
+    }
+
+    #[test]
+    fn a_connection_that_was_accepted_late_proves_nothing_until_a_message_comes_in_time() {
+        // It was requested at 5000, during a stall from 4000 to 8000.
+        let mut transit = Transit::accepted(ms(8_000), true);
+        // Another stall, from 9000 to 11000, is shorter than the first.
+        assert_eq!(transit.moment(4_100, ms(9_000), ms(11_000)), ms(9_000));
+        assert_eq!(transit.moment(7_000, ms(12_000), ms(12_000)), ms(12_000));
+        // From now on the sender's time is more precise than the start of a stall.
+        assert!(transit.moment(10_000, ms(13_000), ms(15_000)) > ms(14_900));
     }
 
     #[test]
@@ -122,7 +140,7 @@ mod tests {
                     elapsed += if message % 4 == 0 { ms(silence * 1000) } else { ms(20) };
                     let now = ms(5_003) + elapsed;
                     let held_up =
-                        now - transit.moment(elapsed.mul_f64(fast).as_millis() as i64, now);
+                        now - transit.moment(elapsed.mul_f64(fast).as_millis() as i64, now, now);
                     assert!(
                         held_up <= ms(3),
                         "{held_up:?} at message {message} after {silence} s, {fast}"
@@ -137,7 +155,7 @@ mod tests {
         let mut transit = opened();
         let mut is_always_late = |left_ms: u64, takes_ms| {
             let now = ms(5_000 + left_ms + takes_ms);
-            let since = transit.moment(left_ms as i64, now);
+            let since = transit.moment(left_ms as i64, now, now);
             transit.note(since + ms(2_000), now);
             transit.is_always_late()
         };
@@ -156,7 +174,7 @@ mod tests {
         for (told, now) in
             [(i64::MAX, ms(6_000)), (1, ms(6_001)), (i64::MIN, ms(6_002)), (0, Duration::MAX)]
         {
-            assert!(transit.moment(told, now) <= now);
+            assert!(transit.moment(told, now, now) <= now);
         }
     }
 }

@@ -21,6 +21,18 @@ sys.stdin.read()
 pub(crate) struct PausedThreads(Child);
 
 impl PausedThreads {
+    /// Pauses the threads whose names start with `prefix`. None where that is not possible.
+    pub(crate) fn named(process: u32, prefix: &str) -> Option<Self> {
+        let threads = std::fs::read_dir(format!("/proc/{process}/task")).ok()?.flatten();
+        let named = threads.filter(|thread| {
+            let name = std::fs::read_to_string(thread.path().join("comm"));
+            name.is_ok_and(|name| name.starts_with(prefix))
+        });
+        let ids: Vec<_> = named.map(|it| it.file_name().into_string().unwrap()).collect();
+        assert!(!ids.is_empty(), "no thread is named {prefix}");
+        Self::pause(&ids)
+    }
+
     /// Pauses the main thread, which is a node's control thread. None where that is not possible.
     pub(crate) fn main(process: u32) -> Option<Self> {
         Self::pause(&[process.to_string()])

@@ -19,6 +19,7 @@ async fn listening_within(
         vec![send],
         Limits { connections: 1, descriptors },
         Arc::clone(&refusals),
+        StallWatch::start(),
     ));
     (address, accepted, refusals)
 }
@@ -36,7 +37,8 @@ async fn only_what_begins_as_http2_is_let_in_however_slowly_it_comes() {
     slow.write_all(&PREFACE[..10]).await.unwrap();
     tokio::task::yield_now().await;
     slow.write_all(&PREFACE[10..]).await.unwrap();
-    let mut connection = Connection::open(accepted.recv().await.unwrap()).unwrap();
+    let mut connection =
+        Connection::open(accepted.recv().await.unwrap(), &StallWatch::start()).unwrap();
     slow.write_all(b"and more").await.unwrap();
     let mut read = [0; PREFACE.len() + 8];
     connection.read_exact(&mut read).await.unwrap();

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Instant;
 
 use futures_core::Stream;
 use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIndex};
@@ -14,6 +15,8 @@ use tokio_stream::StreamExt as _;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::accept::ConnectionInfo;
+use crate::arrival::Arrivals;
 use crate::control_loop::Snapshot;
 use crate::outbox::ResponseStream;
 use crate::peer::control_codec;
@@ -96,8 +99,9 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<v1::Frames>>,
     ) -> Result<Response<Self::LaneStream>, Status> {
+        let connection = ConnectionInfo::of(&request).backlog.clone();
         let (metadata, _, incoming) = request.into_parts();
-        self.open_lane(&metadata, incoming)
+        self.open_lane(&metadata, Arrivals::grpc(incoming, connection))
     }
 }
 
@@ -139,7 +143,7 @@ impl PeerService {
     pub(crate) fn open_lane(
         &self,
         metadata: &MetadataMap,
-        incoming: impl Stream<Item = Result<v1::Frames, Status>> + Send + Unpin + 'static,
+        incoming: Arrivals<v1::Frames>,
     ) -> Result<Response<ResponseStream<v1::Nothing>>, Status> {
         let Caller { from, cluster } = caller(metadata, &self.protocols())?;
         let seal = metadata.get("kvorum-seal").and_then(|seal| seal.to_str().ok());
@@ -166,10 +170,12 @@ impl PeerService {
         if !view.members.contains_key(&from.node) {
             return Err(Status::unavailable("this node has not heard of the caller yet"));
         }
-        let mut transit = shard_loop::with(|shard_loop| Transit::accepted(shard_loop.elapsed()));
-        let deliver = move |message: v1::Frames| {
+        let mut transit = shard_loop::with(|shard_loop| {
+            Transit::accepted(shard_loop.elapsed(), incoming.is_delayed())
+        });
+        let deliver = move |(message, arrived): (v1::Frames, Instant)| {
             shard_loop::with(|shard_loop| {
-                shard_loop.peer_frames(from, &mut transit, message.frames);
+                shard_loop.peer_frames(from, &mut transit, message.frames, arrived);
                 if transit.is_always_late() {
                     return Err(Status::unavailable(
                         "nothing comes in time on this lane; open another",

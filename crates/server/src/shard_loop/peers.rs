@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvorum_node::{
     Input, Lane, Message, NodeId, Op, PeerShard, RowVersion, ShardIndex, View, partition_of_message,
@@ -74,12 +74,14 @@ impl ShardLoop {
         from: PeerShard,
         transit: &mut Transit,
         frames: Vec<v1::Frame>,
+        arrived: Instant,
     ) {
         let (view, now) = (Arc::clone(self.shard.view()), self.shared.clock.now());
-        let mut left = now.elapsed;
+        let arrived = self.shared.clock.elapsed_at(arrived);
+        let mut left = arrived;
         for frame in frames {
             if let Some(told) = codec::left_ms(&frame) {
-                left = transit.moment(told, now.elapsed);
+                left = transit.moment(told, arrived, now.elapsed);
                 continue;
             }
             match codec::unpack(frame) {

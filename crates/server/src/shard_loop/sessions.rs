@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvorum_node::{
     ClientRef, Failure, FailureKind, Input, Request, RequestPhase, Response, ShardIndex, View,
@@ -13,9 +13,11 @@ use kvorum_node::{
 use kvorum_wire::v1;
 use slab::Slab;
 use tokio::sync::oneshot;
+use v1::request::Operation;
 
 use super::ShardLoop;
 use super::unread::{Answered, Unread};
+use crate::call_time::CallTime;
 use crate::client_codec;
 use crate::mailbox::Mail;
 use crate::outbox::{MESSAGE_BYTES, Outbox};
@@ -74,7 +76,7 @@ enum Client {
 /// A request that was taken on.
 struct Waiting {
     from: ClientRef,
-    operation: v1::request::Operation,
+    operation: Operation,
     /// Since when its client waits, by this node's time.
     since: Duration,
     /// When it came.
@@ -103,10 +105,10 @@ enum AnswerKind {
 }
 
 impl AnswerKind {
-    fn to(operation: Option<&v1::request::Operation>) -> Self {
+    fn to(operation: Option<&Operation>) -> Self {
         match operation {
-            Some(v1::request::Operation::Delete(_)) => Self::Delete,
-            Some(v1::request::Operation::Scan(_)) => Self::Scan,
+            Some(Operation::Delete(_)) => Self::Delete,
+            Some(Operation::Scan(_)) => Self::Scan,
             _ => Self::Plain,
         }
     }
@@ -127,14 +129,14 @@ impl Sessions {
         self.open.values().map(|session| session.unanswered.len()).sum()
     }
 
-    fn begin(&mut self, client: Client, now: Duration) -> u64 {
+    fn begin(&mut self, client: Client, transit: Transit) -> u64 {
         let id = u64::from(self.thread.0) << 48 | self.begun;
         self.begun += 1;
         let session = Session {
             client,
             unanswered: Slab::new(),
             waiting: VecDeque::new(),
-            transit: Transit::accepted(now),
+            transit,
             load: 0,
             unread: 0,
         };
@@ -143,8 +145,8 @@ impl Sessions {
     }
 
     /// Begins a session whose replies go to `outbox`.
-    pub(crate) fn open(&mut self, outbox: Arc<Outbox<v1::Response>>, now: Duration) -> u64 {
-        self.begin(Client::Stream(outbox), now)
+    pub(crate) fn open(&mut self, outbox: Arc<Outbox<v1::Response>>, transit: Transit) -> u64 {
+        self.begin(Client::Stream(outbox), transit)
     }
 
     /// The session's stream is gone; what is still under way for it is not answered.
@@ -248,9 +250,16 @@ impl Sessions {
 
 impl ShardLoop {
     /// Requests of a session, as many as came in one message: refuses what cannot be taken on,
-    /// which costs next to nothing. A unary call is a batch of one.
-    pub(crate) fn session_requests(&mut self, session: u64, requests: Vec<v1::Request>) {
+    /// which costs next to nothing. A unary call is a batch of one. The message has not arrived
+    /// before `arrived`.
+    pub(crate) fn session_requests(
+        &mut self,
+        session: u64,
+        requests: Vec<v1::Request>,
+        arrived: Instant,
+    ) {
         let (pair_bytes, now) = (self.pair_bytes(), self.elapsed());
+        let arrived = self.shared.clock.elapsed_at(arrived);
         for v1::Request { id, operation } in requests {
             let Some(asking) = self.sessions.open.get_mut(&session) else { return };
             let kind = AnswerKind::to(operation.as_ref());
@@ -267,8 +276,12 @@ impl ShardLoop {
                 ),
                 None => Failure::new(FailureKind::Invalid, "the request has no operation"),
                 Some(operation) => {
-                    let told = client_codec::asked_ms(&operation);
-                    let since = told.map_or(now, |told| asking.transit.moment(told, now));
+                    let since = match (client_codec::asked_ms(&operation), &operation) {
+                        (Some(told), _) => asking.transit.moment(told, arrived, now),
+                        (None, Operation::Put(_) | Operation::Delete(_)) => arrived,
+                        // A late read does no harm, and its client may still be waiting.
+                        (None, Operation::Get(_) | Operation::Scan(_)) => now,
+                    };
                     let ends = Duration::MAX;
                     let came = now;
                     asking.waiting.push_back(Waiting { from, operation, since, came, ends });
@@ -289,10 +302,13 @@ impl ShardLoop {
             else {
                 break;
             };
+            let is_timed_by_client = client_codec::asked_ms(&operation).is_some();
             match client_codec::request_from_wire(&view, operation) {
                 Ok(request) => {
                     let until = since.saturating_add(request.timeout).min(ends);
-                    session.transit.note(until, now);
+                    if is_timed_by_client {
+                        session.transit.note(until, now);
+                    }
                     self.shard.phases().add(RequestPhase::Begin, now.saturating_sub(came));
                     self.client_request(&view, from, request, until, now);
                     self.work(turn);
@@ -331,19 +347,24 @@ impl ShardLoop {
         self.inputs.push_back(Input::Client { from, request: Request { timeout, ..request } });
     }
 
-    /// One operation of a unary call, which ends then at the latest.
+    /// One operation of a unary call.
     pub(crate) fn call(
         &mut self,
-        operation: v1::request::Operation,
-        ends: Duration,
+        operation: Operation,
+        time: CallTime,
         caller: Option<SocketAddr>,
     ) -> oneshot::Receiver<Answered> {
         let (reply, receiver) = oneshot::channel();
-        let session = self.sessions.begin(Client::Unary(Some(reply), caller), self.elapsed());
-        self.session_requests(session, vec![v1::Request { id: 0, operation: Some(operation) }]);
+        // One request has no quicker one to be compared with.
+        let transit = Transit::accepted(self.elapsed(), true);
+        let session = self.sessions.begin(Client::Unary(Some(reply), caller), transit);
+        let since = time.timeout_starts(&operation);
+        let request = v1::Request { id: 0, operation: Some(operation) };
+        self.session_requests(session, vec![request], since);
         let open = self.sessions.open.get_mut(&session);
         if let Some(waiting) = open.and_then(|session| session.waiting.back_mut()) {
-            waiting.ends = ends;
+            waiting.ends =
+                time.ends.map_or(Duration::MAX, |ends| self.shared.clock.elapsed_at(ends));
         }
         self.session_proceed(session, 1);
         receiver
@@ -353,7 +374,8 @@ impl ShardLoop {
     pub(crate) fn inquire(&mut self, request: Request) -> oneshot::Receiver<Response> {
         let (reply, receiver) = oneshot::channel();
         let now = self.elapsed();
-        let session = self.sessions.begin(Client::Service(Some(reply)), now);
+        let session =
+            self.sessions.begin(Client::Service(Some(reply)), Transit::accepted(now, false));
         if let Some(asking) = self.sessions.open.get_mut(&session) {
             let asked = Unanswered { id: 0, kind: AnswerKind::Plain, load: 0 };
             let from = ClientRef { session, request: asking.unanswered.insert(asked) as u64 };
@@ -385,7 +407,8 @@ impl ShardLoop {
 
     pub(super) fn begin_followed(&mut self, request: Request, reply: oneshot::Sender<Followed>) {
         let now = self.elapsed();
-        let session = self.sessions.begin(Client::Followed(Some(reply)), now);
+        let session =
+            self.sessions.begin(Client::Followed(Some(reply)), Transit::accepted(now, false));
         if let Some(asking) = self.sessions.open.get_mut(&session) {
             let asked = Unanswered { id: 0, kind: AnswerKind::Plain, load: 0 };
             let from = ClientRef { session, request: asking.unanswered.insert(asked) as u64 };

@@ -8,6 +8,7 @@ use core::task::{Context, Poll, ready};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_core::Stream;
 use prost::Message;
+use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::Interval;
 use tonic::metadata::MetadataMap;
@@ -51,6 +52,18 @@ impl<M> Incoming<M> {
             is_over: false,
             message: PhantomData,
         }
+    }
+
+    /// The connection, to inspect it. Reading from it would corrupt the stream.
+    #[must_use]
+    pub fn socket(&self) -> &TcpStream {
+        self.socket.as_ref()
+    }
+
+    /// The number of bytes that were read from the connection and not yet returned as messages.
+    #[must_use]
+    pub fn buffered_bytes(&self) -> usize {
+        self.buffer.len()
     }
 
     /// Takes the preface. Says no at the first byte that differs, or if the other side hangs up.

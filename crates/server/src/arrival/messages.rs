@@ -1,0 +1,71 @@
+//! The messages of a session or lane, each with the earliest time at which it may have arrived.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Instant;
+
+use futures_core::Stream;
+use kvorum_wire::plain::Incoming;
+use prost::Message;
+use tonic::{Status, Streaming};
+
+use super::backlog::{Backlog, SharedBacklog, has_unread_bytes};
+
+pub(crate) struct Arrivals<M> {
+    transport: Transport<M>,
+    backlog: Backlog,
+}
+
+enum Transport<M> {
+    /// With the backlog of its connection.
+    Grpc(Box<Streaming<M>>, SharedBacklog),
+    Plain(Incoming<M>),
+}
+
+impl<M> Arrivals<M> {
+    pub(crate) fn grpc(messages: Streaming<M>, connection: SharedBacklog) -> Self {
+        let backlog = connection.for_stream();
+        Self { transport: Transport::Grpc(Box::new(messages), connection), backlog }
+    }
+
+    pub(crate) fn plain(messages: Incoming<M>, backlog: Backlog) -> Self {
+        Self { transport: Transport::Plain(messages), backlog }
+    }
+
+    /// Whether a stall has delayed what is being read now, or the opening of the stream.
+    pub(crate) fn is_delayed(&self) -> bool {
+        self.backlog.delayed_since().is_some()
+    }
+
+    /// See [`Backlog::is_catching_up`].
+    pub(crate) fn is_catching_up(&self) -> bool {
+        self.backlog.is_catching_up()
+            || matches!(&self.transport, Transport::Grpc(_, it) if it.lock().is_catching_up())
+    }
+}
+
+impl<M: Message + Default> Stream for Arrivals<M> {
+    type Item = Result<(M, Instant), Status>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Self { transport, backlog } = self.get_mut();
+        let (polled, delayed_since) = match transport {
+            Transport::Grpc(messages, connection) => {
+                (Pin::new(messages).poll_next(cx), connection.lock().delayed_since())
+            }
+            Transport::Plain(messages) => (Pin::new(messages).poll_next(cx), None),
+        };
+        if let Poll::Ready(Some(Ok(message))) = polled {
+            let arrived = backlog.record_read(delayed_since, || message.encoded_len());
+            return Poll::Ready(Some(Ok((message, arrived))));
+        }
+        let arrived = backlog.record_read(delayed_since, || 0);
+        backlog.check_drained(|| match transport {
+            Transport::Plain(messages) if polled.is_pending() => {
+                messages.buffered_bytes() == 0 && !has_unread_bytes(messages.socket())
+            }
+            _ => true,
+        });
+        polled.map_ok(|message| (message, arrived))
+    }
+}
