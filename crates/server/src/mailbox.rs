@@ -28,8 +28,8 @@ pub(crate) enum Mail {
     Request(ClientRef, Request, Duration),
     /// For a client of this thread, from another thread's shard.
     Reply(ClientRef, Response),
-    /// A request of the node's own services that is followed.
-    Followed(Request, oneshot::Sender<Followed>),
+    /// A request of the node's own services that is followed, and its deadline.
+    Followed(Request, Duration, oneshot::Sender<Followed>),
     /// How long does mail wait here, and how much was served?
     Question(Question),
     /// Finish what is under way and take no more requests.

@@ -196,7 +196,7 @@ impl ShardLoop {
                     self.begin_request(from, request, until, now.elapsed);
                 }
                 Mail::Reply(to, response) => self.reply(to, response),
-                Mail::Followed(request, reply) => self.begin_followed(request, reply),
+                Mail::Followed(request, until, reply) => self.begin_followed(request, until, reply),
                 Mail::Question(question) => {
                     question.answer(self.shard.served(), self.shard.phases());
                 }

@@ -392,20 +392,26 @@ impl ShardLoop {
     pub(crate) fn follow(&mut self, request: Request) -> oneshot::Receiver<Followed> {
         let (reply, receiver) = oneshot::channel();
         let owner = self.owner(partition_of_request(&request, self.shard.view()));
+        let until = self.elapsed().saturating_add(request.timeout);
         if self.draining {
             let failure = Failure::new(FailureKind::Rejected, STOPPING);
             let told = Followed { response: Response::Failed(failure), steps: Vec::new() };
             drop(reply.send(told));
         } else if owner == self.index {
-            self.begin_followed(request, reply);
+            self.begin_followed(request, until, reply);
         } else {
-            self.mail.entry(owner).or_default().push(Mail::Followed(request, reply));
+            self.mail.entry(owner).or_default().push(Mail::Followed(request, until, reply));
         }
         self.run();
         receiver
     }
 
-    pub(super) fn begin_followed(&mut self, request: Request, reply: oneshot::Sender<Followed>) {
+    pub(super) fn begin_followed(
+        &mut self,
+        request: Request,
+        until: Duration,
+        reply: oneshot::Sender<Followed>,
+    ) {
         let now = self.elapsed();
         let session =
             self.sessions.begin(Client::Followed(Some(reply)), Transit::accepted(now, false));
@@ -413,7 +419,7 @@ impl ShardLoop {
             let asked = Unanswered { id: 0, kind: AnswerKind::Plain, load: 0 };
             let from = ClientRef { session, request: asking.unanswered.insert(asked) as u64 };
             self.shard.follow(from);
-            self.inputs.push_back(Input::Client { from, request });
+            self.begin_request(from, request, until, now);
         }
     }
 
