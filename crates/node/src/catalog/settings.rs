@@ -30,21 +30,23 @@ impl Settings {
             .iter()
             .map(|partition| layout.wanted(partition).iter().map(centre_of).collect())
             .collect();
+        let factors: Vec<u8> = centres.iter().map(|dc| layout.replication().factor(dc)).collect();
         for row in rows {
-            check_level("r", self.read.unwrap_or(default), self.min_read, &row)?;
-            check_level("w", self.write.unwrap_or(default), self.min_write, &row)?;
+            check_level("r", self.read.unwrap_or(default), self.min_read, &row, &factors)?;
+            check_level("w", self.write.unwrap_or(default), self.min_write, &row, &factors)?;
         }
         Ok(())
     }
 }
 
 /// Checks the level of one kind of request, `r` or `w`, for one partition, whose replicas lie in
-/// these data centres.
+/// these data centres. `factors` has the replication factor of each data centre.
 fn check_level(
     kind: &'static str,
     level: Level,
     minimum: u8,
     centres: &[u8],
+    factors: &[u8],
 ) -> Result<(), CatalogError> {
     let replicas = centres.len();
     if usize::from(minimum) > replicas {
@@ -55,6 +57,10 @@ fn check_level(
     locals.sort_unstable();
     locals.dedup();
     for local in locals {
+        // A data centre below its replication factor falls back to the global quorum.
+        let here = centres.iter().filter(|centre| **centre == local).count();
+        let is_short = factors.get(usize::from(local)).is_some_and(|it| here < usize::from(*it));
+        let level = if is_short && level == Level::LocalQuorum { Level::Quorum } else { level };
         let requirement = Requirement::resolve(level, centres, local);
         let requirement = requirement
             .map_err(|error| CatalogError::LevelUnmet { kind, why: error.to_string() })?;
@@ -107,6 +113,8 @@ mod tests {
             (&three, settings("-", 0, "-", 2)),
             (&three, settings("all", 3, "three", 3)),
             (&two_centres, settings("-", 2, "each_quorum", 4)),
+            // The first node of a new data centre may join.
+            (&layout(&["a", "a", "a", "b"]), settings("-", 2, "local_quorum", 2)),
         ] {
             assert_eq!(settings.check(layout), Ok(()), "{settings:?}");
         }

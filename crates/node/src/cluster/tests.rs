@@ -134,3 +134,26 @@ fn a_cluster_that_shrinks_keeps_no_even_number_of_voters() {
         assert!(cluster.with_present_voters(&all[..left]).is_none(), "it stays so");
     }
 }
+
+#[test]
+fn with_three_data_centres_none_holds_a_majority_of_the_voters() {
+    for (centres, voters) in
+        [("aaabbcc", 5), ("aaaaabc", 3), ("aaabbc", 5), ("aabc", 3), ("aaabcd", 5)]
+    {
+        let dcs: Vec<String> = centres.chars().map(String::from).collect();
+        let all: Vec<Candidate> =
+            (1..).zip(dcs.iter().map(String::as_str)).map(candidate).collect();
+        // The cluster grows node by node, starting in the first data centre.
+        let mut chosen = Vec::new();
+        for members in 1..=all.len() {
+            chosen = voters::chosen(&chosen, &all[..members], members);
+        }
+        assert_eq!(voters::chosen(&chosen, &all, all.len()), chosen, "{centres}: it is stable");
+        assert_eq!(chosen.len(), voters, "{centres}");
+        for dc in &dcs {
+            let here =
+                all.iter().filter(|it| *it.member.dc == **dc && chosen.contains(&it.voter()));
+            assert!(2 * here.count() < voters, "{centres}: {dc} holds a majority");
+        }
+    }
+}

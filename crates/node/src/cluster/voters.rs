@@ -29,27 +29,45 @@ impl Candidate {
 }
 
 /// How many voters a cluster of so many members has. With two a majority is both, so a second one
-/// would only be one more that can fail.
-fn wanted(members: usize) -> usize {
+/// would only be one more that can fail. Five voters survive the loss of one of three or more data
+/// centres only if none has more than two; where the nodes do not allow that, three are safer.
+fn wanted(members: usize, present: &[Candidate]) -> usize {
+    let centres = per_centre(present.iter());
+    let spread: usize = centres.values().map(|nodes| 2.min(*nodes)).sum();
     match members {
         0..=2 => 1,
         3..=4 => 3,
+        _ if centres.len() >= 3 && spread < 5 => 3,
         _ => 5,
     }
 }
 
+fn per_centre<'a>(nodes: impl Iterator<Item = &'a Candidate>) -> BTreeMap<&'a str, usize> {
+    let mut counts = BTreeMap::new();
+    nodes.for_each(|node| *counts.entry(&*node.member.dc).or_default() += 1);
+    counts
+}
+
+/// Whether losing one of three or more data centres would leave no majority of these voters.
+fn is_concentrated(voters: &[Voter], present: &[Candidate]) -> bool {
+    let voting = per_centre(present.iter().filter(|node| voters.contains(&node.voter())));
+    per_centre(present.iter()).len() >= 3 && voting.values().any(|count| 2 * count >= voters.len())
+}
+
 /// The voters that follow on these. A voter that is not present is exchanged if there is somebody
-/// to take its place, one at a time, and left out if there are more than enough.
+/// to take its place, one at a time, and left out if there are more than enough. Voters that are
+/// concentrated in one data centre are chosen again from scratch.
 pub(super) fn chosen(voters: &[Voter], present: &[Candidate], members: usize) -> Vec<Voter> {
     let is_present = |voter: &Voter| present.iter().any(|candidate| candidate.voter() == *voter);
+    let wanted = wanted(members, present);
     let mut chosen = voters.to_vec();
-    while chosen.len() > wanted(members)
+    while chosen.len() > wanted
         && let Some(gone) = chosen.iter().position(|voter| !is_present(voter))
     {
         chosen.remove(gone);
     }
     // Of an even number half can stop the rest: one fewer decides as well.
-    if chosen.len() > wanted(members) && chosen.len().is_multiple_of(2) {
+    if chosen.len() > wanted && chosen.len().is_multiple_of(2) {
         let voting = |it: &&Candidate| chosen.contains(&it.voter());
         let voting: Vec<Candidate> = present.iter().filter(voting).cloned().collect();
         let mut fewer = Vec::new();
@@ -70,7 +88,10 @@ pub(super) fn chosen(voters: &[Voter], present: &[Candidate], members: usize) ->
             chosen[gone] = next;
         }
     }
-    while chosen.len() < wanted(members) {
+    if wanted > 1 && chosen.iter().all(is_present) && is_concentrated(&chosen, present) {
+        chosen.clear();
+    }
+    while chosen.len() < wanted {
         let Some(next) = furthest(&chosen, present) else { break };
         chosen.push(next);
     }

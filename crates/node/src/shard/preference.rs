@@ -6,6 +6,7 @@
 //! While the row gets a newcomer, that one comes last: it takes writes, and is asked for a read
 //! only where others do not suffice.
 
+use core::num::NonZeroU8;
 use std::sync::Arc;
 
 use kvorum_quorum::{self as quorum, Level, QuorumSet, ReplicaSet, Requirement};
@@ -243,12 +244,8 @@ impl Preference {
     /// meets it, whether it is given before the change or after.
     pub(super) fn requirement(&self, asked: Terms) -> Result<Requirement, Failure> {
         let level = asked.level.or(asked.own).unwrap_or_else(|| self.view.default_level());
+        let resolve = |is_counted: fn(&Replica) -> bool| self.resolve_for(level, asked, is_counted);
         let requirement = if self.is_changing {
-            // This data centre may have no place yet, or none any more.
-            let resolve = |is_counted: fn(&Replica) -> bool| match self.resolve(level, is_counted) {
-                Err(quorum::Error::NoLocalReplica) => self.resolve(Level::Quorum, is_counted),
-                resolved => resolved,
-            };
             resolve(|replica| !replica.joins).and_then(|before| {
                 let after = resolve(|replica| !replica.leaves)?;
                 let new = after.sets().iter().filter(|set| !before.sets().contains(set));
@@ -257,13 +254,7 @@ impl Preference {
                 )
             })
         } else {
-            match self.resolve(level, |_| true) {
-                // Nobody has asked for local ones.
-                Err(quorum::Error::NoLocalReplica) if asked.level.or(asked.own).is_none() => {
-                    self.resolve(Level::Quorum, |_| true)
-                }
-                resolved => resolved,
-            }
+            resolve(|_| true)
         };
         let requirement = requirement.map_err(|error| match error {
             quorum::Error::TooFewReplicas { .. } => {
@@ -281,6 +272,45 @@ impl Preference {
             return Err(Failure::new(FailureKind::Invalid, message));
         }
         Ok(requirement)
+    }
+
+    /// Resolves a level, and raises a default that is too weak while replicas are still missing. A
+    /// data centre that is being added or removed, or lacks nodes, then uses the global quorum.
+    fn resolve_for(
+        &self,
+        level: Level,
+        asked: Terms,
+        is_counted: fn(&Replica) -> bool,
+    ) -> Result<Requirement, quorum::Error> {
+        let resolve = |level| self.resolve(level, is_counted);
+        let is_default = asked.level.or(asked.own).is_none();
+        let mut requirement = match resolve(level) {
+            Err(quorum::Error::NoLocalReplica) if is_default || self.is_changing => {
+                resolve(Level::Quorum)?
+            }
+            resolved => resolved?,
+        };
+        if asked.level.is_some() {
+            return Ok(requirement);
+        }
+        let least = usize::from(asked.least);
+        if level == Level::LocalQuorum {
+            let is_one_copy = is_default && requirement.minimum() == 1;
+            if requirement.minimum() < least || is_one_copy && self.local_factor() > 1 {
+                requirement = resolve(Level::Quorum)?;
+            }
+        }
+        Ok(match NonZeroU8::new(asked.least).filter(|_| requirement.minimum() < least) {
+            Some(least) => resolve(Level::Number(least)).unwrap_or(requirement),
+            None => requirement,
+        })
+    }
+
+    /// The replication factor of this node's data centre.
+    fn local_factor(&self) -> u8 {
+        let Some(layout) = &self.view.layout else { return 0 };
+        let me = layout.index_of(self.view.me).map(|me| &layout.members()[usize::from(me)]);
+        me.map_or(0, |me| layout.replication().factor(&me.dc))
     }
 
     /// What a level asks of some of the replicas.

@@ -286,3 +286,23 @@ fn what_a_strict_read_returns_lasts_for_the_next_read_of_its_level() {
     acked(&mut bench, &[4], op, &newest);
     assert_eq!(value(&bench.reply()).0, Some("v".into()));
 }
+
+#[test]
+fn a_data_centre_with_one_of_its_replicas_uses_the_global_quorum_by_default() {
+    for keyspace in [crate::DEFAULT_KEYSPACE, CODES] {
+        let setup = Setup { me: 4, layout: Some(incomplete_centre()), ..Setup::default() };
+        let mut bench = Bench::new(setup);
+        let mut request = put("k", "v", Level::One);
+        if let crate::Operation::Put { level, .. } = &mut request {
+            *level = None;
+        }
+        bench.ask_in(keyspace, request);
+        let (_, op) = writes(&mut bench);
+        let record = bench.log.back().expect("the write was accepted").2.clone();
+        bench.sync();
+        acked(&mut bench, &[1], op.unwrap(), &record);
+        assert_eq!(bench.replies(), [], "two copies of four are not enough");
+        acked(&mut bench, &[2], op.unwrap(), &record);
+        written(&bench.reply());
+    }
+}

@@ -59,6 +59,11 @@ pub(in super::super) fn two_centres(fallbacks: bool) -> Arc<Layout> {
     )
 }
 
+/// Nodes 1 to 3 in `dc` hold the one partition, and node 4, the only one in `far` so far.
+pub(in super::super) fn incomplete_centre() -> Arc<Layout> {
+    layout_of(&["dc", "dc", "dc", "far"], vec![(0..4).collect()], vec![vec![]])
+}
+
 /// Two nodes in `dc`, which hold the one partition, and a third one in `far`.
 pub(in super::super) fn one_centre_beside_a_node() -> Arc<Layout> {
     layout_of(&["dc", "dc", "far"], vec![vec![0, 1]], vec![vec![]])
