@@ -236,9 +236,18 @@ impl Cluster {
     /// # Errors
     /// When the change cannot be made.
     pub fn rearranged(&self, id: ChangeId, change: &LayoutChange) -> Result<Self, LayoutError> {
+        self.with_layout(id, |layout, version| layout.changed(change, version))
+    }
+
+    /// The next version with the layout that `change` returns; the same version if that is equal.
+    pub(crate) fn with_layout(
+        &self,
+        id: ChangeId,
+        change: impl FnOnce(&Layout, RowVersion) -> Result<Layout, LayoutError>,
+    ) -> Result<Self, LayoutError> {
         let Some(before) = &self.layout else { return Ok(self.clone()) };
         let next = self.next();
-        let layout = before.changed(change, RowVersion(next.version.number))?;
+        let layout = change(before, RowVersion(next.version.number))?;
         if layout == **before {
             return Ok(self.clone());
         }

@@ -6,7 +6,7 @@
 //! | what is agreed, and how a node learns it | `control/agreed.rs` |
 //! | how it is decided | `control/proposing.rs`, `control/voting.rs` |
 //! | why: operators, the cluster's own needs, its founding | `changes.rs`, `upkeep.rs`, `founding.rs` |
-//! | nodes that come and go | `control/nodes.rs` |
+//! | operators' changes of the layout; automatic joins | `control/nodes.rs`, `control/joining.rs` |
 //! | what is known of the members | `control/members.rs` |
 //! | whether this process may speak for its node | `control/tenure.rs` |
 //! | what the shards report | `control/reports.rs` |
@@ -19,6 +19,7 @@ mod clock;
 mod events;
 mod founding;
 mod io;
+mod joining;
 mod losses;
 mod members;
 mod meta;
@@ -50,7 +51,7 @@ pub use founding::Founding;
 pub use io::{ControlConfig, ControlEffect, ControlInput, Load, MemberMeta, SavedState};
 pub use losses::DoubtEnd;
 pub use members::STATES;
-pub use nodes::NodeChange;
+pub use nodes::{LayoutRequest, NodeChange};
 pub use note::Note;
 pub use outcome::{ChangeError, ChangeErrorKind, ChangeOutcome, Changed};
 pub use recovery::{ClusterMember, ClusterStatus};
@@ -69,9 +70,9 @@ use ceiling::Ceiling;
 use changes::{ChangeKind, Changes};
 use clock::PeerClocks;
 use founding::Founders;
+use joining::Joining;
 use losses::Losses;
 use members::Members;
-use nodes::Joining;
 use proposing::Proposing;
 use straying::Straying;
 use tenure::Tenure;
@@ -311,7 +312,7 @@ impl Control {
                 self.change(ticket, ChangeKind::Keyspace(change), timeout, out);
             }
             ControlInput::ChangeNodes { ticket, change, timeout } => {
-                self.change(ticket, ChangeKind::Nodes(change), timeout, out);
+                self.change(ticket, ChangeKind::Layout(change.into()), timeout, out);
             }
         }
         self.settle(now, out);
@@ -454,6 +455,7 @@ impl Control {
         self.give_changes_up(now.elapsed, out);
         self.settle_losses(out);
         self.settle_debts();
+        self.settle_joining();
         self.propose(now.elapsed, out);
         self.renew_lost_votes(now.elapsed);
         self.tell_of_straying(now.elapsed, out);

@@ -1,12 +1,15 @@
 //! The layout: which nodes hold which partition, as agreed by the whole cluster and known to every
 //! node. How one follows on another, when nodes come and go, is in `layout/change.rs` and
-//! `layout/draft.rs`.
+//! `layout/draft.rs`; `layout/safety.rs` decides whether a change is safe.
 
 mod change;
 mod draft;
+mod exclusion;
+mod safety;
 #[cfg(test)]
 mod tests;
 
+use core::num::NonZeroU64;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -17,6 +20,7 @@ use crate::{NodeId, RowVersion};
 
 pub use change::{LayoutChange, Move};
 use draft::Draft;
+pub use exclusion::{Exclusion, ExclusionReason, MAX_EXCLUSIONS};
 
 /// A node's place in [`Layout::members`].
 pub type MemberIndex = u16;
@@ -34,6 +38,26 @@ pub struct Layout {
     /// Who is to hold each partition in the end.
     wanted: Arc<Vec<Vec<MemberIndex>>>,
     pair_bytes: u32,
+    exclusions: Arc<[Exclusion]>,
+    transfer_rate: Option<TransferRate>,
+}
+
+/// The limit on rebalancing traffic that an operator has set for the whole cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TransferRate {
+    /// Bytes that each node fetches per second; `None` uses the capacity that requests leave.
+    pub bytes_per_second: Option<NonZeroU64>,
+    /// The cluster version that set it. It tells two commands with the same rate apart.
+    pub version: u64,
+}
+
+impl TransferRate {
+    /// A rate from its stored or received parts; 0 bytes per second means automatic.
+    #[must_use]
+    pub fn new(bytes_per_second: u64, version: u64) -> Self {
+        Self { bytes_per_second: NonZeroU64::new(bytes_per_second), version }
+    }
 }
 
 /// How the replicas of one partition stand, as the cluster has agreed.
@@ -152,6 +176,12 @@ pub enum LayoutError {
         /// What it asks for.
         why: String,
     },
+    /// The change would reduce the number or the spread of replicas, and was not forced.
+    #[error("{why}; pass --force if this is intended")]
+    Unsafe {
+        /// Which replicas would be lost.
+        why: String,
+    },
     /// More members than a row can name.
     #[error("a layout has at most 65535 members, not {count}")]
     TooManyMembers {
@@ -175,7 +205,8 @@ impl Layout {
         let rows = balance(partitions, replication, &willing, &[], &[])?;
         let drafts = rows.into_iter().map(Draft::of).collect();
         let removed = BTreeSet::new();
-        let parts = draft::Parts { replication: replication.clone(), members, removed, drafts };
+        let replication = replication.clone();
+        let parts = draft::Parts { replication, members, removed, drafts, exclusions: Vec::new() };
         parts.layout(1, partitions, DEFAULT_PAIR_BYTES)
     }
 
@@ -209,8 +240,18 @@ impl Layout {
         }
         let wanted = Arc::new(table.rows().map(|(_, row)| row.to_vec()).collect());
         let (table, rows) = (Arc::new(table), vec![Row::default(); partitions.count() as usize]);
-        let (removed, pair_bytes) = (BTreeSet::new(), DEFAULT_PAIR_BYTES);
-        Ok(Self { epoch, replication, members, removed, table, rows, wanted, pair_bytes })
+        Ok(Self {
+            epoch,
+            replication,
+            members,
+            removed: BTreeSet::new(),
+            table,
+            rows,
+            wanted,
+            pair_bytes: DEFAULT_PAIR_BYTES,
+            exclusions: Arc::default(),
+            transfer_rate: None,
+        })
     }
 
     /// Who is to hold each partition in the end, in the order of the partitions; and which members
@@ -248,6 +289,18 @@ impl Layout {
         } else {
             Err(LayoutError::PairBytes { pair_bytes })
         }
+    }
+
+    /// Sets the cluster's limit on rebalancing traffic.
+    #[must_use]
+    pub fn with_transfer_rate(self, transfer_rate: Option<TransferRate>) -> Self {
+        Self { transfer_rate, ..self }
+    }
+
+    /// The cluster's limit on rebalancing traffic; `None` if no operator has set one.
+    #[must_use]
+    pub fn transfer_rate(&self) -> Option<TransferRate> {
+        self.transfer_rate
     }
 
     /// The largest key and value together, in bytes.

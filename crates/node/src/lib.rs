@@ -46,8 +46,8 @@ pub use id::{
 pub use key::{BadStoredKey, KeyRange, StoredKey};
 pub use kvorum_hints::Config as HintsConfig;
 pub use layout::{
-    DEFAULT_PAIR_BYTES, Layout, LayoutChange, LayoutError, LayoutMember, MemberIndex, Move,
-    PAIR_BYTES_RANGE, Row,
+    DEFAULT_PAIR_BYTES, Exclusion, ExclusionReason, Layout, LayoutChange, LayoutError,
+    LayoutMember, MAX_EXCLUSIONS, MemberIndex, Move, PAIR_BYTES_RANGE, Row, TransferRate,
 };
 pub use message::{
     ControlBody, ControlMessage, Digest, Lane, Message, Rows, VoteAnswer, VoteRequest, row_weight,

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use kvorum_gossip::State;
 use kvorum_paxos::majority;
 
-use super::nodes::NodeChange;
+use super::nodes::LayoutRequest;
 use super::outcome::{ChangeError, ChangeOutcome, Changed};
 use super::{Control, ControlEffect, emit};
 use crate::{CatalogChange, ChangeId, Cluster, ClusterVersion, Keyspace, NodeId};
@@ -20,7 +20,7 @@ const MOST: usize = 64;
 #[derive(Clone, Debug)]
 pub(super) enum ChangeKind {
     Keyspace(CatalogChange),
-    Nodes(NodeChange),
+    Layout(LayoutRequest),
 }
 
 #[derive(Debug)]
@@ -97,7 +97,7 @@ impl Control {
                 let (next, keyspace) = held.changed(id, change)?;
                 Ok((next, Some(keyspace)))
             }
-            ChangeKind::Nodes(change) => Ok((self.with_nodes_changed(held, id, change)?, None)),
+            ChangeKind::Layout(request) => Ok((self.with_request(held, id, request)?, None)),
         }
     }
 

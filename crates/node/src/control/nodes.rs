@@ -1,23 +1,24 @@
-//! Nodes that come and go: what operators ask for, by the nodes' names, and what follows by itself.
-//! A node that is new takes its share without being asked, unless it was started to wait for that.
-//! One that has handed on all it held, and was stopped, is a member no more.
+//! Operators' changes of the layout: resolves node names, applies the safety check, and records
+//! which nodes must stay out afterwards. Automatic joins are in `joining.rs`.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kvorum_gossip::State;
 use kvorum_ring::Replication;
 
+use super::changes::ChangeKind;
 use super::outcome::{ChangeError, ChangeErrorKind};
 use super::upkeep::candidate;
-use super::{Control, ControlEffect, MemberMeta, Note, note};
+use super::{Control, ControlEffect};
 use crate::{
-    ChangeId, Cluster, ClusterVersion, Layout, LayoutChange, LayoutError, LayoutMember, NodeId,
+    ChangeId, Cluster, ExclusionReason, Layout, LayoutChange, LayoutError, LayoutMember, NodeId,
+    Now, TransferRate,
 };
 
-/// How long a node waits before it takes its share: those that come together are added together.
-const TOGETHER: Duration = Duration::from_secs(1);
+/// The first peer protocol whose layouts carry exclusions and the transfer rate. Older nodes would
+/// drop both when they propose the next state.
+const EXTENDED_LAYOUT_PROTOCOL: u32 = 8;
 
 /// What an operator wants changed about the nodes that hold data.
 #[derive(Clone, Debug, PartialEq)]
@@ -65,21 +66,54 @@ pub enum NodeChange {
     Replicate(Replication),
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Joining {
-    /// Since when this node has had no share that wants one.
-    since: Option<Duration>,
-    /// The state of the cluster in which it could get none.
-    refused_in: Option<ClusterVersion>,
+/// An operator's request to change the layout, with its options. See [`Control::change_layout`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct LayoutRequest {
+    action: Action,
+    force: bool,
+    keep_out: bool,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Action {
+    Nodes(NodeChange),
+    TransferRate(u64),
+}
+
+impl From<NodeChange> for LayoutRequest {
+    fn from(change: NodeChange) -> Self {
+        let force = matches!(change, NodeChange::Leave { is_forced: true, .. });
+        Self { action: Action::Nodes(change), force, keep_out: false }
+    }
+}
+
+impl LayoutRequest {
+    /// Limits the bytes that each node fetches per second while rebalancing; 0 means automatic.
+    #[must_use]
+    pub fn transfer_rate(bytes_per_second: u64) -> Self {
+        Self { action: Action::TransferRate(bytes_per_second), force: false, keep_out: false }
+    }
+
+    /// Applies the change even if it reduces the number or the spread of replicas.
+    #[must_use]
+    pub fn forced(self) -> Self {
+        Self { force: true, ..self }
+    }
+
+    /// With [`NodeChange::Leave`]: the nodes do not rejoin after a restart until they are added.
+    #[must_use]
+    pub fn keeping_out(self) -> Self {
+        Self { keep_out: true, ..self }
+    }
 }
 
 impl From<LayoutError> for ChangeError {
     fn from(error: LayoutError) -> Self {
         let kind = match error {
             LayoutError::NameTaken { .. } => ChangeErrorKind::Exists,
-            LayoutError::LastReplica { .. } | LayoutError::Keyspace { .. } => {
-                ChangeErrorKind::Refused
-            }
+            LayoutError::LastReplica { .. }
+            | LayoutError::Keyspace { .. }
+            | LayoutError::Unsafe { .. } => ChangeErrorKind::Refused,
             LayoutError::Ring(kvorum_ring::Error::NoHolder) => {
                 let message = "no other node takes data: add one first".to_owned();
                 return Self { kind: ChangeErrorKind::Refused, message };
@@ -91,15 +125,26 @@ impl From<LayoutError> for ChangeError {
 }
 
 impl Control {
+    /// Asks for a change of the layout, as [`ControlInput::ChangeNodes`](super::ControlInput) does,
+    /// with options. The outcome is a [`ControlEffect::Changed`] with this ticket.
+    pub fn change_layout(
+        &mut self,
+        now: Now,
+        ticket: u64,
+        request: LayoutRequest,
+        timeout: Duration,
+        out: &mut impl Extend<ControlEffect>,
+    ) {
+        self.now = now;
+        self.change(ticket, ChangeKind::Layout(request), timeout, out);
+        self.settle(now, out);
+    }
+
     /// What a change comes to, now that the nodes stand as they do.
     ///
     /// # Errors
     /// Why it cannot be made.
-    pub(super) fn resolve(
-        &self,
-        held: &Cluster,
-        change: &NodeChange,
-    ) -> Result<LayoutChange, ChangeError> {
+    fn resolve(&self, held: &Cluster, change: &NodeChange) -> Result<LayoutChange, ChangeError> {
         Ok(match change {
             NodeChange::Add { name, weight } => {
                 let mut member = self.present(held, name)?;
@@ -154,40 +199,73 @@ impl Control {
         })
     }
 
-    /// The next state, with such a change.
-    ///
-    /// # Errors
-    /// Why it cannot be made, or should not.
-    pub(super) fn with_nodes_changed(
+    /// The next state, with the request applied.
+    pub(super) fn with_request(
         &self,
         held: &Cluster,
         id: ChangeId,
-        change: &NodeChange,
+        request: &LayoutRequest,
     ) -> Result<Cluster, ChangeError> {
-        let next = held.rearranged(id, &self.resolve(held, change)?)?;
-        let keeps_replicas = matches!(
-            change,
-            NodeChange::Leave { is_forced: false, .. } | NodeChange::Set { weight: Some(0), .. }
-        );
-        if keeps_replicas
-            && let (Some(now), Some(next)) = (&held.layout, &next.layout)
-            && let Some(why) = thinned(now, next)
-        {
-            return Err(refused(why));
-        }
-        Ok(next)
+        let is_extended = held.protocol.max(self.common_protocol(held)) >= EXTENDED_LAYOUT_PROTOCOL;
+        let needs_upgrade = |feature: &str| {
+            refused(format!(
+                "{feature} needs peer protocol {EXTENDED_LAYOUT_PROTOCOL}: upgrade all nodes \
+                 first; `kvctl status` names the old ones"
+            ))
+        };
+        let change = match &request.action {
+            Action::TransferRate(_) if !is_extended => {
+                return Err(needs_upgrade("a transfer rate for the whole cluster"));
+            }
+            Action::TransferRate(rate) => {
+                return Ok(held.with_layout(id, |layout, version| {
+                    let rate = TransferRate::new(*rate, version.0);
+                    Ok(layout.clone().with_transfer_rate(Some(rate)))
+                })?);
+            }
+            Action::Nodes(_) if request.keep_out && !is_extended => {
+                return Err(needs_upgrade("--keep-out"));
+            }
+            Action::Nodes(change) => self.resolve(held, change)?,
+        };
+        let (excluded, reason) = match &change {
+            LayoutChange::Leave(nodes) if request.keep_out => {
+                (&nodes[..], ExclusionReason::KeptOut)
+            }
+            LayoutChange::Remove { node, .. }
+            | LayoutChange::Replace { old: node, is_lost: true, .. }
+                if is_extended =>
+            {
+                (core::slice::from_ref(node), ExclusionReason::Lost)
+            }
+            _ => (&[][..], ExclusionReason::Lost),
+        };
+        Ok(held.with_layout(id, |before, version| {
+            let next = match request.force {
+                true => before.changed(&change, version)?,
+                false => before.safely_changed(&change, version)?,
+            };
+            Ok(excluded.iter().fold(next, |next, node| next.excluding(before, *node, reason)))
+        })?)
     }
 
     /// The layout that would follow on a change.
     ///
     /// # Errors
-    /// Why it cannot be made.
+    /// The same as for the change itself.
     pub fn plan(&self, change: &NodeChange) -> Result<Arc<Layout>, ChangeError> {
-        let held = self.held().filter(|held| held.layout.is_some());
-        let held = held.ok_or_else(|| refused("the cluster is not founded yet".to_owned()))?;
-        let (node, ticket) = (self.me, 0);
-        let next = held.rearranged(ChangeId { node, ticket }, &self.resolve(held, change)?)?;
-        next.layout.ok_or_else(|| refused("the cluster is not founded yet".to_owned()))
+        self.plan_layout(&change.clone().into())
+    }
+
+    /// As [`Control::plan`], for a request with options.
+    ///
+    /// # Errors
+    /// The same as for the request itself.
+    pub fn plan_layout(&self, request: &LayoutRequest) -> Result<Arc<Layout>, ChangeError> {
+        let no_layout = || refused("the cluster is not founded yet".to_owned());
+        let held = self.held().filter(|held| held.layout.is_some()).ok_or_else(no_layout)?;
+        let id = ChangeId { node: self.me, ticket: 0 };
+        self.with_request(held, id, request)?.layout.ok_or_else(no_layout)
     }
 
     /// A node that can hand on what it holds.
@@ -218,6 +296,13 @@ impl Control {
             );
             return Err(ChangeError { kind: ChangeErrorKind::Missing, message });
         };
+        if let Some((other, _)) = up.next() {
+            return Err(refused(format!(
+                "two nodes are called {name}, at {} and {}: restart one with another --name",
+                member.address(),
+                other.address()
+            )));
+        }
         // It may stand elsewhere by now than it was started.
         let placed = held.members().iter().find(|placed| placed.id == *member.id());
         let new = candidate(*member.id(), meta).member;
@@ -225,64 +310,6 @@ impl Control {
             weight: new.weight.max(placed.weight),
             ..placed.clone()
         }))
-    }
-
-    /// Nodes that are up, hold nothing, and want their share.
-    fn comers(&self, held: &Cluster) -> Vec<LayoutMember> {
-        let mut names: BTreeSet<Arc<str>> = held
-            .members()
-            .iter()
-            .filter(|member| !is_removed(held, member.id))
-            .map(|member| Arc::clone(&member.name))
-            .collect();
-        let is_new = |id: NodeId| held.members().iter().all(|member| member.id != id);
-        let wants = |id: NodeId, meta: &MemberMeta| {
-            meta.joins && meta.weight > 0 && meta.is_whole() && is_new(id)
-        };
-        let comers = self
-            .members()
-            .filter(|(member, meta)| member.state() == State::Up && wants(*member.id(), meta));
-        comers
-            .filter(|(_, meta)| names.insert(Arc::clone(&meta.name)))
-            .map(|(member, meta)| candidate(*member.id(), meta).member)
-            .collect()
-    }
-
-    /// Whether this node is to take its share now.
-    pub(super) fn wants_a_share(&mut self, now: Duration) -> bool {
-        let is_new = self.layout().is_some_and(|layout| layout.index_of(self.me).is_none());
-        let is_comer = |held: &Cluster| self.comers(held).iter().any(|comer| comer.id == self.me);
-        let can_be = |held: &Cluster| self.joining.refused_in != Some(held.version);
-        let wants = is_new
-            && self.meta.joins
-            && self.held().is_some_and(|held| can_be(held) && is_comer(held));
-        if !wants {
-            self.joining.since = None;
-            return false;
-        }
-        now >= *self.joining.since.get_or_insert(now) + TOGETHER
-    }
-
-    /// The next state, in which nodes that are new take their share.
-    pub(super) fn next_by_joining(
-        &mut self,
-        held: &Cluster,
-        out: &mut impl Extend<ControlEffect>,
-    ) -> Option<Cluster> {
-        if !self.wants_a_share(self.now.elapsed) {
-            return None;
-        }
-        let comers = self.comers(held);
-        let id = ChangeId { node: self.me, ticket: self.draw() };
-        match held.rearranged(id, &LayoutChange::Add(comers)) {
-            Ok(next) => (next.version > held.version).then_some(next),
-            Err(error) => {
-                // Not before something is different.
-                self.joining.refused_in = Some(held.version);
-                note(out, Note::BadLayout { error: error.to_string() });
-                None
-            }
-        }
     }
 
     /// A member that has nothing left to hand on and was stopped.
@@ -312,26 +339,6 @@ fn placed(held: &Cluster, name: &str) -> Result<NodeId, ChangeError> {
     member.map(|member| member.id).ok_or_else(|| {
         let message = format!("no node called {name} holds data; see `kvctl status`");
         ChangeError { kind: ChangeErrorKind::Missing, message }
-    })
-}
-
-/// What is said if a change leaves fewer replicas in a data centre than there are now. One that
-/// goes as a whole is meant to.
-fn thinned(now: &Layout, next: &Layout) -> Option<String> {
-    let replicas = |layout: &Layout, dc: &str| {
-        let there = layout.members().iter().filter(|member| &*member.dc == dc);
-        let places: usize = there.map(|member| layout.wanted_share(member.id)).sum();
-        places / layout.partitions().count() as usize
-    };
-    let mut staying = next.members().iter().filter(|it| next.wanted_share(it.id) > 0);
-    staying.find_map(|LayoutMember { dc, .. }| {
-        let (left, before) = (replicas(next, dc), replicas(now, dc));
-        (left < before).then(|| {
-            format!(
-                "of {before} replicas of each partition in {dc}, {left} would be left; start \
-                 another node there first, or see `kvctl node leave --force`"
-            )
-        })
     })
 }
 

@@ -31,13 +31,18 @@ impl Control {
     pub(super) fn wants_a_change(&mut self, now: Duration) -> bool {
         self.changes.are_wanted()
             || self.wants_row_change(now)
-            || self.wants_a_share(now)
+            || self.wants_to_join(now)
             || self.needs_upkeep(now)
     }
 
     /// What to propose, now that nothing newer is known to be decided.
     pub(super) fn next_cluster(&mut self, out: &mut impl Extend<ControlEffect>) -> Option<Cluster> {
         let Some(held) = self.held().cloned() else { return self.first_cluster(out) };
+        // An operator's change may need the newest protocol, so it does not wait for the upgrade.
+        let protocol = self.common_protocol(&held);
+        if self.changes.are_wanted() && held.layout.is_some() && protocol > held.protocol {
+            return Some(held.with_protocol(protocol));
+        }
         let next = self.next_by_changes(&held, out).or_else(|| self.next_by_rows(&held));
         let next = next.or_else(|| self.next_by_joining(&held, out));
         next.or_else(|| self.next_by_upkeep(&held, out))
@@ -108,7 +113,7 @@ impl Control {
     }
 
     /// The newest protocol that all members speak, as far as is known.
-    fn common_protocol(&self, held: &Cluster) -> u32 {
+    pub(super) fn common_protocol(&self, held: &Cluster) -> u32 {
         let all_are_known =
             held.members().iter().all(|member| self.gossip.member(&member.id).is_some());
         let staying = self.remaining().filter(|(member, _)| member.state() != State::Left);
@@ -145,7 +150,10 @@ impl Control {
         let voting = |it: Candidate| {
             let voter = held.voters.iter().find(|voter| voter.node == it.member.id);
             let known = voter.filter(|voter| voter.node != self.me).map(|voter| voter.directory);
-            Candidate { directory: known.unwrap_or(it.directory), ..it }
+            // `kvctl node set` may have changed its data centre or rack.
+            let placed = held.members().iter().find(|placed| placed.id == it.member.id);
+            let member = placed.cloned().unwrap_or(it.member);
+            Candidate { member, directory: known.unwrap_or(it.directory) }
         };
         let mut electable: Vec<Candidate> =
             members.map(|(member, meta)| voting(candidate(*member.id(), meta))).collect();

@@ -75,10 +75,14 @@ impl Layout {
                 places.for_each(|node| *node = new.id);
             }
             parts.take_over(change)?;
-            let held: Vec<Vec<NodeId>> =
+            let mut held: Vec<Vec<NodeId>> =
                 parts.drafts.iter().map(|draft| draft.holders.clone()).collect();
             let members = willing(&parts.members, &parts.removed);
-            let wanted = balance(self.partitions(), &parts.replication, &members, &held, &planned)?;
+            // Balancing keeps most of a readmitted node's old partitions; it must get all of them.
+            parts.restore_readmitted(&mut held);
+            let mut wanted =
+                balance(self.partitions(), &parts.replication, &members, &held, &planned)?;
+            parts.restore_readmitted(&mut wanted);
             let rows = self.partitions().iter().zip(&wanted);
             if let Some((partition, _)) = rows.into_iter().find(|(_, row)| row.is_empty()) {
                 return Err(LayoutError::NoReplica { partition });

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kvorum_quorum::ReplicaSet;
 use kvorum_ring::{MAX_FALLBACKS, Member, PartitionId, Partitions, Replication, VirtualNodeRing};
 
-use super::{Layout, LayoutError, LayoutMember, MemberIndex, Row};
+use super::{Exclusion, Layout, LayoutError, LayoutMember, MemberIndex, Row};
 use crate::{NodeId, RowVersion};
 
 /// How many partitions come to a node at a time. All writes of these go to one replica more.
@@ -178,6 +178,7 @@ pub(super) struct Parts {
     pub(super) removed: BTreeSet<NodeId>,
     /// In the order of the partitions.
     pub(super) drafts: Vec<Draft>,
+    pub(super) exclusions: Vec<Exclusion>,
 }
 
 impl Parts {
@@ -222,6 +223,7 @@ impl Parts {
         let named =
             |draft: &Draft| draft.replicas().chain(draft.wanted.clone()).collect::<Vec<_>>();
         let placed: BTreeSet<NodeId> = self.drafts.iter().flat_map(named).collect();
+        self.end_exclusions();
         // Who is lost and has no place left is forgotten.
         self.members.retain(|it| placed.contains(&it.id) || !self.removed.contains(&it.id));
         self.members.sort_by_key(|member| member.id);
@@ -235,9 +237,9 @@ impl Parts {
             walk.into_iter().filter(is_other).take(MAX_FALLBACKS).collect()
         });
         let wanted = self.by_index(|draft| draft.wanted.clone());
-        let Self { replication, members, removed, drafts } = self;
+        let Self { replication, members, removed, drafts, exclusions } = self;
         let layout = Layout::from_parts(epoch, replication, members, partitions, rows, stand_ins)?;
-        let layout = layout.with_rows(drafts.iter().map(Draft::row));
+        let layout = layout.with_rows(drafts.iter().map(Draft::row)).with_exclusions(exclusions);
         layout.with_plan(wanted, removed)?.with_pair_bytes(pair_bytes)
     }
 
@@ -280,7 +282,8 @@ impl Layout {
         revise(&mut parts)?;
         let is_same = parts.members == self.members && places(&parts) == before;
         if !is_same || parts.removed != self.removed || parts.replication != self.replication {
-            return parts.layout(self.epoch + 1, self.partitions(), self.pair_bytes);
+            let layout = parts.layout(self.epoch + 1, self.partitions(), self.pair_bytes)?;
+            return Ok(layout.with_transfer_rate(self.transfer_rate));
         }
         // Who holds what is as it was, so that nothing else need be worked out anew.
         let wanted = parts.by_index(|draft| draft.wanted.clone());
@@ -294,6 +297,7 @@ impl Layout {
             members: self.members.clone(),
             removed: self.removed.clone(),
             drafts: self.partitions().iter().map(|partition| self.draft(partition)).collect(),
+            exclusions: self.exclusions.to_vec(),
         }
     }
 

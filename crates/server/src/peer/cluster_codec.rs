@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use kvorum_node::control::{SavedState, Seat};
 use kvorum_node::{
-    ActorId, Candidate, ChangeId, Cluster, ClusterId, ClusterVersion, DirectoryId, Layout,
-    LayoutMember, NodeId, Plan, Row, RowVersion, VoteAnswer, VoteRequest, Voter,
+    ActorId, Candidate, ChangeId, Cluster, ClusterId, ClusterVersion, DirectoryId, Exclusion,
+    ExclusionReason, Layout, LayoutMember, NodeId, Plan, Row, RowVersion, TransferRate, VoteAnswer,
+    VoteRequest, Voter,
 };
 use kvorum_paxos::{Acceptor, Answer, Ballot, Request};
 use kvorum_quorum::ReplicaSet;
-use kvorum_ring::{Partitions, Replication};
+use kvorum_ring::{PartitionId, Partitions, Replication};
 use kvorum_wire::v1;
 
 use crate::peer::catalog_codec::{BadCatalog, catalog_from_wire, catalog_to_wire};
@@ -140,7 +141,28 @@ fn layout_to_wire(layout: &Layout) -> v1::Layout {
                 }
             })
             .collect(),
+        exclusions: layout.exclusions().iter().map(exclusion_to_wire).collect(),
+        transfer_rate: layout.transfer_rate().map(|rate| v1::TransferRate {
+            bytes_per_second: rate.bytes_per_second.map_or(0, u64::from),
+            version: rate.version,
+        }),
     }
+}
+
+fn exclusion_to_wire(exclusion: &Exclusion) -> v1::Exclusion {
+    v1::Exclusion {
+        node: exclusion.node.0,
+        name: exclusion.name.to_string(),
+        kept_out: exclusion.reason == ExclusionReason::KeptOut,
+        partitions: exclusion.partitions.iter().map(|partition| partition.0.into()).collect(),
+    }
+}
+
+fn exclusion_from_wire(exclusion: v1::Exclusion) -> Exclusion {
+    let reason = if exclusion.kept_out { ExclusionReason::KeptOut } else { ExclusionReason::Lost };
+    let partitions = exclusion.partitions.into_iter().filter_map(|it| u16::try_from(it).ok());
+    let partitions = partitions.map(PartitionId).collect();
+    Exclusion::new(NodeId(exclusion.node), exclusion.name.into(), reason, partitions)
 }
 
 /// A bit for each place, the first the lowest.
@@ -184,6 +206,9 @@ fn layout_from_wire(layout: v1::Layout) -> Result<Layout, BadCluster> {
     let found =
         Layout::from_parts(layout.epoch, replication, members, partitions, rows, fallbacks)?;
     let found = found.with_rows(states).with_plan(wanted, removed)?;
+    let exclusions = layout.exclusions.into_iter().map(exclusion_from_wire).collect();
+    let rate = layout.transfer_rate.map(|it| TransferRate::new(it.bytes_per_second, it.version));
+    let found = found.with_exclusions(exclusions).with_transfer_rate(rate);
     Ok(found.with_pair_bytes(layout.pair_bytes)?)
 }
 

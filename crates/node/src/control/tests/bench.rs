@@ -7,7 +7,7 @@ pub(super) use kvorum_ring::{Partitions, Replication};
 pub(super) use kvorum_vclock::Timestamp;
 
 use super::super::*;
-pub(super) use crate::{CatalogChange, Plan, Secret};
+pub(super) use crate::{CatalogChange, Plan, Report, Secret};
 
 /// The wall clock when a bench is set up, in milliseconds.
 pub(super) const WALL: u64 = 1_000_000;
@@ -134,6 +134,8 @@ pub(super) struct Bench {
     pub(super) wire: Vec<(Address, Address, ControlMessage)>,
     /// How far wall clocks are off, in milliseconds.
     pub(super) skews: BTreeMap<Address, i64>,
+    /// Whether all processes speak peer protocol 8 besides 7.
+    pub(super) is_upgraded: bool,
 }
 
 impl Bench {
@@ -158,7 +160,10 @@ impl Bench {
     }
 
     /// Starts a process, whose saves may wait.
-    pub(super) fn start_with(&mut self, config: ControlConfig, hold_saves: bool) {
+    pub(super) fn start_with(&mut self, mut config: ControlConfig, hold_saves: bool) {
+        if self.is_upgraded {
+            config.protocols = 7..=8;
+        }
         let mut effects = Vec::new();
         let (peer, disk, disk_ceiling) =
             (Address::clone(&config.peer), config.saved.clone(), config.clock_floor);
@@ -222,6 +227,12 @@ impl Bench {
         let message =
             ControlMessage { cluster, from: NodeId(from), reply_to: address(from), clock_ms, body };
         self.tell(n, ControlInput::Message(message));
+    }
+
+    pub(super) fn change_layout(&mut self, n: u64, ticket: u64, request: LayoutRequest) {
+        let (now, mut effects) = (self.clock_of(&address(n)), Vec::new());
+        self.at(n).control.change_layout(now, ticket, request, seconds(5), &mut effects);
+        self.perform(address(n), effects);
     }
 
     fn give(&mut self, to: Address, input: ControlInput) {
@@ -315,7 +326,15 @@ pub(super) fn seconds(seconds: u64) -> Duration {
 
 /// Three nodes that have founded a cluster.
 pub(super) fn founded() -> Bench {
-    let mut bench = Bench::default();
+    founded_on(Bench::default())
+}
+
+/// The same with peer protocol 8.
+pub(super) fn upgraded() -> Bench {
+    founded_on(Bench { is_upgraded: true, ..Bench::default() })
+}
+
+fn founded_on(mut bench: Bench) -> Bench {
     bench.start(founder(1, 3));
     bench.start(newcomer(2));
     bench.start(newcomer(3));

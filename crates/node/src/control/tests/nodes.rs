@@ -12,7 +12,7 @@ fn comer(n: u64) -> ControlConfig {
     ControlConfig { meta: MemberMeta { joins: true, ..config.meta.clone() }, ..config }
 }
 
-fn layout(bench: &mut Bench, n: u64) -> Arc<Layout> {
+pub(super) fn layout(bench: &mut Bench, n: u64) -> Arc<Layout> {
     bench.at(n).view().layout.clone().expect("there is a layout")
 }
 
@@ -22,12 +22,12 @@ fn shares(bench: &mut Bench, nodes: core::ops::RangeInclusive<u64>) -> Vec<(usiz
     nodes.map(share).collect()
 }
 
-fn leave(names: &[&str]) -> NodeChange {
+pub(super) fn leave(names: &[&str]) -> NodeChange {
     let names = names.iter().map(|name| (*name).into()).collect();
     NodeChange::Leave { names, is_forced: false }
 }
 
-fn ask(bench: &mut Bench, ticket: u64, change: NodeChange) -> ChangeOutcome {
+pub(super) fn ask(bench: &mut Bench, ticket: u64, change: NodeChange) -> ChangeOutcome {
     bench.tell(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
     bench.run(seconds(2));
     bench.at(1).outcomes.get(&ticket).cloned().expect("it was answered")
@@ -225,6 +225,8 @@ fn a_change_is_planned_without_being_made() {
     assert_eq!(planned.moves().count(), planned.wanted_share(NodeId(4)));
     bench.run(seconds(2));
     assert_eq!(layout(&mut bench, 1), before);
+    let thinning = leave(&["n3"]);
+    assert_eq!(bench.at(1).control.plan(&thinning).err(), ask(&mut bench, 1, thinning).err());
     let last = leave(&["n1", "n2", "n3"]);
     let refused = bench.at(1).control.plan(&last).unwrap_err();
     assert!(refused.message.contains("no other node takes data"), "{}", refused.message);
@@ -282,6 +284,7 @@ fn a_node_with_a_share_replaces_nobody() {
 #[test]
 fn a_data_centre_keeps_its_replicas_or_goes_as_a_whole_unless_that_is_forced() {
     let mut bench = founded();
+    assert!(ask(&mut bench, 6, NodeChange::Replicate("dc=3,far=3".parse().unwrap())).is_ok());
     for n in [4, 5] {
         let far = comer(n);
         let meta = MemberMeta { dc: "far".into(), ..far.meta.clone() };

@@ -75,14 +75,17 @@ impl Clearing {
         let (now, row) = (common.now.elapsed, |it: PartitionId| common.view.row_version(it));
         let left = mine().filter(|it| !held.contains(it) && was_held(it));
         self.partitions.extend(left.map(|it| (it, (row(it), now))));
-        self.partitions.retain(|partition, _| !held.contains(partition));
+        // A node that was removed as lost may hold the last copy of some writes.
+        let stays =
+            |partition: &PartitionId| held.contains(partition) || layout.must_keep(me, *partition);
+        self.partitions.retain(|partition, _| !stays(partition));
         for (partition, it) in &mut self.partitions {
             if it.0 != row(*partition) {
                 *it = (row(*partition), now);
             }
         }
         if let Some(round) = &mut self.round {
-            round.partitions.retain(|it| !held.contains(it) && others_have(common, *it));
+            round.partitions.retain(|it| !stays(it) && others_have(common, *it));
         }
         self.held = Some(held);
     }

@@ -78,3 +78,20 @@ fn what_a_founder_decided_alone_is_read_with_its_name() {
     wire.layout = None;
     assert_eq!(saved_state_from_wire(wire).unwrap().cluster, None);
 }
+
+#[test]
+fn exclusions_and_the_transfer_rate_survive_encoding() {
+    let exclusion = |node, reason, partitions: &[u16]| {
+        let partitions = partitions.iter().copied().map(PartitionId).collect();
+        Exclusion::new(NodeId(node), format!("n{node}").into(), reason, partitions)
+    };
+    let exclusions = vec![
+        exclusion(8, ExclusionReason::Lost, &[0, 15]),
+        exclusion(9, ExclusionReason::KeptOut, &[]),
+    ];
+    let layout = Layout::clone(cluster(3).layout.as_ref().unwrap()).with_exclusions(exclusions);
+    for rate in [0, 4096] {
+        let layout = layout.clone().with_transfer_rate(Some(TransferRate::new(rate, 5)));
+        assert_eq!(layout_from_wire(layout_to_wire(&layout)).unwrap(), layout);
+    }
+}
