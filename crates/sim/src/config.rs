@@ -343,6 +343,11 @@ impl SimConfig {
         (self.replication..=self.most_replicas()).map(|replication| self.replicas(replication))
     }
 
+    /// Whether the operator also makes mistakes: in a quarter of the runs in which nodes come and go.
+    pub(crate) fn has_mistakes(&self) -> bool {
+        self.scenario == Some(Scenario::Growth) && self.seed % 4 == 2
+    }
+
     /// The keyspace that clients use.
     pub(crate) fn keyspace(&self) -> KeyspaceId {
         match self.mode {

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use kvorum_gossip as gossip;
-use kvorum_node::control::{Founding, Load};
+use kvorum_node::control::{Founding, LayoutRequest, Load};
 use kvorum_node::{
     ActorId, Address, ClientRef, ClusterVersion, Consistency, Control, ControlConfig,
     ControlEffect, ControlInput, DirectoryId, Effect, Input, Limits, MemberMeta, Message, NodeId,
@@ -34,7 +34,7 @@ const MAX_DRIFT_MS: u64 = 30_000;
 /// How long a read waits before it asks one more replica.
 const HEDGE_AFTER: Duration = Duration::from_millis(15);
 
-/// What a process is started with, the same each time.
+/// What a process is started with.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) host: HostIndex,
@@ -45,9 +45,23 @@ pub(crate) struct Settings {
     pub(crate) shards: u16,
     pub(crate) dc: String,
     pub(crate) rack: usize,
+    pub(crate) slip: Slip,
+    /// Whether it joins without an operator's command.
+    pub(crate) joins: bool,
+    /// The one peer protocol that it speaks.
+    pub(crate) protocol: u32,
     pub(crate) limits: Limits,
     /// What a node goes by that is not told of them.
     pub(crate) unlimited: Limits,
+}
+
+/// The setting that an operator gets wrong when starting a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Slip {
+    None,
+    DataCentre,
+    Rack,
+    NameOf(HostIndex),
 }
 
 pub(crate) struct Process {
@@ -75,14 +89,19 @@ impl Process {
         let actor =
             if env.sabotage == Some(Sabotage::SameActor) { ActorId(settings.id.0) } else { fresh };
         env.set_process(settings.host, actor);
-        let name: Arc<str> = format!("n{}", settings.host).into();
+        let (name, dc, rack) = match settings.slip {
+            Slip::None => (settings.host, &*settings.dc, settings.rack),
+            Slip::DataCentre => (settings.host, "stray", settings.rack),
+            Slip::Rack => (settings.host, &*settings.dc, 99),
+            Slip::NameOf(other) => (other, &*settings.dc, settings.rack),
+        };
         let meta = MemberMeta {
-            client: format!("{name}:7400").into(),
-            name,
-            dc: settings.dc.as_str().into(),
-            rack: format!("rack{}", settings.rack).into(),
+            client: format!("n{}:7400", settings.host).into(),
+            name: format!("n{name}").into(),
+            dc: dc.into(),
+            rack: format!("rack{rack}").into(),
             weight: 1,
-            joins: false,
+            joins: settings.joins,
             actor,
             version: ClusterVersion::default(),
             directory: DirectoryId(0),
@@ -112,7 +131,7 @@ impl Process {
             seeds: settings.seeds.clone(),
             saved: disk.state.clone(),
             directory: disk.directory,
-            protocols: 1..=1,
+            protocols: settings.protocol..=settings.protocol,
             clock_floor: disk.ceiling,
             founding: Some(settings.founding.clone()),
             gossip: gossip::Config::default(),
@@ -416,6 +435,22 @@ impl Process {
         let mut effects = Vec::new();
         let now = self.now(env);
         self.control.handle(now, input, &mut effects);
+        self.perform_control(effects, disk, env);
+        self.set_timer(0, env);
+    }
+
+    /// An operator asks this node for a change of the layout.
+    pub(crate) fn change_layout(
+        &mut self,
+        ticket: u64,
+        request: LayoutRequest,
+        timeout: Duration,
+        disk: &mut Disk,
+        env: &mut Environment,
+    ) {
+        env.trace.record(env.now, format_args!("n{} <- {request:?}, ticket {ticket}", self.host));
+        let mut effects = Vec::new();
+        self.control.change_layout(self.now(env), ticket, request, timeout, &mut effects);
         self.perform_control(effects, disk, env);
         self.set_timer(0, env);
     }

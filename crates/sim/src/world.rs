@@ -4,6 +4,7 @@
 
 mod growth;
 mod heal;
+mod mistakes;
 mod operator;
 mod settle;
 mod trouble;
@@ -26,7 +27,7 @@ use crate::disk::store::Work;
 use crate::environment::Environment;
 use crate::event::{Event, HostIndex, Sent};
 use crate::faults::{self, Trouble};
-use crate::process::{Process, Settings};
+use crate::process::{Process, Settings, Slip};
 use crate::random::{Purpose, Random};
 use crate::report::Report;
 use crate::scenario::Scenario;
@@ -49,6 +50,9 @@ pub struct World {
     schedule: Vec<Trouble>,
     /// The troubles under way that would have cost more than can be spared, and so cost nothing.
     spared: BTreeSet<u32>,
+    /// The tickets of the operator's changes of the layout.
+    commands: BTreeSet<u64>,
+    forces_mistakes: bool,
     violations: Vec<Violation>,
 }
 
@@ -95,6 +99,10 @@ impl World {
                 shards: config.shards,
                 dc: config.centre(host),
                 rack: host % config.racks,
+                slip: Slip::None,
+                joins: config.has_mistakes(),
+                // The other runs cover clusters that have not finished a rolling upgrade.
+                protocol: if config.has_mistakes() { 8 } else { 7 },
                 limits: config.limits(config.limits),
                 unlimited: config.limits(Limits::default()),
             };
@@ -110,6 +118,8 @@ impl World {
             clients,
             schedule: Vec::new(),
             spared: BTreeSet::new(),
+            commands: BTreeSet::new(),
+            forces_mistakes: false,
             violations: Vec::new(),
         }
     }

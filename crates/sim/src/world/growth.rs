@@ -5,8 +5,8 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use kvorum_node::control::NodeChange;
-use kvorum_node::{ControlInput, Layout, StoredKey};
+use kvorum_node::control::{LayoutRequest, NodeChange};
+use kvorum_node::{Layout, StoredKey};
 
 use super::{Host, World};
 use crate::disk::Lack;
@@ -36,17 +36,30 @@ impl World {
                 .filter(|member| member.weight > 0)
                 .map(|member| member.name.to_string())
                 .collect();
-            let change = self.node_change(&willing);
+            let is_mistake = self.config.has_mistakes() && self.env.disk_random.permille(300);
+            let change =
+                if is_mistake { Some(self.mistyped_change()) } else { self.node_change(&willing) };
             let old = change.as_ref().and_then(|change| self.gives_up(change));
             if let Some(change) = change
                 && old.is_none_or(|old| self.can_spare(old, Lack::Lost))
             {
                 let (ticket, until) = (self.env.identities.next(), self.env.now + 2 * PATIENCE);
                 self.env.agreement.giving_up.extend(old.map(|old| (ticket, (old, until))));
-                let input = ControlInput::ChangeNodes { ticket, change, timeout: PATIENCE };
+                // The operator confirms intended changes that reduce the replicas or their spread.
+                let is_forced = match change {
+                    _ if is_mistake => self.forces_mistakes,
+                    NodeChange::Replace { .. } => !self.config.has_mistakes(),
+                    _ => true,
+                };
+                let request = LayoutRequest::from(change);
+                let request = if is_forced { request.forced() } else { request };
+                self.commands.insert(ticket);
                 let (process, disk) = self.hosts[host].running();
-                process.control_turn(input, disk, &mut self.env);
+                process.change_layout(ticket, request, PATIENCE, disk, &mut self.env);
             }
+        }
+        if self.config.has_mistakes() && !self.env.is_calm && self.env.disk_random.permille(600) {
+            self.restart_carelessly();
         }
         if !self.env.is_calm {
             let pause = self.env.disk_random.millis(100, 2500);
@@ -154,7 +167,12 @@ impl World {
                 view.replicas(partition).map(|replica| self.env.host_of(replica.id)).collect();
             for (node, host) in self.hosts.iter_mut().enumerate() {
                 let has_any = !matches!(host.disk.store.load(&key), Ok(None));
-                if !holders.contains(&node) && has_any {
+                // A node that was removed as lost keeps its data.
+                let id = self.env.id(node);
+                let mut exclusions = view.layout.iter().flat_map(|layout| layout.exclusions());
+                let keeps =
+                    exclusions.any(|it| it.node == id && it.partitions.contains(&partition));
+                if !holders.contains(&node) && !keeps && has_any {
                     leftovers.push(Violation::Leftover { node, key: index });
                 }
             }

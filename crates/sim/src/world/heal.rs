@@ -53,6 +53,9 @@ impl World {
         if self.config.scenario == Some(Scenario::InterruptedHandoff) {
             self.interrupt_a_handoff();
         }
+        if self.config.has_mistakes() {
+            self.correct_settings();
+        }
         let ready = self.run_until(READY_WITHIN, |world| world.all_ready());
         self.expect_ready(ready);
         if !self.run_until(IDLE_WITHIN, |world| world.clients.are_idle()) {
@@ -62,6 +65,9 @@ impl World {
         if self.config.grows() {
             self.end_moves();
             self.judge_steps();
+        }
+        if self.config.has_mistakes() {
+            self.judge_mistakes();
         }
         if rests_on_hints {
             self.deliver_hints();

@@ -7,6 +7,7 @@ mod consistency;
 mod doubt;
 mod growth;
 mod handoff;
+mod mistakes;
 mod repair;
 mod retries;
 mod simulation;
