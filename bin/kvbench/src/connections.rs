@@ -109,13 +109,21 @@ pub(crate) async fn open(
     };
     let mut opening = JoinSet::new();
     let mut opened = Vec::with_capacity(connections);
-    for number in 0..connections {
+    // The first connection decides on the cluster, in case the endpoints belong to several.
+    let first = Client::connect(settings(Config::new(endpoints).route(Route::InOrder))).await;
+    let first = first.map_err(|error| failure(&error))?;
+    opened.push(Ok((0, Ok(first.clone()))));
+    for number in 1..connections {
         if opening.len() == AT_ONCE {
             opened.extend(opening.join_next().await);
         }
         let mut in_turn = endpoints.clone();
         in_turn.rotate_left(number % endpoints.len());
-        let connecting = Client::connect(settings(Config::new(in_turn).route(Route::InOrder)));
+        let mut config = settings(Config::new(in_turn).route(Route::InOrder));
+        if let Some(id) = first.cluster_id() {
+            config = config.cluster(id);
+        }
+        let connecting = Client::connect(config);
         opening.spawn(async move { (number, connecting.await) });
     }
     while let Some(connected) = opening.join_next().await {

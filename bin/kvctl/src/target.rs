@@ -38,17 +38,20 @@ impl Target {
     ) -> Result<Target, Failure> {
         let Global { endpoints, keyspace, output, timeout } = global;
         let (cluster, mut endpoints) = named_cluster(endpoints)?;
-        let client = |endpoints: &[String]| {
-            let config = Config::new(endpoints).route(Route::Endpoints).retry(retry);
+        let client = |endpoints: &[String], cluster: Option<&str>| {
+            let mut config = Config::new(endpoints).route(Route::Endpoints).retry(retry);
+            if let Some(cluster) = cluster {
+                config = config.cluster(cluster);
+            }
             let config = config.timeout(timeout).keyspace(keyspace.clone());
             Client::lazy(config.retry_indeterminate(retry_indeterminate)).map_err(|error| {
                 Failure::of(&format!("use endpoint `{}`", endpoints.join(",")), &error)
             })
         };
-        if let Some(meant) = cluster {
-            endpoints = belonging(&meant, endpoints, client).await?;
+        if let Some(meant) = &cluster {
+            endpoints = belonging(meant, endpoints, |endpoints| client(endpoints, None)).await?;
         }
-        let client = client(&endpoints)?;
+        let client = client(&endpoints, cluster.as_deref())?;
         Ok(Target { client, endpoints: endpoints.join(","), keyspace, output, timeout })
     }
 

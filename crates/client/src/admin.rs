@@ -17,13 +17,14 @@ use kvorum_wire::v1::{
 };
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout_at};
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status, Streaming};
 
 use crate::Trace;
+use crate::channel::Channel;
 use crate::convert::timeout_ms;
 use crate::error::{Error, Outcome};
 use crate::failures::{Failures, plain, unreachable};
+use crate::identity::is_wrong_cluster;
 use crate::node::Node;
 use crate::perform::{TRY_ANOTHER, refusal, silence};
 use crate::route::{Routes, Target};
@@ -87,8 +88,13 @@ pub(crate) async fn trace(
             Ok(channel) => {
                 let mut client = MaintenanceClient::new(channel);
                 let left = deadline.saturating_duration_since(Instant::now());
-                let told =
-                    understand(&node, left, timeout_at(deadline, client.trace(request)).await);
+                let told = match timeout_at(deadline, client.trace(request.clone())).await {
+                    Ok(Err(status)) if is_wrong_cluster(&status) => {
+                        failures.add(refused(node.address(), status));
+                        continue;
+                    }
+                    told => understand(&node, left, told),
+                };
                 let told = told.map_err(|error| match error {
                     Error::TimedOut { endpoint, message } if !is_read => {
                         Error::Indeterminate { endpoint, message }
@@ -283,7 +289,7 @@ fn admin(channel: Channel) -> AdminClient<Channel> {
 
 /// A connection of its own to a node.
 pub(crate) async fn channel(node: &Node, by: Instant) -> Result<Channel, Error> {
-    let connected = match timeout_at(by, node.endpoint().connect()).await {
+    let connected = match timeout_at(by, Channel::connect(node.endpoint(), node.cluster())).await {
         Ok(connected) => connected.map_err(Failure::from),
         Err(_) => Err(Failure::Unaccepted),
     };
@@ -300,6 +306,7 @@ pub(crate) fn refused(endpoint: &str, status: Status) -> Error {
     let endpoint = endpoint.to_owned();
     let message = plain(status.message().to_owned());
     match status.code() {
+        _ if is_wrong_cluster(&status) => unreachable(&endpoint, Failure::from(status)),
         Code::InvalidArgument | Code::FailedPrecondition => Error::Invalid { endpoint, message },
         Code::ResourceExhausted => Error::Overloaded { endpoint, message },
         Code::DeadlineExceeded => Error::TimedOut { endpoint, message },

@@ -4,13 +4,14 @@
 use core::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use crate::admin;
+use crate::channel::Channel;
 use crate::convert::timeout_ms;
 use crate::error::Error;
 use crate::failures::{Failures, plain};
+use crate::identity::is_wrong_cluster;
 use crate::node::Node;
 use crate::perform::silence;
 use crate::route::{Routes, Target};
@@ -46,6 +47,9 @@ pub(crate) async fn change<C, T>(
         let left = deadline.saturating_duration_since(Instant::now());
         match timeout_at(deadline + GRACE, call(client, timeout_ms(left))).await {
             Ok(Ok(answer)) => return Ok(answer.into_inner()),
+            Ok(Err(status)) if is_wrong_cluster(&status) => {
+                failures.add(admin::refused(node.address(), status));
+            }
             Ok(Err(status)) => match refused(&node, &status) {
                 rejected @ Error::Rejected { .. } => failures.add(rejected),
                 error => return Err(error),

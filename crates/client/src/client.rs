@@ -99,6 +99,13 @@ impl Client {
         Client { core, _refreshing: refreshing }
     }
 
+    /// The cluster that this client stays with: the value of [`Config::cluster`], or else the id
+    /// that the first node reported. None until then; nodes of older versions report none.
+    #[must_use]
+    pub fn cluster_id(&self) -> Option<&str> {
+        self.core.routes.cluster.id()
+    }
+
     /// Reads a key.
     ///
     /// # Errors

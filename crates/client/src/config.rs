@@ -34,6 +34,7 @@ pub struct Config {
     pub(crate) connections: usize,
     pub(crate) keyspace: String,
     pub(crate) dc: Option<String>,
+    pub(crate) cluster: Option<String>,
 }
 
 /// Which nodes a request may be sent to.
@@ -83,6 +84,7 @@ impl Config {
             connections: 1,
             keyspace: String::new(),
             dc: None,
+            cluster: None,
         }
     }
 
@@ -155,7 +157,22 @@ impl Config {
         self
     }
 
+    /// The id of the cluster, as `kvctl status` shows it, or at least its first four digits. Nodes
+    /// of other clusters count as unreachable. By default the client stays with the cluster of the
+    /// first node that responds.
+    #[must_use]
+    pub fn cluster(mut self, id: impl Into<String>) -> Config {
+        self.cluster = Some(id.into().to_ascii_lowercase());
+        self
+    }
+
     pub(crate) fn check(&self) -> Result<(), Error> {
+        if let Some(id) = &self.cluster
+            && (id.len() < 4 || !id.bytes().all(|digit| digit.is_ascii_hexdigit()))
+        {
+            let why = format!("`{id}` is not a cluster id: give at least four hexadecimal digits");
+            return Err(Error::Config(why));
+        }
         if self.endpoints.is_empty() {
             return Err(Error::Config("there is no endpoint".into()));
         }

@@ -5,9 +5,9 @@ use core::time::Duration;
 
 use kvorum_wire::v1;
 use kvorum_wire::v1::admin_client::AdminClient;
-use tonic::transport::Channel;
 use tonic::{Response, Status};
 
+use crate::channel::Channel;
 use crate::convert::millis;
 use crate::error::Error;
 use crate::{Client, Consistency, Level, admin, change, consistency, level};

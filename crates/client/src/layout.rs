@@ -4,9 +4,9 @@ use core::time::Duration;
 
 use kvorum_wire::v1;
 use kvorum_wire::v1::cluster_client::ClusterClient;
-use tonic::transport::Channel;
 
 use crate::change::change;
+use crate::channel::Channel;
 use crate::{Client, Error, admin};
 
 /// Who holds the data, and what is on its way from one node to another.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use crate::client::Core;
 use crate::node::Node;
 use crate::{Client, Error, Member};
 
@@ -40,7 +39,8 @@ impl Client {
     {
         let mut asked = JoinSet::new();
         for (index, member) in members.iter().enumerate() {
-            let told = self.node_of(member).map(|node| ask(index, node, member.name.clone()));
+            let node = self.core().routes.node(&member.client);
+            let told = node.map(|node| ask(index, node, member.name.clone()));
             asked.spawn(async move {
                 match told {
                     Ok(told) => (index, told.await),
@@ -58,15 +58,5 @@ impl Client {
             }
         }
         (answers, unanswered)
-    }
-
-    /// The node of a member, at the address it gives to clients.
-    fn node_of(&self, member: &Member) -> Result<Arc<Node>, Error> {
-        let Core { config, routes, .. } = self.core();
-        match routes.find(&member.client) {
-            Some(node) => Ok(node),
-            None => Node::new(&member.client, config.connections, Arc::clone(&routes.ended))
-                .map(Arc::new),
-        }
     }
 }

@@ -11,6 +11,7 @@ use tonic::transport::Endpoint;
 
 use crate::Error;
 use crate::backoff::Backoff;
+use crate::identity::ClusterPin;
 use crate::session::{CONNECT_TIMEOUT, Failure, Session, Way};
 use crate::upgrade::Upgrade;
 
@@ -36,6 +37,7 @@ pub(crate) struct Node {
     /// Milliseconds since `born`.
     avoided_until_ms: AtomicU64,
     ended: Arc<Notify>,
+    cluster: ClusterPin,
 }
 
 /// One of the connections.
@@ -53,6 +55,7 @@ impl Node {
         address: &str,
         connections: usize,
         ended: Arc<Notify>,
+        cluster: ClusterPin,
     ) -> Result<Node, Error> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|_| Error::Config(format!("`{address}` is not HOST:PORT")))?
@@ -75,6 +78,7 @@ impl Node {
             born: Instant::now(),
             avoided_until_ms: AtomicU64::new(0),
             ended,
+            cluster,
         })
     }
 
@@ -86,6 +90,11 @@ impl Node {
         &self.endpoint
     }
 
+    /// The cluster that the node must belong to.
+    pub(crate) fn cluster(&self) -> &ClusterPin {
+        &self.cluster
+    }
+
     /// A session, new or old, that may still be connecting. While the node is left alone after a
     /// failure to connect: that failure.
     pub(crate) fn session(&self) -> Result<Arc<Session>, Failure> {
@@ -93,6 +102,7 @@ impl Node {
             if self.links.len() == 1 { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
         let mut link =
             self.links[turn % self.links.len()].lock().unwrap_or_else(PoisonError::into_inner);
+        link.session.take_if(|(session, _)| session.is_provisional());
         if let Some((session, upgrade)) = &mut link.session {
             let Some((failure, was_open)) = session.failure() else {
                 let open = || self.open(Way::Plain(self.address.clone()));
@@ -122,7 +132,7 @@ impl Node {
     }
 
     fn open(&self, way: Way) -> Session {
-        Session::open(way, Arc::clone(&self.ended))
+        Session::open(way, self.cluster.clone(), Arc::clone(&self.ended))
     }
 
     /// The node left a call without an answer: ask others first for a while.

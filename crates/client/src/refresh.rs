@@ -8,7 +8,6 @@ use kvorum_wire::v1::TopologyResponse;
 use tokio::time::sleep;
 
 use crate::client::Core;
-use crate::node::Node;
 use crate::table::Table;
 use crate::{Error, admin};
 
@@ -28,14 +27,8 @@ pub(crate) async fn refresh(core: &Core) -> Result<(), Error> {
 }
 
 fn install(core: &Core, topology: TopologyResponse) {
-    let config = &core.config;
-    let node = |address: &str| {
-        core.routes.find(address).or_else(|| {
-            let ended = Arc::clone(&core.routes.ended);
-            Node::new(address, config.connections, ended).ok().map(Arc::new)
-        })
-    };
-    if let Some(table) = Table::new(topology, config.dc.as_deref(), node) {
+    let node = |address: &str| core.routes.node(address).ok();
+    if let Some(table) = Table::new(topology, core.config.dc.as_deref(), node) {
         core.routes.install(table);
     }
 }

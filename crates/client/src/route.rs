@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use tokio::sync::Notify;
 
+use crate::identity::ClusterPin;
 use crate::node::Node;
 use crate::table::Table;
 use crate::{Config, Error, Route};
@@ -24,6 +25,9 @@ pub(crate) struct Routes {
     in_order: bool,
     /// Told whenever a session with any node is over.
     pub(crate) ended: Arc<Notify>,
+    pub(crate) cluster: ClusterPin,
+    /// Connections to each node.
+    connections: usize,
 }
 
 /// What a request is about, as far as its way depends on it.
@@ -49,8 +53,10 @@ pub(crate) struct Tour<'a> {
 impl Routes {
     pub(crate) fn new(config: &Config) -> Result<Routes, Error> {
         let ended = Arc::new(Notify::new());
+        let cluster = ClusterPin::new(config.cluster.as_deref());
         let node = |address: &String| {
-            Node::new(address, config.connections, Arc::clone(&ended)).map(Arc::new)
+            Node::new(address, config.connections, Arc::clone(&ended), cluster.clone())
+                .map(Arc::new)
         };
         let mut endpoints: Vec<Arc<Node>> = Vec::new();
         for address in &config.endpoints {
@@ -64,6 +70,8 @@ impl Routes {
             turn: AtomicUsize::new(0),
             in_order: config.route == Route::InOrder,
             ended,
+            cluster,
+            connections: config.connections,
         })
     }
 
@@ -84,6 +92,13 @@ impl Routes {
     pub(crate) fn find(&self, address: &str) -> Option<Arc<Node>> {
         let endpoint = self.endpoints.iter().find(|node| node.address() == address).cloned();
         endpoint.or_else(|| self.table()?.find(address).cloned())
+    }
+
+    /// The node of an address, known or new.
+    pub(crate) fn node(&self, address: &str) -> Result<Arc<Node>, Error> {
+        let new =
+            || Node::new(address, self.connections, Arc::clone(&self.ended), self.cluster.clone());
+        self.find(address).map_or_else(|| new().map(Arc::new), Ok)
     }
 
     pub(crate) fn endpoints(&self) -> &[Arc<Node>] {
@@ -200,10 +215,7 @@ mod tests {
             nodes: ["a", "b", "c", "d", "e"].map(node).into(),
             rows: vec![TopologyRow { nodes: vec![1, 2, 3] }],
         };
-        let find = |address: &str| {
-            let new = || Node::new(address, 1, Arc::clone(&routes.ended)).ok().map(Arc::new);
-            routes.find(address).or_else(new)
-        };
+        let find = |address: &str| routes.node(address).ok();
         routes.install(Table::new(topology, None, find).unwrap());
     }
 

@@ -34,6 +34,8 @@ use connection::{Connection, Welcome};
 pub(crate) use failure::{Failure, Lost, wrong_port};
 use outbox::Outbox;
 
+use crate::identity::ClusterPin;
+
 /// How long a node may take to accept a session, connection and name lookup included.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -53,6 +55,8 @@ struct Shared {
     over: AtomicBool,
     /// A copy of `state.open` that is read without the lock.
     open: AtomicBool,
+    /// A copy of `state.welcome.is_provisional` that is read without the lock.
+    provisional: AtomicBool,
     progress: watch::Sender<Progress>,
 }
 
@@ -79,18 +83,19 @@ enum Progress {
 
 impl Session {
     /// Begins to connect; requests may be queued at once. `ended` is told when the session is over.
-    pub(crate) fn open(way: Way, ended: Arc<Notify>) -> Session {
+    pub(crate) fn open(way: Way, cluster: ClusterPin, ended: Arc<Notify>) -> Session {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
             room: Notify::new(),
             over: AtomicBool::new(false),
             open: AtomicBool::new(false),
+            provisional: AtomicBool::new(false),
             progress: watch::Sender::new(Progress::Connecting),
         });
         let task = {
             let shared = Arc::clone(&shared);
             async move {
-                let failure = shared.converse(way).await;
+                let failure = shared.converse(way, &cluster).await;
                 shared.end(failure);
                 ended.notify_one();
             }
@@ -162,6 +167,12 @@ impl Session {
         self.shared.open.load(Ordering::Acquire)
     }
 
+    /// Whether the node accepted it before its cluster was settled. It gets no further calls: the
+    /// node may end up in another cluster.
+    pub(crate) fn is_provisional(&self) -> bool {
+        self.shared.provisional.load(Ordering::Acquire)
+    }
+
     /// Whether it goes by gRPC, to a node that serves plain streams.
     pub(crate) fn offers_plain(&self) -> bool {
         self.shared.lock().welcome.offers_plain
@@ -195,8 +206,8 @@ impl Drop for Session {
 
 impl Shared {
     /// The whole life of the session; returns why it is over.
-    async fn converse(self: &Arc<Self>, way: Way) -> Failure {
-        let (mut connection, welcome) = match Connection::open(self, way).await {
+    async fn converse(self: &Arc<Self>, way: Way, cluster: &ClusterPin) -> Failure {
+        let (mut connection, welcome) = match Connection::open(self, way, cluster).await {
             Ok(accepted) => accepted,
             Err(failure) => return failure,
         };
@@ -223,6 +234,7 @@ impl Shared {
             (state.open, state.welcome) = (true, welcome);
             state.sender.take()
         };
+        self.provisional.store(welcome.is_provisional, Ordering::Release);
         self.open.store(true, Ordering::Release);
         self.progress.send_replace(Progress::Open);
         sender.into_iter().for_each(Waker::wake);

@@ -16,6 +16,7 @@ mod call_time;
 mod checkup;
 mod client_codec;
 mod clock;
+mod cluster_guard;
 pub mod cluster_key;
 mod cluster_service;
 pub mod config;

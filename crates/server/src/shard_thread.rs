@@ -9,8 +9,8 @@ use std::time::Duration;
 use kvorum_node::{ActorId, ControlMessage, Shard, ShardIndex};
 use kvorum_wire::{MAX_REQUEST_BYTES, plain, v1};
 use tokio::sync::{Barrier, mpsc, watch};
-use tonic::service::Routes;
 use tonic::service::interceptor::InterceptedService;
+use tonic::service::{InterceptorLayer, Routes};
 use tonic::transport::Server as TonicServer;
 use tower::util::MapResponseLayer;
 use v1::admin_server::AdminServer;
@@ -24,6 +24,7 @@ use crate::admin_service::AdminService;
 use crate::arrival::{Arrivals, StallWatch};
 use crate::call_time;
 use crate::clock::Clock;
+use crate::cluster_guard::ClusterGuard;
 use crate::control_loop::{ControlEvent, Snapshot};
 use crate::health;
 use crate::kv_service::KvService;
@@ -162,17 +163,24 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         .max_encoding_message_size(MAX_CLIENT_ANSWER);
     // Each plain session holds a receiver until its last answer has left.
     let (plain_sessions, is_open) = watch::channel(());
+    let guard = ClusterGuard(snapshot.clone());
+    let plain_guard = guard.clone();
     let clients = for_grpc(clients, Arc::clone(&stalls), move |socket, backlog| {
+        let guard = plain_guard.clone();
         let is_open = is_open.clone();
         async move {
-            let open = |_: &_, requests| {
-                Ok(SessionStream::open(Arrivals::plain(requests, backlog), process))
+            let open = |metadata: &_, requests| {
+                let requests = Arrivals::plain(requests, backlog);
+                guard.open_plain(metadata, || SessionStream::open(requests, process))
             };
             plain::serve(socket, plain::SESSION, MAX_REQUEST_BYTES, open).await;
             drop(is_open);
         }
     });
+    let interceptor = InterceptorLayer::new(guard.clone());
     let client_server = builder()
+        .layer(MapResponseLayer::new(move |response| guard.stamp(response)))
+        .layer(interceptor)
         .layer(MapResponseLayer::new(keep_until_read))
         .add_service(InterceptedService::new(kv, call_time::note))
         .add_service(AdminServer::new(admin.clone()))

@@ -21,6 +21,24 @@ pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 /// The header by which a call of `Admin.Topology` waits for an epoch after the one it names.
 pub const AFTER_EPOCH_HEADER: &str = "kvorum-after-epoch";
 
+/// The header that carries a cluster id in hexadecimal, on the client port.
+///
+/// In a request it is the id that the caller expects, or a prefix of it: a node of another cluster
+/// rejects the call. In a response it is the node's id, or empty while the node has no layout.
+pub const CLUSTER_HEADER: &str = "kvorum-cluster";
+
+/// The header that marks a rejection because of [`CLUSTER_HEADER`].
+pub const WRONG_CLUSTER_HEADER: &str = "kvorum-wrong-cluster";
+
+/// The error message for a node of cluster `actual`, when the caller expected another one.
+#[must_use]
+pub fn wrong_cluster(actual: &str, expected: &str) -> String {
+    format!(
+        "the node belongs to cluster {actual}, not to {expected}; check the endpoints and the \
+         nodes' --advertise addresses"
+    )
+}
+
 /// The versions of the peer protocol that are known here. A cluster uses the newest that all its
 /// members know.
 pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=7;

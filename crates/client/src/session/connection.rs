@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
+use kvorum_wire::CLUSTER_HEADER;
 use kvorum_wire::plain::{self, Call};
-use kvorum_wire::v1::SessionResponse;
+use kvorum_wire::v1::admin_client::AdminClient;
 use kvorum_wire::v1::kv_client::KvClient;
+use kvorum_wire::v1::{SessionResponse, StatusRequest};
 use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Endpoint;
 use tonic::{Response, Status, Streaming};
 
 use super::{CONNECT_TIMEOUT, Failure, Outgoing, Shared};
+use crate::channel::Channel;
+use crate::identity::{ClusterPin, reported};
 
 /// The header by which a node tells which process of it this is.
 const PROCESS_HEADER: &str = "kvorum-process";
@@ -32,6 +36,8 @@ pub(super) struct Welcome {
     pub(super) process: Option<u64>,
     /// Whether another session could take a plain stream.
     pub(super) offers_plain: bool,
+    /// Whether the node could not report its cluster yet.
+    pub(super) is_provisional: bool,
 }
 
 pub(super) enum Connection {
@@ -41,14 +47,24 @@ pub(super) enum Connection {
 
 impl Connection {
     /// Until the node has accepted the session.
-    pub(super) async fn open(session: &Arc<Shared>, way: Way) -> Result<(Self, Welcome), Failure> {
+    pub(super) async fn open(
+        session: &Arc<Shared>,
+        way: Way,
+        cluster: &ClusterPin,
+    ) -> Result<(Self, Welcome), Failure> {
         let accepted = match way {
-            Way::Grpc(endpoint) => timeout(CONNECT_TIMEOUT, Self::grpc(session, &endpoint)).await,
-            Way::Plain(address) => timeout(CONNECT_TIMEOUT, Self::plain(session, &address)).await,
+            Way::Grpc(endpoint) => {
+                timeout(CONNECT_TIMEOUT, Self::grpc(session, &endpoint, cluster)).await
+            }
+            Way::Plain(address) => {
+                timeout(CONNECT_TIMEOUT, Self::plain(session, &address, cluster)).await
+            }
         };
         let (said, connection, _) = accepted.map_err(|_| Failure::Unaccepted)??.into_parts();
         let process = said.get(PROCESS_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
-        Ok((connection, Welcome { process, offers_plain: said.contains_key(plain::OFFER_HEADER) }))
+        let offers_plain = said.contains_key(plain::OFFER_HEADER);
+        let is_provisional = reported(&said) == Some("");
+        Ok((connection, Welcome { process, offers_plain, is_provisional }))
     }
 
     /// The node's next message; none when it has ended the session. Requests leave meanwhile.
@@ -59,17 +75,37 @@ impl Connection {
         }
     }
 
-    async fn plain(session: &Arc<Shared>, address: &str) -> Result<Response<Self>, Failure> {
+    async fn plain(
+        session: &Arc<Shared>,
+        address: &str,
+        cluster: &ClusterPin,
+    ) -> Result<Response<Self>, Failure> {
         let socket = plain::connect(address, CONNECT_TIMEOUT).await;
         let socket = socket.map_err(|error| Failure::Connect(error.into()))?;
         let requests = session.ask();
-        let call = Call::open(socket, plain::SESSION, &MetadataMap::new(), RECEIVE_BYTES).await?;
-        Ok(call.ok_or(Failure::Unaccepted)?.map(|call| Self::Plain(call, requests)))
+        let mut metadata = MetadataMap::new();
+        if let Some(id) = cluster.header() {
+            metadata.insert(CLUSTER_HEADER, id);
+        }
+        let call = Call::open(socket, plain::SESSION, &metadata, RECEIVE_BYTES).await?;
+        let call = call.ok_or(Failure::Unaccepted)?;
+        cluster.check(reported(call.metadata()).unwrap_or_default())?;
+        Ok(call.map(|call| Self::Plain(call, requests)))
     }
 
-    async fn grpc(session: &Arc<Shared>, endpoint: &Endpoint) -> Result<Response<Self>, Failure> {
-        let channel = endpoint.connect().await?;
-        let mut node = KvClient::new(channel).max_decoding_message_size(RECEIVE_BYTES);
-        Ok(node.session(session.ask()).await?.map(Self::Grpc))
+    async fn grpc(
+        session: &Arc<Shared>,
+        endpoint: &Endpoint,
+        cluster: &ClusterPin,
+    ) -> Result<Response<Self>, Failure> {
+        let channel = Channel::connect(endpoint, cluster).await?;
+        let mut node = KvClient::new(channel.clone()).max_decoding_message_size(RECEIVE_BYTES);
+        let accepted = node.session(session.ask()).await?;
+        // Older nodes report their cluster only in their status.
+        if reported(accepted.metadata()).is_none() && cluster.header().is_some() {
+            let mut admin = AdminClient::new(channel).max_decoding_message_size(RECEIVE_BYTES);
+            cluster.check(&admin.status(StatusRequest {}).await?.get_ref().cluster)?;
+        }
+        Ok(accepted.map(Self::Grpc))
     }
 }

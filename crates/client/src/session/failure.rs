@@ -6,6 +6,7 @@ use tonic::{Code, Status};
 
 use crate::Cause;
 use crate::error::Root;
+use crate::failures::plain;
 
 /// Why a session is over or could not take a request.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -71,7 +72,7 @@ fn describe(status: &Status) -> String {
         (Code::Unimplemented, None) => wrong_port(status)
             .unwrap_or_else(|| "it is no kvorum node, or not its port for clients".into()),
         (code, None) if status.message().is_empty() => code.description().to_lowercase(),
-        (_, None) => status.message().into(),
+        (_, None) => plain(status.message().into()),
     }
 }
 

@@ -13,6 +13,7 @@ fn shared() -> Arc<Shared> {
         room: Notify::new(),
         over: AtomicBool::new(false),
         open: AtomicBool::new(false),
+        provisional: AtomicBool::new(false),
         progress: watch::Sender::new(Progress::Connecting),
     })
 }
