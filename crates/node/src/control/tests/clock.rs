@@ -2,7 +2,6 @@
 
 use super::super::*;
 use super::bench::*;
-use crate::Report;
 
 fn fault(bench: &mut Bench, n: u64) -> Option<ClockFault> {
     bench.at(n).view().fitness().clock

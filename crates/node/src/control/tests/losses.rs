@@ -2,7 +2,7 @@
 
 use super::super::*;
 use super::bench::*;
-use crate::{PullProgress, Report, RowVersion};
+use crate::{PullProgress, RowVersion};
 
 /// A shard's word of how far it is with fetching, and what is whole again.
 fn pulled(shard: u16, pulled: u32, filled: &[(PartitionId, RowVersion)]) -> ControlInput {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::super::*;
 use super::bench::*;
-use crate::{Layout, Report};
+use crate::Layout;
 
 /// A node that takes its share by itself.
 fn comer(n: u64) -> ControlConfig {

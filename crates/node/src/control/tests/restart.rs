@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::super::*;
 use super::bench::*;
-use crate::Report;
 
 #[test]
 fn a_node_that_starts_again_serves_soon_and_finds_the_others_where_they_were() {

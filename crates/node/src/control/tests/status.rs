@@ -2,7 +2,7 @@
 
 use super::super::*;
 use super::bench::*;
-use crate::{Mode, Report, Settings};
+use crate::{Mode, Settings};
 
 #[test]
 fn before_there_is_a_layout_members_are_joining() {
