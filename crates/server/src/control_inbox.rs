@@ -41,14 +41,14 @@ pub(crate) struct ControlInbox {
     local: mpsc::Receiver<ControlInput>,
     reports: Arc<ReportSlots>,
     /// Reports that were collected and not yet received, at most one entry for each shard.
-    collected: Vec<Box<MergedReports>>,
+    collected: Vec<MergedReports>,
     next_collection: Instant,
 }
 
 /// The reports that the control thread has not collected yet, with one slot for each shard.
 #[derive(Debug)]
 pub(crate) struct ReportSlots {
-    slots: Box<[Mutex<Option<Box<MergedReports>>>]>,
+    slots: Box<[Mutex<Option<MergedReports>>]>,
     filled: Notify,
 }
 
@@ -62,7 +62,7 @@ impl ReportSlots {
     }
 
     /// Empties the slots once one is filled, but not before `earliest`. Cancel-safe.
-    async fn collect(&self, earliest: Instant) -> Vec<Box<MergedReports>> {
+    async fn collect(&self, earliest: Instant) -> Vec<MergedReports> {
         tokio::time::sleep_until(earliest).await;
         self.filled.notified().await;
         let slots = self.slots.iter();
@@ -93,7 +93,7 @@ impl ControlInbox {
     pub(crate) async fn receive(&mut self) -> Received {
         loop {
             if let Some(reports) = self.collected.pop() {
-                return Received::Reports(reports);
+                return Received::Reports(Box::new(reports));
             }
             tokio::select! {
                 Some(event) = self.operators.recv() => return Received::Operator(event),
