@@ -10,6 +10,7 @@
 //! | what is known of the members | `control/members.rs` |
 //! | whether this process may speak for its node | `control/tenure.rs` |
 //! | what the shards report | `control/reports.rs` |
+//! | a node that has a member's name | `control/namesake.rs` |
 //! | what it may have lost | `control/losses.rs` |
 
 mod agreed;
@@ -23,12 +24,14 @@ mod joining;
 mod losses;
 mod members;
 mod meta;
+mod namesake;
 mod nodes;
 mod note;
 mod outcome;
 mod proposing;
 mod recovery;
 mod reports;
+mod seed_names;
 mod status;
 mod straying;
 mod tenure;
@@ -73,6 +76,7 @@ use founding::Founders;
 use joining::Joining;
 use losses::Losses;
 use members::Members;
+use namesake::Namesakes;
 use proposing::Proposing;
 use straying::Straying;
 use tenure::Tenure;
@@ -119,7 +123,6 @@ pub struct Control {
     /// Since when this process knows where data lies; none if it knew that from its start.
     laid_out: Option<Duration>,
     last_foreigner: Option<Duration>,
-    last_name_taken: Option<Duration>,
     last_drift: Option<Duration>,
     published: Option<Arc<View>>,
     /// Something has changed that a view shows. Members are many, and most inputs change nothing.
@@ -149,7 +152,7 @@ pub struct Control {
     dirty: BTreeMap<(NodeId, PartitionId), u64>,
     identity_unsaved: bool,
     identity_saving: bool,
-    taken_over: bool,
+    namesakes: Namesakes,
     /// Whether its settings were compared with what the cluster has.
     has_compared_settings: bool,
     clock_refusals: u64,
@@ -235,7 +238,6 @@ impl Control {
             started: now.elapsed,
             laid_out: None,
             last_foreigner: None,
-            last_name_taken: None,
             last_drift: None,
             published: None,
             view_is_stale: true,
@@ -256,7 +258,7 @@ impl Control {
             dirty: BTreeMap::new(),
             identity_unsaved: false,
             identity_saving: false,
-            taken_over: false,
+            namesakes: Namesakes::default(),
             has_compared_settings: false,
             clock_refusals: 0,
             clock_drifts: 0,
@@ -349,7 +351,7 @@ impl Control {
             let has_losses = self.fitness().bar == Some(Bar::Losses);
             held.layout.is_none() || has_losses && self.why_undecidable_by(held).is_some()
         });
-        self.is_ready() || self.store_failed.is_none() && waits
+        self.is_ready() || self.store_failed.is_none() && (waits || self.awaits_initial_nodes())
     }
 
     /// How many entries of contexts this node has pruned since it started.
@@ -415,10 +417,11 @@ impl Control {
         }
         if from != self.me {
             self.clocks.hear(from, clock_ms, now);
+            self.heard_directly(from);
         }
         match body {
             ControlBody::Gossip(message) => self.gossips(gossip::Input::Message(message), out),
-            ControlBody::Greet { at } => self.greeted(at, reply_to, out),
+            ControlBody::Greet { at } => self.greeted(from, at, reply_to, out),
             ControlBody::Greeted { at, founder, seeds } => {
                 self.met_founder(at, founder, reply_to, seeds);
             }
@@ -459,10 +462,9 @@ impl Control {
         self.propose(now.elapsed, out);
         self.renew_lost_votes(now.elapsed);
         self.tell_of_straying(now.elapsed, out);
-        self.complain_of_taken_name(now.elapsed, out);
         self.compare_settings(out);
         self.settle_tenure(now);
-        self.take_over(now, out);
+        self.settle_name(now, out);
         self.save_identity(out);
         self.judge_clock(now, out);
         if !self.tenure.is_comparing()
@@ -497,24 +499,6 @@ impl Control {
             let view = Arc::new(view);
             self.published = Some(Arc::clone(&view));
             emit(out, ControlEffect::Publish(view));
-        }
-    }
-
-    fn complain_of_taken_name(&mut self, now: Duration, out: &mut impl Extend<ControlEffect>) {
-        let mine = self.layout().is_some_and(|layout| layout.index_of(self.me).is_some());
-        let taken = self.members().find(|(member, meta)| {
-            let down = matches!(member.state(), State::Down | State::Left);
-            *member.id() != self.me && !down && meta.name == self.meta.name
-        });
-        if let Some((other, _)) = taken.filter(|_| !mine) {
-            let complaint = Note::NameTaken {
-                name: self.meta.name.to_string(),
-                by: *other.id(),
-                address: Address::clone(other.address()),
-            };
-            if due(&mut self.last_name_taken, now, 5 * PATIENCE) {
-                note(out, complaint);
-            }
         }
     }
 

@@ -33,7 +33,7 @@ pub enum Bar {
     Claiming,
     /// Another process, which was started earlier, is this node.
     Twin,
-    /// Its name belongs to a member that is not down.
+    /// Its name belongs to a member that is not down, or that it has seen alive.
     NameTaken,
     /// It may have lost acknowledged writes, and the cluster has not agreed on that yet.
     Losses,
@@ -63,8 +63,9 @@ impl fmt::Display for Bar {
                  a copy of its data directory? stop one of the two"
             }
             Self::NameTaken => {
-                "its name belongs to another member, which is not down; give this node another \
-                 --name, or wait until that one is down to take its place"
+                "its name belongs to another member; give this node another --name. It replaces \
+                 that member only if it is started with an empty data directory while the member \
+                 is down"
             }
             Self::Losses => {
                 "it may have lost acknowledged writes, and the cluster's voters have not taken \

@@ -45,6 +45,12 @@ impl Agreed {
 }
 
 impl Control {
+    /// The cluster state that this node uses, once it has one.
+    #[must_use]
+    pub fn cluster_state(&self) -> Option<Arc<Cluster>> {
+        self.held().cloned()
+    }
+
     /// What is in force here.
     pub(super) fn held(&self) -> Option<&Arc<Cluster>> {
         self.agreed.held.as_ref()

@@ -3,11 +3,16 @@
 //! other attempt. They tell each other their seeds, so that all mean the same founders. A node
 //! without seeds founds alone. First they listen for a moment: all of them may be members that have
 //! lost their directories, and then what is left of their cluster speaks to them.
+//!
+//! A seed that is not a node's advertised address is *indirect*: a name shared by many nodes, or a
+//! load balancer. It may show each node a different part of the cluster, so such a bootstrap also
+//! waits until `--initial-nodes` nodes are in contact.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::proposing::Elector;
+use super::seed_names::SeedNames;
 use super::upkeep::candidate;
 use super::{Control, ControlEffect, Note, due, note};
 use crate::{Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, Plan, Secret};
@@ -15,11 +20,17 @@ use crate::{Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, Plan, S
 /// How long a founder listens. A lane that broke is tried again within a second.
 const LISTEN: Duration = Duration::from_millis(1200);
 /// How many founders there may be.
-const MOST_SEEDS: usize = 64;
+pub(super) const MOST_SEEDS: usize = 64;
 /// How often the seeds are greeted.
 const GREET: Duration = Duration::from_millis(250);
 /// How much longer than the first founder each other one waits before it proposes.
 const TURN: Duration = Duration::from_secs(1);
+/// How long a greeting counts as contact.
+const CONTACT_LASTS: Duration = Duration::from_secs(2);
+/// How many greeting nodes are remembered.
+const MOST_GREETERS: usize = 4096;
+/// How long a node that is not a seed expects its seeds to need for a bootstrap.
+const BOOTSTRAP_TAKES: Duration = Duration::from_secs(5);
 
 /// What a node brings that may have to found a cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,6 +52,10 @@ pub(super) struct Founders {
     pub(super) refused: Option<String>,
     /// What this node was started with.
     own_seeds: Vec<Address>,
+    /// The addresses of those that are host names.
+    pub(super) names: SeedNames,
+    /// When each node without a cluster last greeted this one.
+    greeters: BTreeMap<NodeId, Duration>,
     /// These, what those were started with, and so on.
     seeds: Vec<Address>,
     /// Who answers at each seed.
@@ -69,6 +84,8 @@ impl Founders {
             seeds: own_seeds.clone(),
             is_seed: own_seeds.is_empty(),
             own_seeds,
+            names: SeedNames::default(),
+            greeters: BTreeMap::new(),
             met: BTreeMap::new(),
             greeted: None,
             complete: None,
@@ -96,8 +113,13 @@ impl Founders {
     }
 
     /// Gathers the seeds of the seeds. One that nobody names any more was corrected.
-    fn gather_seeds(&mut self) {
+    pub(super) fn gather_seeds(&mut self) {
         let mut seeds = self.own_seeds.clone();
+        for address in self.names.addresses() {
+            if !seeds.contains(address) {
+                seeds.push(Address::clone(address));
+            }
+        }
         let mut next = 0;
         while let Some(seed) = seeds.get(next) {
             next += 1;
@@ -116,7 +138,41 @@ impl Founders {
 
     /// The seeds that have not answered yet.
     pub(super) fn missing(&self) -> impl Iterator<Item = &Address> {
-        self.seeds.iter().filter(|seed| !self.met.contains_key(*seed))
+        let has_answered = |seed: &Address| self.met.contains_key(seed);
+        let is_named = |seed: &Address| {
+            self.own_seeds.contains(seed) || self.met.values().any(|met| met.seeds.contains(seed))
+        };
+        let named = self.seeds.iter().filter(|seed| !has_answered(seed) && is_named(seed));
+        let resolved = self.indirect().flat_map(|name| self.names.missing(name, has_answered));
+        named.chain(resolved).collect::<BTreeSet<_>>().into_iter()
+    }
+
+    /// This node's seeds that no node advertises as its own address.
+    fn indirect(&self) -> impl Iterator<Item = &Address> {
+        self.own_seeds.iter().filter(|seed| self.met.values().all(|met| met.address != **seed))
+    }
+
+    /// The seeds to pass on to other founders. Their name server may list other nodes, so the nodes
+    /// behind this node's names are included.
+    fn seeds_to_share(&self) -> Vec<Address> {
+        let mut seeds = self.own_seeds.clone();
+        for met in self.names.addresses().filter_map(|address| self.met.get(address)) {
+            if seeds.len() < MOST_SEEDS && !seeds.contains(&met.address) {
+                seeds.push(Address::clone(&met.address));
+            }
+        }
+        seeds
+    }
+
+    /// An indirect seed, the nodes in contact and the nodes required, if those are too few.
+    fn shortfall(&self, me: NodeId, now: Duration) -> Option<(&Address, usize, usize)> {
+        let required = self.founding.as_ref()?.plan.nodes as usize;
+        let seed = self.indirect().next()?;
+        let greeters = self.greeters.iter().filter(|(_, at)| now < **at + CONTACT_LASTS);
+        let founders = self.met.values().map(|met| met.founder.member.id);
+        let nodes: BTreeSet<NodeId> =
+            greeters.map(|(id, _)| *id).chain(founders).chain([me]).collect();
+        (nodes.len() < required).then_some((seed, nodes.len(), required))
     }
 }
 
@@ -138,12 +194,20 @@ impl Control {
     /// Somebody without a cluster has this node among its seeds.
     pub(super) fn greeted(
         &mut self,
+        from: NodeId,
         at: Address,
         reply_to: Address,
         out: &mut impl Extend<ControlEffect>,
     ) {
         self.founding.is_seed = true;
-        let (founder, seeds) = (candidate(self.me, &self.meta), self.founding.own_seeds.clone());
+        let now = self.now.elapsed;
+        let greeters = &mut self.founding.greeters;
+        greeters.retain(|_, at| now < *at + CONTACT_LASTS);
+        if greeters.len() < MOST_GREETERS {
+            greeters.insert(from, now);
+        }
+        let founder = candidate(self.me, &self.meta);
+        let seeds = self.founding.seeds_to_share();
         self.send(reply_to, ControlBody::Greeted { at, founder, seeds }, out);
     }
 
@@ -168,6 +232,10 @@ impl Control {
         if self.cluster.is_some() || !founders.is_seed || founders.missing().next().is_some() {
             return None;
         }
+        if founders.shortfall(self.me, now).is_some() {
+            founders.complete = None;
+            return None;
+        }
         let since = *founders.complete.get_or_insert(now);
         let mut asked: BTreeMap<NodeId, Elector> = founders
             .met
@@ -182,6 +250,42 @@ impl Control {
         let turn = asked.keys().take_while(|id| **id < self.me).count();
         let first = since.max(self.started + LISTEN);
         (now >= first + TURN * u32::try_from(turn).unwrap_or(u32::MAX)).then_some(asked)
+    }
+
+    /// Whether only more nodes are needed for a bootstrap through an indirect seed. The node then
+    /// reports that it has started: a script may wait for that before it starts the next one.
+    pub(super) fn awaits_initial_nodes(&self) -> bool {
+        let (founders, now) = (&self.founding, self.now.elapsed);
+        if self.cluster.is_some() || founders.missing().next().is_some() {
+            return false;
+        }
+        if founders.is_seed {
+            now >= self.started + LISTEN && founders.shortfall(self.me, now).is_some()
+        } else {
+            now >= self.started + BOOTSTRAP_TAKES && founders.indirect().next().is_some()
+        }
+    }
+
+    /// Why this node has no cluster yet.
+    #[expect(dead_code, reason = "the readiness check does not call it yet")]
+    pub(super) fn why_no_cluster(&self) -> String {
+        const WAITS: &str = "this node has not yet learned of a cluster from its seeds";
+        let missing: Vec<&str> = self.founding.missing().map(|seed| &**seed).collect();
+        if !missing.is_empty() {
+            let missing = missing.join(", ");
+            return format!(
+                "{WAITS}; to found one, all of them must answer, and {missing} did not"
+            );
+        }
+        match self.founding.shortfall(self.me, self.now.elapsed) {
+            Some((seed, found, required)) if self.founding.is_seed => format!(
+                "{WAITS}, and does not bootstrap one: {seed} may stand for several nodes, and only \
+                 {found} of {required} (--initial-nodes) are in contact; start the others, make \
+                 the name resolve to all of them, or list their --peer-advertise addresses in \
+                 --seeds"
+            ),
+            _ => WAITS.to_owned(),
+        }
     }
 
     /// The first state of the cluster, as this node would have it.

@@ -57,7 +57,7 @@ pub enum Note {
         /// Its cluster.
         theirs: ClusterId,
     },
-    /// Another member that is not down has this node's name.
+    /// Another member has this node's name, and is alive or was seen alive.
     NameTaken {
         /// The name.
         name: String,

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use kvorum_gossip::{Incarnation, Record};
 use kvorum_vclock::Timestamp;
 
-use super::{Control, ControlEffect, MemberMeta, Note, emit, meta, note};
+use super::{Control, ControlEffect, MemberMeta, Note, meta, note};
 use crate::fitness::Bar;
 use crate::{ActorId, Address, ControlBody, NodeId, Now};
 
@@ -41,8 +41,6 @@ const CONTEST_WITHIN: Duration = Duration::from_millis(800);
 const ALIVE_WITHIN: Duration = Duration::from_secs(1);
 /// How long a claim must stand.
 const CLAIM_STANDS: Duration = Duration::from_secs(2);
-/// How long a member may be silent after a start before another node takes its place.
-const UNHEARD: Duration = Duration::from_secs(6);
 /// Answers to an incarnation lie so close above it: each time it is contradicted or refuted it
 /// rises by one.
 const ANSWERS: u64 = 1024;
@@ -381,34 +379,5 @@ impl Control {
             note(out, Note::Contested { address: address.unwrap_or_default() });
         }
         self.identity_changed();
-    }
-
-    /// A node that arrives with the name of a member that is down takes its place.
-    pub(super) fn take_over(&mut self, now: Now, out: &mut impl Extend<ControlEffect>) {
-        if self.taken_over {
-            return;
-        }
-        let Some(namesake) = self.namesake() else { return };
-        // A member that nobody has heard of since they all started counts as down, too.
-        let unheard = now.elapsed.saturating_sub(self.started) >= UNHEARD;
-        let boot = match self.gossip.member(&namesake) {
-            Some(member) if member.state() == kvorum_gossip::State::Down => {
-                member.incarnation().0 >> 32
-            }
-            None if unheard => 0,
-            _ => return,
-        };
-        self.taken_over = true;
-        // The id it came with was never more than a name tag.
-        self.leave(now, out);
-        emit(out, ControlEffect::TakeOver { id: namesake, boot });
-    }
-
-    /// The member of the layout that has this node's name, if this node has no place of its own
-    /// there.
-    pub(super) fn namesake(&self) -> Option<NodeId> {
-        let layout = self.layout().filter(|layout| layout.index_of(self.me).is_none())?;
-        let mut members = layout.members().iter().filter(|member| !layout.is_removed(member.id));
-        members.find(|member| member.name == self.meta.name).map(|member| member.id)
     }
 }

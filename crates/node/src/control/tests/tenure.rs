@@ -204,6 +204,27 @@ fn a_new_node_with_the_name_of_one_that_is_down_takes_its_place() {
     assert!(bench.at(1).knows_in_doubt(2));
 }
 
+fn duplicate_of_2() -> ControlConfig {
+    ControlConfig { meta: MemberMeta { name: "n2".into(), ..newcomer(7).meta }, ..newcomer(7) }
+}
+
+#[test]
+fn a_duplicate_never_takes_over_even_if_it_saw_the_member_only_through_gossip() {
+    for is_cut_off in [false, true] {
+        let mut bench = founded();
+        if is_cut_off {
+            bench.cut(2, 7);
+        }
+        bench.start(duplicate_of_2());
+        bench.run(seconds(if is_cut_off { 10 } else { 1 }));
+        assert_eq!(bench.at(7).control.duplicate_of(), Some(NodeId(2)));
+        bench.kill(2);
+        bench.run(seconds(20));
+        assert_eq!(bench.at(7).taken_over, None);
+        assert_eq!(bar(&mut bench, 7), Some(Bar::NameTaken));
+    }
+}
+
 #[test]
 fn with_the_name_of_one_that_is_not_down_it_waits() {
     let mut bench = founded();
