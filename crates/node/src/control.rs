@@ -12,6 +12,7 @@
 //! | what the shards report | `control/reports.rs` |
 //! | a node that has a member's name | `control/namesake.rs` |
 //! | what it may have lost | `control/losses.rs` |
+//! | health problems, stuck rebalancing | `control/health.rs`, `stalls.rs`, `transfer.rs` |
 
 mod agreed;
 mod ceiling;
@@ -19,6 +20,7 @@ mod changes;
 mod clock;
 mod events;
 mod founding;
+mod health;
 mod io;
 mod joining;
 mod losses;
@@ -32,11 +34,13 @@ mod proposing;
 mod recovery;
 mod reports;
 mod seed_names;
+mod stalls;
 mod status;
 mod straying;
 mod tenure;
 #[cfg(test)]
 mod tests;
+mod transfer;
 mod upkeep;
 mod voting;
 
@@ -51,6 +55,7 @@ use kvorum_ring::PartitionId;
 pub use clock::Figures;
 pub use events::{EVENT_KINDS, EventLog, MemberChange, MemberEvent};
 pub use founding::Founding;
+pub use health::{Health, Problem, ProblemKind};
 pub use io::{ControlConfig, ControlEffect, ControlInput, Load, MemberMeta, SavedState};
 pub use losses::DoubtEnd;
 pub use members::STATES;
@@ -80,6 +85,7 @@ use namesake::Namesakes;
 use proposing::Proposing;
 use straying::Straying;
 use tenure::Tenure;
+use transfer::Transfer;
 use upkeep::Upkeep;
 use voting::UnsavedVote;
 
@@ -140,6 +146,7 @@ pub struct Control {
     boot: u64,
     shards: usize,
     losses: Losses,
+    transfer: Transfer,
     /// What each shard keeps for absent nodes.
     hints: BTreeMap<ShardIndex, Vec<HintQueue>>,
     /// What each shard has compared with others, and with what result.
@@ -251,6 +258,7 @@ impl Control {
             boot,
             shards,
             losses: Losses::new(in_doubt),
+            transfer: Transfer::default(),
             hints: BTreeMap::new(),
             repairs: BTreeMap::new(),
             in_step: Arc::default(),
@@ -335,6 +343,7 @@ impl Control {
     pub fn handle_timeout(&mut self, now: Now, out: &mut impl Extend<ControlEffect>) {
         self.now = now;
         self.ask_what_is_remembered(out);
+        self.watch_transfer(now.elapsed);
         let mut effects = Vec::new();
         if !self.tenure.is_twin() {
             self.gossip.handle_timeout(now.elapsed, &mut effects);

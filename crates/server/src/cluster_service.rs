@@ -1,9 +1,9 @@
-//! The `Cluster` service: what the nodes have agreed on, and going on when most voters are lost.
+//! The `Cluster` service: the agreed state, its health, and recovery from losing most voters.
 
 use std::time::Duration;
 
 use kvorum_node::Secret;
-use kvorum_node::control::{ClusterMember, ClusterStatus};
+use kvorum_node::control::{ClusterMember, ClusterStatus, Health, Problem};
 use kvorum_wire::v1;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
@@ -52,6 +52,14 @@ impl v1::cluster_server::Cluster for AdminService {
         self.shown_layout().await.map(Response::new)
     }
 
+    async fn show_health(
+        &self,
+        _: Request<v1::ShowHealthRequest>,
+    ) -> Result<Response<v1::ShowHealthResponse>, Status> {
+        let health = self.ask(ControlEvent::Health).await?;
+        Ok(Response::new(self.shown_health(health)))
+    }
+
     async fn change_nodes(
         &self,
         request: Request<v1::ChangeNodesRequest>,
@@ -61,6 +69,22 @@ impl v1::cluster_server::Cluster for AdminService {
 }
 
 impl AdminService {
+    fn shown_health(&self, health: Health) -> v1::ShowHealthResponse {
+        let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+        let problem = |problem: Problem| v1::Problem {
+            kind: problem.kind.name().to_owned(),
+            node: problem.node.unwrap_or_default(),
+            message: problem.message,
+        };
+        v1::ShowHealthResponse {
+            problems: health.problems.into_iter().map(problem).collect(),
+            nodes_up: count(health.nodes_up),
+            partitions: health.partitions,
+            moves: count(health.moves),
+            answered_by: self.name.clone(),
+        }
+    }
+
     fn shown_cluster(&self, status: ClusterStatus) -> v1::ShowClusterResponse {
         let member = |member: ClusterMember| v1::ClusterMember {
             name: member.name,

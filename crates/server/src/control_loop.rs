@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use kvorum_gossip::State;
 use kvorum_node::control::{
-    ChangeError, ChangeOutcome, ClusterStatus, DoubtEnd, Figures, MemberEvent, NodeChange, Note,
-    Status,
+    ChangeError, ChangeOutcome, ClusterStatus, DoubtEnd, Figures, Health, MemberEvent, NodeChange,
+    Note, Problem, Status,
 };
 use kvorum_node::{
     CatalogChange, Control, ControlEffect, ControlInput, HintQueue, Input, Layout, NodeId, Secret,
@@ -43,6 +43,10 @@ const SAVE_FAILURE_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) enum ControlEvent {
     /// An operator asks for the status.
     Status(oneshot::Sender<Status>),
+    /// An operator asks for the cluster's problems.
+    Health(oneshot::Sender<Health>),
+    /// An operator asks what blocks the moves of a current or planned layout.
+    Stalls { layout: Arc<Layout>, reply: oneshot::Sender<Vec<Problem>> },
     /// An operator asks what has become of the members after the event with this number.
     Events { after: u64, reply: oneshot::Sender<Result<Vec<MemberEvent>, u64>> },
     /// An operator asks how replicas are repaired, and may have everything compared now, or change
@@ -205,6 +209,10 @@ impl ControlLoop {
                 let transfer = self.transfer.unwrap_or(0);
                 let repairs = Repairs { progress, agreements, run, bytes_per_second, transfer };
                 drop(reply.send(repairs));
+            }
+            ControlEvent::Health(reply) => drop(reply.send(control.health())),
+            ControlEvent::Stalls { layout, reply } => {
+                drop(reply.send(control.stalls(&layout)));
             }
             ControlEvent::Hints(reply) => drop(reply.send(control.hints().0)),
             ControlEvent::Verify(reply) => drop(reply.send(self.verifier.begin())),

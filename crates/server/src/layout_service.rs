@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_gossip::State;
-use kvorum_node::control::{MemberState, MemberStatus, NodeChange, Status as NodeStatus};
+use kvorum_node::control::{MemberStatus, NodeChange, Status as NodeStatus};
 use kvorum_node::{Layout, NodeId};
 use kvorum_ring::Replication;
 use kvorum_wire::v1;
@@ -18,9 +18,8 @@ use crate::keyspaces::{invalid, refused};
 
 impl AdminService {
     pub(crate) async fn shown_layout(&self) -> Result<v1::ShowLayoutResponse, Status> {
-        let status = self.ask(ControlEvent::Status).await?;
         let view = self.snapshot.borrow().view.clone();
-        Ok(self.told_layout(layout(&view)?, &status))
+        self.told_layout(&Arc::new(layout(&view)?.clone())).await
     }
 
     pub(crate) async fn changed_nodes(
@@ -31,15 +30,17 @@ impl AdminService {
         if request.plan {
             let plan = |reply| ControlEvent::PlanNodes { change, reply };
             let planned = self.ask(plan).await?.map_err(refused)?;
-            let status = self.ask(ControlEvent::Status).await?;
-            return Ok(self.told_layout(&planned, &status));
+            return self.told_layout(&planned).await;
         }
         let event = |timeout, reply| ControlEvent::ChangeNodes { change, timeout, reply };
         self.decide(event, request.timeout_ms).await?;
         self.shown_layout().await
     }
 
-    fn told_layout(&self, layout: &Layout, status: &NodeStatus) -> v1::ShowLayoutResponse {
+    async fn told_layout(&self, layout: &Arc<Layout>) -> Result<v1::ShowLayoutResponse, Status> {
+        let status = self.ask(ControlEvent::Status).await?;
+        let stalls = |reply| ControlEvent::Stalls { layout: Arc::clone(layout), reply };
+        let stalls = self.ask(stalls).await?.into_iter().map(|stall| stall.message);
         let members: BTreeMap<NodeId, &MemberStatus> =
             status.members.iter().map(|member| (member.id, member)).collect();
         let name = |id: Option<NodeId>| {
@@ -70,16 +71,16 @@ impl AdminService {
             begun: it.has_begun,
         });
         let come = layout.moves().filter(|it| it.to.is_some()).count() as u64;
-        v1::ShowLayoutResponse {
+        Ok(v1::ShowLayoutResponse {
             epoch: layout.epoch(),
             partitions: layout.partitions().count(),
             replication: layout.replication().to_string(),
             nodes,
             moves: moves.collect(),
-            bytes: come * partition_bytes(status),
-            warnings: warnings(layout, &members),
+            bytes: come * partition_bytes(&status),
+            warnings: stalls.chain(warnings(layout)).collect(),
             answered_by: self.name.clone(),
-        }
+        })
     }
 }
 
@@ -92,28 +93,9 @@ fn partition_bytes(status: &NodeStatus) -> u64 {
     sum.0 / sum.1.max(1)
 }
 
-/// What stands in the way, and what is less safe than it should be.
-fn warnings(layout: &Layout, members: &BTreeMap<NodeId, &MemberStatus>) -> Vec<String> {
+/// What is less safe than it should be.
+fn warnings(layout: &Layout) -> Vec<String> {
     let mut warnings = Vec::new();
-    let is_away = |id: NodeId| {
-        let state = members.get(&id).map(|member| member.state);
-        !layout.is_removed(id)
-            && matches!(state, None | Some(MemberState::Detected(State::Down | State::Unreachable)))
-    };
-    let moving: BTreeSet<_> = layout.moves().map(|it| it.partition).collect();
-    for member in layout.members().iter().filter(|member| is_away(member.id)) {
-        let holds = moving.iter().filter(|partition| {
-            let mut holders = layout.holders(**partition).into_iter();
-            holders.any(|index| layout.members()[usize::from(index)].id == member.id)
-        });
-        let waiting = holds.count();
-        if waiting > 0 {
-            warnings.push(format!(
-                "{} is away: {waiting} partitions move when it is back, or removed",
-                member.name
-            ));
-        }
-    }
     for member in layout.members().iter().filter(|member| layout.is_removed(member.id)) {
         warnings.push(format!(
             "{} is given up, and what it alone had acknowledged with it: others take its places",

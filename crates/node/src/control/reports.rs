@@ -106,6 +106,7 @@ impl Control {
         self.dirty.extend(reports.dirty.into_iter().map(|replica| (replica, now.unix_ms)));
         self.hints.extend(reports.hints);
         for (shard, (progress, filled)) in reports.pulls {
+            self.transfer.record(now.elapsed, shard, progress);
             self.pulled(shard, progress, filled);
         }
         for (shard, (progress, agreements)) in reports.repairs {

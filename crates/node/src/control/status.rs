@@ -307,7 +307,7 @@ impl Control {
     }
 
     /// Members that know an older state than they should by now.
-    fn stragglers(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn stragglers(&self) -> impl Iterator<Item = (NodeId, &MemberMeta)> {
         let is_late = self.now.elapsed >= self.agreed.since + TAKEN_OVER_WITHIN;
         let held = self.held().filter(|_| is_late).map(|held| held.version);
         let up = self
@@ -319,7 +319,7 @@ impl Control {
         };
         let up = up.filter(move |(_, meta)| runs(meta) >= TAKEN_OVER_WITHIN);
         up.filter(move |(_, meta)| held.is_some_and(|held| meta.version < held))
-            .map(|(_, meta)| &*meta.name)
+            .map(|(member, meta)| (*member.id(), meta))
     }
 
     fn warnings(&self, members: &[MemberStatus]) -> Vec<String> {
@@ -350,22 +350,11 @@ impl Control {
                 ));
             }
         }
-        let is_live = |it: &&MemberStatus| {
-            let member = self.gossip.member(&it.id);
-            member.is_some_and(|member| member.state().is_live())
-                && self.layout().is_none_or(|layout| !layout.is_removed(it.id))
-        };
-        // They come in the order of their names.
-        let live: Vec<&MemberStatus> = members.iter().filter(is_live).collect();
+        let duplicates = self.duplicate_names();
         let has_twin = |member: &MemberStatus| {
-            live.iter().any(|it| it.name == member.name && it.id != member.id)
+            duplicates.iter().any(|problem| problem.node.as_ref() == Some(&member.name))
         };
-        for pair in live.windows(2).filter(|pair| pair[0].name == pair[1].name) {
-            warnings.push(format!(
-                "two nodes are called {}: give the one that holds no data another --name",
-                pair[0].name
-            ));
-        }
+        warnings.extend(duplicates.iter().map(|problem| problem.message.clone()));
         for member in members.iter().filter(|it| it.store_failed && it.id != self.me) {
             warnings.push(format!(
                 "{} serves no data: its store has failed; its log says why, and what to do",
@@ -375,7 +364,7 @@ impl Control {
         for member in members.iter().filter(|member| member.disk_low) {
             warnings.push(format!("{}: {DISK_LOW}", member.name));
         }
-        for name in self.stragglers() {
+        for (_, MemberMeta { name, .. }) in self.stragglers() {
             warnings.push(format!(
                 "{name} is up and does not take over what the cluster has agreed on: until it \
                  does, nothing moves, and what was lost and fetched again does not count; its log \
@@ -409,6 +398,7 @@ impl Control {
                 warnings.extend(why.map(|why| format!("not ready: {why}")));
             }
             Some(layout) => {
+                warnings.extend(self.stalls(layout).into_iter().map(|stall| stall.message));
                 let factor_of = |dc: &str| usize::from(layout.replication().factor(dc));
                 // Who has left keeps its place until it is stopped.
                 let holders = layout.members().iter().filter(|member| member.weight > 0);

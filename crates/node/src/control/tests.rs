@@ -5,6 +5,7 @@ mod bench;
 mod changes;
 mod clock;
 mod founding;
+mod health;
 mod joining;
 mod losses;
 mod members;

@@ -15,6 +15,7 @@ mod clearing;
 mod compare;
 mod fetch;
 mod filling;
+mod meter;
 mod routine;
 mod serve;
 mod sweep;
@@ -38,10 +39,13 @@ pub(super) use sweep::Sweep;
 
 use clearing::{Cleared, Clearing};
 use filling::Filling;
+use meter::Meter;
 use routine::Routine;
 
 /// When that is tried again which could not be done.
 const AGAIN: Duration = Duration::from_secs(1);
+/// A pause after another part's step that is longer than this counts as rate limiting of filling.
+const LONG_PAUSE: Duration = Duration::from_secs(5);
 
 /// What is fetched at once while there are requests: the rows of a page are stored in one go, and
 /// requests wait for that. Large pages are fetched when there was no request for so long.
@@ -86,6 +90,8 @@ enum Turn {
 #[derive(Debug)]
 pub(super) struct Repair {
     filling: Filling,
+    /// The progress of filling.
+    meter: Meter,
     clearing: Clearing,
     routine: Routine,
     /// What was done since the start.
@@ -124,7 +130,20 @@ impl Repair {
         let (served, last_served) = (0, None);
         let (filling, clearing) = (Filling::default(), Clearing::default());
         let (begun, last) = (None, None);
-        Self { filling, clearing, routine, done, begun, last, next, paused, served, last_served }
+        let meter = Meter::default();
+        Self {
+            filling,
+            meter,
+            clearing,
+            routine,
+            done,
+            begun,
+            last,
+            next,
+            paused,
+            served,
+            last_served,
+        }
     }
 
     /// Takes note of a new view: what there is to compare, with whom, and what this node may lack.
@@ -203,7 +222,7 @@ impl Repair {
                 }
             }
         }
-        self.filling.report(common);
+        self.filling.report(common, &self.meter);
         self.routine.report(common, self.done);
     }
 
@@ -228,7 +247,11 @@ impl Repair {
             Outcome::Fetched(Some(fetched)) => self.done.rows += fetched.rows,
             _ => {}
         }
-        self.paused = common.now.elapsed.saturating_add(self.pause(common, bytes));
+        let pause = self.pause(common, bytes);
+        if pause > LONG_PAUSE || self.begun.is_some_and(|step| step.of == Part::Filling) {
+            self.meter.record(common.now.elapsed, bytes.unwrap_or(0), pause);
+        }
+        self.paused = common.now.elapsed.saturating_add(pause);
         self.next = self.paused;
         match (self.begun.take().map(|step| step.of), outcome) {
             (_, Outcome::Cleared(cleared)) => {

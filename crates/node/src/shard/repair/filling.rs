@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use kvorum_ring::PartitionId;
 
+use super::meter::Meter;
 use super::visit::Visit;
 use super::{AGAIN, Outcome, Sweep, Turn};
 use crate::shard::in_flight::Pending;
@@ -32,7 +33,7 @@ pub struct PullProgress {
     pub pulled: u32,
     /// All that must be.
     pub of: u32,
-    /// The bytes that were fetched.
+    /// The bytes read and fetched so far. It keeps rising while a rate limit delays the next step.
     pub bytes: u64,
 }
 
@@ -43,7 +44,6 @@ pub(super) struct Filling {
     /// What is here again, and does not count yet.
     filled: Vec<Filled>,
     of: usize,
-    bytes: u64,
     /// How many shares were put off in a row: when it was all of them, there is a pause.
     put_off: usize,
     told: Option<Duration>,
@@ -165,7 +165,6 @@ impl Filling {
             }
             Outcome::Fetched(Some(fetched)) => {
                 self.put_off = 0;
-                self.bytes += fetched.bytes;
                 if let Some(visit) = visit {
                     visit.fetched(fetched);
                 }
@@ -182,7 +181,7 @@ impl Filling {
     }
 
     /// Tells how far it is, now and then: reports may be lost.
-    pub(super) fn report(&mut self, common: &mut Common) {
+    pub(super) fn report(&mut self, common: &mut Common, meter: &Meter) {
         let now = common.now.elapsed;
         if self.next_timeout().is_none_or(|at| at > now) {
             return;
@@ -194,7 +193,7 @@ impl Filling {
         self.told_filled = filled.len();
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let pulled = count(self.of - self.queue.len().min(self.of));
-        let progress = PullProgress { pulled, of: count(self.of), bytes: self.bytes };
+        let progress = PullProgress { pulled, of: count(self.of), bytes: meter.bytes(now) };
         common.report(Report::Pull { shard: common.me.shard, progress, filled });
     }
 }
