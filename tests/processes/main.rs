@@ -24,6 +24,7 @@ mod first_steps;
 mod founding;
 mod growth;
 mod harness;
+mod health;
 mod hints;
 mod hostile;
 mod joining;

@@ -1,206 +1,94 @@
-//! `kvctl health`: whether every node is up and every partition has its replicas, for scripts and
-//! probes.
+//! `kvctl health`: prints a node's verdict on the cluster, for scripts and probes.
+
+mod legacy;
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Ring, Status};
+use kvorum_client::{Error, Health};
 use serde::Serialize;
 
 use crate::output::{print, print_json};
 use crate::target::Target;
 
 #[derive(Debug, Serialize)]
-struct JsonHealth {
+struct Verdict {
     healthy: bool,
     /// In words; empty when it is healthy.
     problems: Vec<String>,
+    /// The same problems for programs; empty from a node of an earlier version.
+    details: Vec<JsonProblem>,
     seen_by: String,
+    /// The line that is printed if it is healthy.
+    #[serde(skip)]
+    summary: String,
+}
+
+#[derive(Debug, Serialize)]
+struct JsonProblem {
+    kind: String,
+    node: Option<String>,
+    message: String,
 }
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
-    let what = "tell how the cluster is";
-    let status = target.client.status().await.map_err(|error| Failure::of(what, &error))?;
-    // Without a layout there is nothing to ask about.
+    let verdict = ask(target).await;
+    let verdict = verdict.map_err(|error| Failure::of("tell how the cluster is", &error))?;
+    if target.wants_json() {
+        print_json(&verdict)?;
+    } else if verdict.healthy {
+        print(verdict.summary.as_bytes())?;
+    }
+    if verdict.healthy {
+        return Ok(());
+    }
+    let Verdict { seen_by, problems, .. } = verdict;
+    let problems = problems.join("; ");
+    let message = format!("not healthy, as {seen_by} sees it: {problems}; see kvctl status");
+    Err(Failure::new(Exit::Nothing, message))
+}
+
+async fn ask(target: &Target) -> Result<Verdict, Error> {
+    if let Some(health) = target.client.health().await? {
+        return Ok(Verdict::from(health));
+    }
+    let status = target.client.status().await?;
     let ring = match status.epoch {
         0 => None,
-        _ => Some(target.client.ring(None).await.map_err(|error| Failure::of(what, &error))?),
+        _ => Some(target.client.ring(None).await?),
     };
-    let problems = problems(&status, ring.as_ref());
-    let failure = (!problems.is_empty()).then(|| {
-        let message = format!(
-            "not healthy, as {} sees it: {}; see kvctl status",
-            status.answered_by,
-            problems.join(", ")
-        );
-        Failure::new(Exit::Nothing, message)
-    });
-    if target.wants_json() {
-        print_json(&JsonHealth {
-            healthy: problems.is_empty(),
-            problems,
-            seen_by: status.answered_by,
-        })?;
-    } else if failure.is_none() {
-        let (nodes, partitions) = (status.members.len(), status.partitions);
-        let nodes = if nodes == 1 {
-            "the node is up".to_owned()
-        } else {
-            format!("all {nodes} nodes are up")
-        };
-        print(
-            format!("healthy: {nodes}, all {partitions} partitions have their replicas\n")
-                .as_bytes(),
-        )?;
-    }
-    failure.map_or(Ok(()), Err)
+    let problems = legacy::problems(&status, ring.as_ref());
+    Ok(Verdict {
+        healthy: problems.is_empty(),
+        problems,
+        details: Vec::new(),
+        summary: summary(status.members.len(), status.partitions, status.phase == "moving"),
+        seen_by: status.answered_by,
+    })
 }
 
-fn problems(status: &Status, ring: Option<&Ring>) -> Vec<String> {
-    let mut problems = Vec::new();
-    for member in &status.members {
-        match member.state.as_str() {
-            "up" if member.store_failed => {
-                problems.push(format!("{} serves nothing: its store has failed", member.name));
-            }
-            "up" if member.in_doubt => {
-                problems.push(format!("{} is in doubt and answers no reads", member.name));
-            }
-            "up" if member.disk_low => {
-                problems.push(format!("{} takes no writes: its disk is almost full", member.name));
-            }
-            "up" if member.clock_wrong => {
-                problems.push(format!("{} takes no writes: its clock is wrong", member.name));
-            }
-            "up" => {}
-            // Who said goodbye and holds nothing is missed by nobody.
-            "left" if member.partitions == 0 => {}
-            state => problems.push(format!("{} is {state}", member.name)),
+impl From<Health> for Verdict {
+    fn from(health: Health) -> Self {
+        let detail = |problem: kvorum_client::Problem| JsonProblem {
+            kind: problem.kind,
+            node: problem.node,
+            message: problem.message,
+        };
+        Self {
+            healthy: health.problems.is_empty(),
+            problems: health.problems.iter().map(|problem| problem.message.clone()).collect(),
+            details: health.problems.into_iter().map(detail).collect(),
+            summary: summary(health.nodes_up as usize, health.partitions, health.moves > 0),
+            seen_by: health.answered_by,
         }
     }
-    match ring {
-        None => problems.push("there is no layout yet".to_owned()),
-        Some(ring) => problems.extend(thin(ring)),
-    }
-    if !status.ready && problems.is_empty() {
-        problems.push(format!("{} serves no data", status.answered_by));
-    }
-    problems
 }
 
-/// The data centres whose members hold fewer copies than the replication asks for.
-fn thin(ring: &Ring) -> Vec<String> {
-    // Who has left keeps its place until it is stopped.
-    let members = ring.shares.iter().filter(|share| share.weight > 0);
-    let mut centres: Vec<&str> = members.map(|share| share.dc.as_str()).collect();
-    centres.sort_unstable();
-    centres.dedup();
-    let lacks = |dc: &str| {
-        let copies: u64 = ring
-            .shares
-            .iter()
-            .filter(|share| share.dc == dc)
-            .map(|share| u64::from(share.partitions))
-            .sum();
-        let (factor, partitions) = (factor(&ring.replication, dc), u64::from(ring.partitions));
-        let replicas = copies.checked_div(partitions).unwrap_or(0);
-        (copies < factor * partitions)
-            .then(|| format!("partitions have {replicas} of {factor} replicas in {dc}"))
+fn summary(nodes: usize, partitions: u32, is_moving: bool) -> String {
+    let nodes = match nodes {
+        1 => "the node is up".to_owned(),
+        _ => format!("all {nodes} nodes are up"),
     };
-    centres.into_iter().filter_map(lacks).collect()
-}
-
-/// How many replicas a data centre has by `3`, or `dc1=3,dc2=2`.
-fn factor(replication: &str, dc: &str) -> u64 {
-    let part = replication.split(',').find_map(|part| match part.split_once('=') {
-        Some((name, count)) => (name.trim() == dc).then_some(count),
-        None => Some(part),
-    });
-    part.and_then(|count| count.trim().parse().ok()).unwrap_or(0)
-}
-
-#[cfg(test)]
-mod tests {
-    use kvorum_client::{Member, Share};
-
-    use super::*;
-
-    fn status(states: &[&str]) -> Status {
-        let member = |(index, state): (usize, &&str)| Member {
-            name: format!("n{}", index + 1),
-            id: "9f".into(),
-            client: "a:1".into(),
-            peer: "a:2".into(),
-            dc: "dc1".into(),
-            rack: "rack1".into(),
-            weight: 1,
-            state: (*state).into(),
-            partitions: 256,
-            bytes: 0,
-            heartbeat_age_ms: None,
-            in_doubt: false,
-            pulled: 0,
-            to_pull: 0,
-            disk_low: false,
-            store_failed: false,
-            clock_wrong: false,
-            load: Default::default(),
-        };
-        Status {
-            cluster: "c".into(),
-            epoch: 1,
-            phase: "stable".into(),
-            partitions: 256,
-            members: states.iter().enumerate().map(member).collect(),
-            warnings: Vec::new(),
-            answered_by: "n1".into(),
-            version: "0.1.0".into(),
-            ready: true,
-            in_step: Vec::new(),
-        }
+    if is_moving {
+        return format!("healthy: {nodes}, replicas are moving; see kvctl layout show\n");
     }
-
-    fn ring(replication: &str, shares: &[(&str, u32)]) -> Ring {
-        let share = |(dc, partitions): &(&str, u32)| Share {
-            name: "n".into(),
-            dc: (*dc).into(),
-            rack: "rack1".into(),
-            weight: 1,
-            partitions: *partitions,
-            first: 0,
-        };
-        let shares = shares.iter().map(share).collect();
-        Ring { place: None, shares, partitions: 256, epoch: 1, replication: replication.into() }
-    }
-
-    #[test]
-    fn it_is_healthy_only_if_every_node_is_up_and_every_partition_has_its_replicas() {
-        let (up, whole) = (status(&["up", "up", "up"]), ring("3", &[("dc1", 256); 3]));
-        assert!(problems(&up, Some(&whole)).is_empty());
-        for state in ["suspect", "unreachable", "down", "joining", "leaving", "left"] {
-            assert_eq!(problems(&status(&["up", state]), Some(&whole)), [format!("n2 is {state}")]);
-        }
-        let thin = ring("3", &[("dc1", 256), ("dc1", 255)]);
-        assert_eq!(problems(&up, Some(&thin)), ["partitions have 1 of 3 replicas in dc1"]);
-        assert_eq!(problems(&up, None), ["there is no layout yet"]);
-        let mut in_doubt = up.clone();
-        in_doubt.members[0].in_doubt = true;
-        assert_eq!(problems(&in_doubt, Some(&whole)), ["n1 is in doubt and answers no reads"]);
-        in_doubt.members[0].store_failed = true;
-        let failed = ["n1 serves nothing: its store has failed"];
-        assert_eq!(problems(&in_doubt, Some(&whole)), failed);
-        let mut wrong = up.clone();
-        wrong.members[2].clock_wrong = true;
-        let told = ["n3 takes no writes: its clock is wrong"];
-        assert_eq!(problems(&wrong, Some(&whole)), told);
-    }
-
-    #[test]
-    fn each_data_centre_has_replicas_of_its_own() {
-        let shares = [("dc1", 256), ("dc1", 256), ("dc2", 256)];
-        assert!(thin(&ring("dc1=2,dc2=1", &shares)).is_empty());
-        assert_eq!(thin(&ring("dc1=2,dc2=2", &shares)), ["partitions have 1 of 2 replicas in dc2"]);
-        assert_eq!(thin(&ring("2", &shares)), ["partitions have 1 of 2 replicas in dc2"]);
-        let mut left = ring("2", &[("dc1", 256), ("dc1", 256), ("dc2", 0)]);
-        left.shares[2].weight = 0;
-        assert!(thin(&left).is_empty(), "nobody is left there who should hold any");
-    }
+    format!("healthy: {nodes}, all {partitions} partitions have their replicas\n")
 }

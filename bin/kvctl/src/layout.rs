@@ -2,12 +2,12 @@
 
 mod estimate;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use kvorum_cli::{Exit, Failure, ProgressLine};
-use kvorum_client::{Layout, LayoutNode, NodeChange, RepairOptions};
+use kvorum_client::{Layout, LayoutNode, NodeChange, Problem, RepairOptions};
 use serde::Serialize;
 
 use crate::KVCTL;
@@ -93,6 +93,8 @@ struct JsonLayout {
     bytes: u64,
     /// About how long that takes without requests; none if nothing is fetched, or it is not known.
     estimate_ms: Option<u64>,
+    /// Rebalancing cannot finish; the warnings say why.
+    stuck: bool,
     warnings: Vec<String>,
 }
 
@@ -143,7 +145,9 @@ pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), F
             };
             let planned = target.client.plan_nodes(change).await;
             let failed = |error| Failure::of(&format!("plan to {deed}"), &error);
-            show(target, planned.map_err(failed)?).await
+            let planned = planned.map_err(failed)?;
+            let is_stuck = needs_a_down_node(&planned);
+            print_layout(target, planned, is_stuck).await
         }
         LayoutCommand::Rate { rate } => {
             let transfer_bytes_per_second = Some(rate);
@@ -191,7 +195,7 @@ async fn wait(target: &Target, mut layout: Layout) -> Result<Layout, Failure> {
     let (line, begun) = (ProgressLine::new(KVCTL, None), Instant::now());
     let mut answered = Instant::now();
     let mut most = layout.moves.len();
-    let mut told = BTreeSet::new();
+    let mut printed = Vec::new();
     while !layout.moves.is_empty() || leaver(&layout).is_some() {
         if let Some(node) =
             leaver(&layout).filter(|it| it.state == "down" && layout.moves.is_empty())
@@ -204,13 +208,17 @@ async fn wait(target: &Target, mut layout: Layout) -> Result<Layout, Failure> {
             );
             return Err(Failure::new(Exit::Unavailable, message));
         }
-        for warning in &layout.warnings {
-            if told.insert(warning.clone()) {
-                line.complain(warning);
-            }
+        // A warning that goes away and comes back is printed again.
+        for warning in layout.warnings.iter().filter(|it| !printed.contains(*it)) {
+            line.complain(warning);
         }
+        printed.clone_from(&layout.warnings);
         most = most.max(layout.moves.len());
-        line.say(|| progress(&layout, most, begun.elapsed()));
+        if is_stuck(target, &layout).await {
+            line.say(|| format!("stuck, with {} of {most} replicas to move", layout.moves.len()));
+        } else {
+            line.say(|| progress(&layout, most, begun.elapsed()));
+        }
         tokio::time::sleep(INTERVAL).await;
         let next = match ask(target).await {
             Ok(next) if next.epoch < layout.epoch => {
@@ -256,10 +264,32 @@ fn progress(layout: &Layout, most: usize, elapsed: Duration) -> String {
     format!("{left} of {most} replicas to move, {}{time}", size(layout.bytes))
 }
 
+/// Whether the moves of the current layout cannot finish.
+async fn is_stuck(target: &Target, layout: &Layout) -> bool {
+    if layout.moves.is_empty() && leaver(layout).is_none() {
+        return false;
+    }
+    match target.client.health().await {
+        Ok(Some(health)) => health.problems.iter().any(Problem::blocks_rebalancing),
+        Ok(None) | Err(_) => needs_a_down_node(layout),
+    }
+}
+
+/// An approximation for planned layouts and for nodes of an earlier version.
+fn needs_a_down_node(layout: &Layout) -> bool {
+    let is_down = |node: &LayoutNode| matches!(&*node.state, "down" | "unreachable");
+    !layout.moves.is_empty() && layout.nodes.iter().any(is_down)
+}
+
 async fn show(target: &Target, layout: Layout) -> Result<(), Failure> {
-    let estimate = Estimate::ask(target, &layout).await;
+    let is_stuck = is_stuck(target, &layout).await;
+    print_layout(target, layout, is_stuck).await
+}
+
+async fn print_layout(target: &Target, layout: Layout, is_stuck: bool) -> Result<(), Failure> {
+    let estimate = if is_stuck { None } else { Estimate::ask(target, &layout).await };
     if target.wants_json() {
-        return print_json(&json(layout, estimate));
+        return print_json(&json(layout, estimate, is_stuck));
     }
     print(text(&layout, estimate).as_bytes())
 }
@@ -311,7 +341,7 @@ fn ways(layout: &Layout) -> String {
     ways.into_iter().map(way).collect()
 }
 
-fn json(layout: Layout, estimate: Option<Estimate>) -> JsonLayout {
+fn json(layout: Layout, estimate: Option<Estimate>, stuck: bool) -> JsonLayout {
     let node = |node: kvorum_client::LayoutNode| JsonNode {
         name: node.name,
         id: node.id,
@@ -336,6 +366,7 @@ fn json(layout: Layout, estimate: Option<Estimate>) -> JsonLayout {
         moves: layout.moves.into_iter().map(one).collect(),
         bytes: layout.bytes,
         estimate_ms: estimate.map(|estimate| estimate.ms),
+        stuck,
         warnings: layout.warnings,
     }
 }

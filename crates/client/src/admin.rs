@@ -11,9 +11,10 @@ use kvorum_wire::v1::maintenance_client::MaintenanceClient;
 use kvorum_wire::v1::{
     HintsRequest, HintsResponse, ListKeyspacesRequest, ListKeyspacesResponse,
     RecoverClusterRequest, RepairRequest, RepairResponse, RingRequest, RingResponse,
-    ShowClusterRequest, ShowClusterResponse, ShowLayoutRequest, ShowLayoutResponse, StatusRequest,
-    StatusResponse, TopologyRequest, TopologyResponse, TraceRequest, WatchStatusRequest,
-    WatchStatusResponse, WhyRequest, WhyResponse,
+    ShowClusterRequest, ShowClusterResponse, ShowHealthRequest, ShowHealthResponse,
+    ShowLayoutRequest, ShowLayoutResponse, StatusRequest, StatusResponse, TopologyRequest,
+    TopologyResponse, TraceRequest, WatchStatusRequest, WatchStatusResponse, WhyRequest,
+    WhyResponse,
 };
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout_at};
@@ -158,6 +159,23 @@ pub(crate) async fn layout(
 ) -> Result<ShowLayoutResponse, Error> {
     let call =
         async |mut node: ClusterClient<Channel>| node.show_layout(ShowLayoutRequest {}).await;
+    ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
+}
+
+/// The cluster's health, as one of the nodes sees it; none if that node does not know the call.
+pub(crate) async fn health(
+    routes: &Routes,
+    timeout: Duration,
+) -> Result<Option<ShowHealthResponse>, Error> {
+    let is_too_old =
+        |status: &Status| status.code() == Code::Unimplemented && wrong_port(status).is_none();
+    let call = async |mut node: ClusterClient<Channel>| {
+        let answer = node.show_health(ShowHealthRequest {}).await;
+        match answer {
+            Err(status) if is_too_old(&status) => Ok(Response::new(None)),
+            answer => answer.map(|response| response.map(Some)),
+        }
+    };
     ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
 }
 
