@@ -1,7 +1,79 @@
-//! `kvctl autoscale` beside a cluster of `kvnode dev`.
+//! `kvctl autoscale` beside real nodes.
+
+use serde_json::Value;
+
+use crate::harness::{Cluster, Process, binary, wait_for};
+use crate::health::slow_cluster;
+
+/// Starts `autoscale` with thresholds at which every node is idle.
+fn autoscale(cluster: &Cluster, flags: &[&str]) -> Process {
+    let mut command = binary("kvctl");
+    let idle =
+        "autoscale --max 5 --operations 100000 --disk 100 --queue 1m --lasting 1s --pause 1s";
+    command.args(["-e", &cluster.node("n1").client]).args(idle.split(' ')).args(flags);
+    Process::start("autoscale", command)
+}
+
+/// Waits for a JSON event with this action and a reason that contains `reason`.
+fn event(autoscale: &Process, action: &str, reason: &str) -> Value {
+    wait_for(&format!("autoscale reports {action}: {reason}"), || {
+        let event: Value = serde_json::from_str(&autoscale.line("")).unwrap();
+        assert!(event["at"].as_u64().unwrap() > 0);
+        (event["action"] == action && event["reason"].as_str()?.contains(reason)).then_some(event)
+    })
+}
+
+#[test]
+fn a_decommission_is_finished_after_a_restart_and_the_node_is_stopped_once() {
+    let cluster = slow_cluster();
+    let calls = cluster.path("calls");
+    let remove = format!("echo $KVORUM_NODE | tee -a '{}'", calls.display());
+    let flags = ["-o", "json", "--min", "3", "--add", "false", "--remove", &remove];
+    let first = autoscale(&cluster, &flags);
+    assert_eq!(event(&first, "decommission", "could do")["node"], "n4");
+    event(&first, "wait", "on its way");
+    drop(first);
+
+    let second = autoscale(&cluster, &flags);
+    event(&second, "wait", "on its way");
+    cluster.run("n1", &["layout", "rate", "auto"]);
+    assert_eq!(event(&second, "remove", "holds no data")["node"], "n4");
+    event(&second, "wait", "no more than --min");
+    assert_eq!(std::fs::read_to_string(calls).unwrap(), "n4\n");
+}
+
+#[test]
+fn a_dead_node_is_named_before_and_after_its_replacement_starts() {
+    let mut cluster = Cluster::found(3, &["--partitions", "8"], &[]);
+    cluster.node_mut("n3").kill();
+    let flags = ["-o", "json", "--min", "3", "--add", "true", "--remove", "false"];
+    let autoscale = autoscale(&cluster, &flags);
+    event(&autoscale, "add", "fewer than --min; n3 is down");
+    cluster.join(&[]);
+    event(&autoscale, "wait", "rebalancing is stuck: n3 must send data, but n3 is down");
+}
+
+#[test]
+fn a_dry_run_needs_no_commands_and_changes_nothing() {
+    let cluster = Cluster::found(2, &["--replication", "1"], &["--engine", "memory"]);
+    let autoscale = autoscale(&cluster, &["--min", "1", "--dry-run"]);
+    for _ in 0..2 {
+        let line = line_with(&autoscale, "take n2 away");
+        let time = line.split(' ').next().unwrap();
+        assert!(time.len() == "2000-01-01T00:00:00Z".len() && time.ends_with('Z'), "{line}");
+    }
+    cluster.wait_until_up(2);
+    let refused = cluster.kvctl("n1", &["autoscale", "--min", "1", "--max", "2"]);
+    assert_eq!(refused.status.code(), Some(2));
+}
+
+fn line_with(process: &Process, text: &str) -> String {
+    wait_for(text, || Some(process.line("")).filter(|line| line.contains(text)))
+}
 
 /// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
 mod long {
+    use super::line_with;
     use crate::harness::{Process, assert_success, binaries, binary, kvctl};
 
     #[test]
@@ -27,9 +99,9 @@ mod long {
         );
         let load = "run --workload put --records 100 --value-size 100 --clients 8 --rate 200";
         let load = start("kvbench", load, &["-e", n1, "--duration", "5m"]);
-        assert!(autoscale.line("add a node").contains("operations a second"));
+        assert!(line_with(&autoscale, "add a node").contains("operations a second"));
         drop(load);
-        autoscale.line("take n4 away: 3 nodes could do what 4 do");
+        line_with(&autoscale, "take n4 away: 3 nodes could do what 4 do");
         autoscale.line("stop n4");
         assert_eq!(kvctl(n1, &["get", "key", "-r", "all"], b"").stdout, b"value\n");
         assert_eq!(dev.interrupt(), Some(0));

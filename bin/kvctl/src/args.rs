@@ -258,14 +258,15 @@ moves while requests go on; `kvctl layout show` tells how far it is.")]
     #[command(after_help = "Examples:
   kvctl autoscale --min 3 --max 9 --operations 20000 \\
         --add ./start-node --remove ./stop-node
-  kvctl autoscale --min 3 --max 5 --operations 20000 --dry-run \\
-        --add 'kvnode dev --add' --remove 'pkill -f kvorum-dev/$KVORUM_NODE.toml'
+  kvctl autoscale --min 3 --max 5 --operations 20000 --dry-run -o json
 
-It goes on until Ctrl-C, and tells each decision with its reason. A node is added
-when one is busy for a while, and taken away when the others could do its work,
-which is known only with --operations. First it hands on what it holds; then
---remove is called, with its name in KVORUM_NODE. Nothing is decided while data
-moves, or shortly after that or a change.")]
+Runs until Ctrl-C, and prints each decision with its time and reason. A node is
+added when one stays busy. With --operations, the node whose name sorts last is
+decommissioned when the others could do its work; then --remove is called with
+its name in KVORUM_NODE, also if autoscale was restarted meanwhile. Nothing is
+decided during rebalancing or for --pause after it. A dead node is reported, but
+never removed. JSON is one object per line, with at (milliseconds since 1970),
+action, node, reason and dry_run.")]
     Autoscale(AutoscaleArgs),
     /// Show the members of the cluster as a node sees them
     #[command(after_help = "Examples:
@@ -295,8 +296,10 @@ is `kvctl layout show --watch`.")]
   kvctl health
   kvctl health -o json --timeout 1s
 
-Exits with 0 only if every node is up and every partition has its replicas, with
-1 if not, and with 3 if no node answers.")]
+Exits with 0 if the cluster is healthy, also during orderly rebalancing. Exits
+with 1 if a node is down or takes no writes, replicas are missing, rebalancing
+is stuck, two nodes share a name, or the layout does not match the replication
+setting. Exits with 3 if no node answers.")]
     Health,
     /// Show the versions of kvctl and of the node that answers
     #[command(after_help = "Examples:

@@ -1,24 +1,29 @@
-//! `kvctl autoscale`: watches how busy nodes are, and has commands of the operator's start and stop
-//! some.
+//! `kvctl autoscale`: polls the members' states and load, and runs the operator's commands to start
+//! and stop nodes. It never blocks on the cluster: every look decides from the current status.
 
+mod departures;
+mod log;
 mod policy;
 
+use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use kvorum_cli::{Exit, Failure, duration};
-use kvorum_client::{NodeChange, Status};
+use kvorum_client::{NodeChange, Problem, Status};
 use tokio::process::Command;
 
-use crate::KVCTL;
 use crate::output::print;
 use crate::target::Target;
-use policy::{Decision, Policy, Watch};
+use departures::Departures;
+use log::{Action, Log};
+use policy::{Decision, Policy, Watch, dead_nodes};
 
-/// How often nodes are looked at, and the data while it moves.
-const INTERVAL: Duration = Duration::from_secs(5);
-/// How long a node that was started may take to be there.
-const ARRIVES_WITHIN: Duration = Duration::from_secs(300);
+/// The time between two looks is `--lasting`, within these bounds.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_INTERVAL: Duration = Duration::from_secs(5);
+/// A command that runs for longer is reported.
+const SLOW_COMMAND: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct AutoscaleArgs {
@@ -29,11 +34,11 @@ pub(crate) struct AutoscaleArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     max: u16,
     /// Starts one more node
-    #[arg(long, value_name = "COMMAND")]
-    add: String,
+    #[arg(long, value_name = "COMMAND", required_unless_present = "dry_run")]
+    add: Option<String>,
     /// Stops the node that is called $KVORUM_NODE, which holds nothing any more
-    #[arg(long, value_name = "COMMAND")]
-    remove: String,
+    #[arg(long, value_name = "COMMAND", required_unless_present = "dry_run")]
+    remove: Option<String>,
     /// A node is busy when requests wait for so long
     #[arg(long, value_name = "DURATION", default_value = "5ms")]
     #[arg(value_parser = duration::parse_positive)]
@@ -53,7 +58,7 @@ pub(crate) struct AutoscaleArgs {
     #[arg(long, value_name = "DURATION", default_value = "5m")]
     #[arg(value_parser = duration::parse_positive)]
     pause: Duration,
-    /// Only tell what would be done, and why
+    /// Only print the decisions; needs no --add or --remove
     #[arg(long)]
     dry_run: bool,
 }
@@ -71,185 +76,143 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
         lasting: args.lasting,
         pause: args.pause,
     };
-    if args.dry_run {
+    if args.dry_run && !target.wants_json() {
         print(b"dry run: nothing is changed, and pauses are kept as if it were\n")?;
     }
-    let (begun, mut watch, mut said) = (Instant::now(), Watch::default(), String::new());
+    let interval = args.lasting.clamp(MIN_INTERVAL, MAX_INTERVAL);
+    let mut scaler = Scaler {
+        target,
+        commands: args.add.as_deref().zip(args.remove.as_deref()).filter(|_| !args.dry_run),
+        policy,
+        watch: Watch::default(),
+        departures: Departures::default(),
+        log: Log::new(target.wants_json(), args.dry_run),
+        began: Instant::now(),
+    };
     loop {
         match target.client.status().await {
-            Ok(status) => {
-                let is_moving = status.phase == "moving";
-                let decision = watch.judge(&policy, begun.elapsed(), &status.members, is_moving);
-                let account = account(&decision);
-                // What changes from one look to the next is a number at most.
-                let kind: String = account.chars().filter(|c| !c.is_ascii_digit()).collect();
-                if kind != said {
-                    print(format!("{account}\n").as_bytes())?;
-                    said = kind;
-                }
-                if args.dry_run {
-                    watch.has_not_started();
-                } else if !matches!(decision, Decision::Wait(_)) {
-                    let done = carry_out(target, &args, &decision, &status, &mut watch).await;
-                    done.unwrap_or_else(complain);
-                    watch.has_changed(begun.elapsed());
-                }
-            }
-            Err(error) => complain(Failure::of("look at the nodes", &error)),
+            Ok(status) => scaler.look(&status).await?,
+            Err(error) => scaler.log.failure(None, Failure::of("look at the nodes", &error))?,
         }
-        tokio::time::sleep(INTERVAL).await;
+        tokio::time::sleep(interval).await;
     }
 }
 
-/// It goes on all the same.
-fn complain(failure: Failure) {
-    if let Failure::Said(_, message) = failure {
-        KVCTL.complain(&message);
-    }
+/// Its methods fail only if the output cannot be written.
+struct Scaler<'a> {
+    target: &'a Target,
+    /// `--add` and `--remove`; none in a dry run.
+    commands: Option<(&'a str, &'a str)>,
+    policy: Policy,
+    watch: Watch,
+    departures: Departures,
+    log: Log,
+    began: Instant,
 }
 
-fn account(decision: &Decision) -> String {
-    match decision {
-        Decision::Wait(why) => format!("wait: {why}"),
-        Decision::Add(why) => format!("add a node: {why}"),
-        Decision::Remove { name, why } => format!("take {name} away: {why}"),
-    }
-}
-
-async fn carry_out(
-    target: &Target,
-    args: &AutoscaleArgs,
-    decision: &Decision,
-    before: &Status,
-    watch: &mut Watch,
-) -> Result<(), Failure> {
-    match decision {
-        Decision::Wait(_) => Ok(()),
-        Decision::Add(_) => {
-            call(&args.add, None).await.inspect_err(|_| watch.has_not_started())?;
-            let known = |name: &str| before.members.iter().any(|member| member.name == name);
-            let has_come = |status: &Status| {
-                let mut members = status.members.iter();
-                members.any(|member| {
-                    matches!(&*member.state, "up" | "joining") && !known(&member.name)
-                })
-            };
-            until(target, has_come, "no new node has come").await
-        }
-        Decision::Remove { name, .. } => {
-            let leave = NodeChange::Leave { names: vec![name.clone()], force: false };
-            let changed = target.client.change_nodes(leave).await;
-            let changed =
-                changed.map_err(|error| Failure::of(&format!("have {name} leave"), &error))?;
-            let since = (&*before.cluster, changed.epoch);
-            // However long that takes: it serves until others have what it holds.
-            let mut is_away = false;
-            loop {
-                let status = target.client.status().await;
-                match status.map_or(Departure::Leaves, |status| departure(since, &status, name)) {
-                    Departure::Left => return call(&args.remove, Some(name)).await,
-                    Departure::Stays => {
-                        let message = format!("{name} is to stay after all, and is not stopped");
-                        return Err(Failure::other(message));
-                    }
-                    Departure::Away if !is_away => {
-                        is_away = true;
-                        let why = "is down and has not handed on what it holds; start it again";
-                        complain(Failure::other(format!("{name} {why}")));
-                    }
-                    Departure::Away | Departure::Leaves => {}
-                }
-                tokio::time::sleep(INTERVAL).await;
-            }
-        }
-    }
-}
-
-/// How far a node is that was told to leave.
-#[derive(Debug, PartialEq)]
-enum Departure {
-    Leaves,
-    /// It is down, and others wait for it.
-    Away,
-    /// It holds nothing any more.
-    Left,
-    /// Somebody has taken it back.
-    Stays,
-}
-
-/// What a node tells of one that leaves since a layout of a cluster. Who has not heard of that, or
-/// has lost its directory, knows nothing.
-fn departure((cluster, epoch): (&str, u64), now: &Status, name: &str) -> Departure {
-    if now.epoch < epoch || now.cluster != cluster {
-        return Departure::Leaves;
-    }
-    match now.members.iter().find(|member| member.name == name) {
-        None => Departure::Left,
-        Some(member) => match &*member.state {
-            "left" => Departure::Left,
-            "down" => Departure::Away,
-            "up" if member.weight > 0 => Departure::Stays,
-            _ => Departure::Leaves,
-        },
-    }
-}
-
-async fn until(
-    target: &Target,
-    is_so: impl Fn(&Status) -> bool,
-    complaint: &str,
-) -> Result<(), Failure> {
-    let begun = Instant::now();
-    while begun.elapsed() < ARRIVES_WITHIN {
-        if target.client.status().await.is_ok_and(|status| is_so(&status)) {
-            return Ok(());
-        }
-        tokio::time::sleep(INTERVAL).await;
-    }
-    Err(Failure::other(format!("{complaint} within {} s", ARRIVES_WITHIN.as_secs())))
-}
-
-/// Runs a command of the operator's.
-async fn call(command: &str, node: Option<&str>) -> Result<(), Failure> {
-    let mut shell = Command::new("sh");
-    shell.arg("-c").arg(command).stdin(std::process::Stdio::null());
-    if let Some(node) = node {
-        shell.env("KVORUM_NODE", node);
-    }
-    let ended = shell.status().await;
-    match ended {
-        Ok(ended) if ended.success() => Ok(()),
-        Ok(ended) => Err(Failure::other(format!("`{command}` has failed: {ended}"))),
-        Err(error) => Err(Failure::other(format!("cannot run `{command}`: {error}"))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_node_of_the_cluster_that_knows_the_change_is_believed_that_one_has_left() {
-        let member = |state: &str, weight| policy::member("n5", state, weight);
-        let status = |epoch, members| Status {
-            cluster: "c".into(),
-            epoch,
-            phase: "stable".into(),
-            partitions: 256,
-            members,
-            warnings: Vec::new(),
-            answered_by: "n1".into(),
-            version: "0.1.0".into(),
-            ready: true,
-            in_step: Vec::new(),
+impl Scaler<'_> {
+    async fn look(&mut self, status: &Status) -> Result<(), Failure> {
+        let to_stop = match self.departures.observe(self.began.elapsed(), status) {
+            Ok(names) => names,
+            Err(why) => return self.log.event(Action::Wait, None, &why),
         };
-        let told = |now: Status| departure(("c", 8), &now, "n5");
-        assert_eq!(told(status(0, vec![])), Departure::Leaves, "it has lost its directory");
-        assert_eq!(told(status(7, vec![member("up", 1)])), Departure::Leaves, "it does not know");
-        assert_eq!(told(status(8, vec![member("leaving", 0)])), Departure::Leaves);
-        assert_eq!(told(status(8, vec![member("down", 0)])), Departure::Away);
-        assert_eq!(told(status(9, vec![member("up", 1)])), Departure::Stays);
-        assert_eq!(told(status(9, vec![member("left", 0)])), Departure::Left);
-        assert_eq!(told(status(9, vec![])), Departure::Left);
+        if to_stop.is_empty() {
+            return self.scale(status).await;
+        }
+        for name in &to_stop {
+            self.log.event(Action::Remove, Some(name), "it is decommissioned and holds no data")?;
+            if let Some((_, remove)) = self.commands {
+                self.call(remove, Some(name)).await?;
+            }
+        }
+        self.watch.has_changed(self.began.elapsed());
+        Ok(())
+    }
+
+    async fn scale(&mut self, status: &Status) -> Result<(), Failure> {
+        let leaves = status.members.iter().any(|member| member.state == "leaving");
+        let is_moving = status.phase == "moving" || leaves;
+        let stalls = if is_moving { self.stalls().await } else { None };
+        let obstacles = stalls.clone().or_else(|| dead_nodes(&status.members));
+        let explained = |why: String| match &obstacles {
+            Some(obstacles) => format!("{why}; {obstacles}"),
+            None => why,
+        };
+        match self.watch.judge(&self.policy, self.began.elapsed(), &status.members, is_moving) {
+            Decision::Wait(why) => {
+                let why = stalls.unwrap_or_else(|| explained(why));
+                return self.log.event(Action::Wait, None, &why);
+            }
+            Decision::Add(why) => {
+                self.log.event(Action::Add, None, &explained(why))?;
+                let is_started = match self.commands {
+                    Some((add, _)) => self.call(add, None).await?,
+                    None => false,
+                };
+                if !is_started {
+                    self.watch.has_not_started();
+                }
+            }
+            Decision::Remove { name, why } => {
+                self.log.event(Action::Decommission, Some(&name), &why)?;
+                if self.commands.is_some() {
+                    self.decommission(status, &name).await?;
+                }
+            }
+        }
+        self.watch.has_changed(self.began.elapsed());
+        Ok(())
+    }
+
+    /// Why rebalancing is stuck; none if it is not, or if the node does not say.
+    async fn stalls(&self) -> Option<String> {
+        let problems = self.target.client.health().await.ok()??.problems;
+        let stalls = problems.into_iter().filter(Problem::blocks_rebalancing);
+        stalls.map(|stall| stall.message).reduce(|all, next| format!("{all}; {next}"))
+    }
+
+    async fn decommission(&mut self, status: &Status, name: &str) -> Result<(), Failure> {
+        let member = status.members.iter().find(|it| it.name == name && policy::is_serving(it));
+        let id = &member.expect("the policy chooses a serving member").id;
+        self.departures.request(id, self.began.elapsed());
+        let leave = NodeChange::Leave { names: vec![name.to_owned()], force: false };
+        match self.target.client.change_nodes(leave).await {
+            Ok(layout) => {
+                self.departures.confirm(id, layout.epoch);
+                Ok(())
+            }
+            Err(error) => {
+                self.log.failure(Some(name), Failure::of(&format!("decommission {name}"), &error))
+            }
+        }
+    }
+
+    /// Runs one of the operator's commands, and returns whether it succeeded.
+    async fn call(&mut self, command: &str, node: Option<&str>) -> Result<bool, Failure> {
+        let mut shell = Command::new("sh");
+        shell.arg("-c").arg(command).stdin(Stdio::null());
+        if self.target.wants_json() {
+            shell.stdout(std::io::stderr());
+        }
+        if let Some(node) = node {
+            shell.env("KVORUM_NODE", node);
+        }
+        let mut running = std::pin::pin!(shell.status());
+        let ended = match tokio::time::timeout(SLOW_COMMAND, &mut running).await {
+            Ok(ended) => ended,
+            Err(_) => {
+                let why = format!("`{command}` is still running; nothing is decided until it ends");
+                self.log.event(Action::Wait, node, &why)?;
+                running.await
+            }
+        };
+        let error = match ended {
+            Ok(ended) if ended.success() => return Ok(true),
+            Ok(ended) => format!("`{command}` has failed: {ended}"),
+            Err(error) => format!("cannot run `{command}`: {error}"),
+        };
+        let remedy = node.map(|node| format!("; it is not retried, so stop {node} yourself"));
+        self.log.event(Action::Error, node, &(error + &remedy.unwrap_or_default()))?;
+        Ok(false)
     }
 }

@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use kvorum_client::Member;
 
+/// How long a node that was started may take to appear before another one is started.
+const ARRIVES_WITHIN: Duration = Duration::from_secs(300);
+
 /// What the operator wants.
 #[derive(Debug, Clone)]
 pub(super) struct Policy {
@@ -42,6 +45,8 @@ pub(super) struct Watch {
     /// How many nodes were up, and how many were started since that rose because they are too few.
     up: usize,
     started: usize,
+    /// While a node that was started has not appeared: how many nodes ran before.
+    awaited_after: Option<usize>,
 }
 
 impl Watch {
@@ -53,8 +58,13 @@ impl Watch {
         members: &[Member],
         is_moving: bool,
     ) -> Decision {
-        let serving = |member: &&Member| matches!(&*member.state, "up" | "joining");
-        let nodes: Vec<&Member> = members.iter().filter(serving).collect();
+        let nodes: Vec<&Member> = members.iter().filter(|member| is_serving(member)).collect();
+        // Nodes without data relieve no other node, but count towards --max.
+        let is_running = |it: &&Member| it.weight > 0 && matches!(&*it.state, "up" | "joining");
+        let running = members.iter().filter(is_running).count();
+        self.awaited_after.take_if(|before| running > *before);
+        let is_awaited = self.awaited_after.is_some()
+            && self.changed.is_some_and(|at| now < at + ARRIVES_WITHIN);
         let why_busy = nodes.iter().find_map(|node| policy.why_busy(node));
         let why_needed = nodes.iter().find_map(|node| policy.why_needed(node, nodes.len()));
         set(&mut self.busy_since, why_busy.is_some(), now);
@@ -88,6 +98,12 @@ impl Watch {
             {
                 Decision::Wait(format!("{short}, and those that were started have not come"))
             }
+            _ if is_short && running >= policy.max => Decision::Wait(format!(
+                "{short}, but as many run as --max allows; `kvctl status` shows which hold no data"
+            )),
+            _ if is_awaited && rests.is_zero() => {
+                Decision::Wait("the node that was started has not appeared yet".to_owned())
+            }
             // One may just be starting again. And what moves may wait for one that is gone.
             _ if is_short && rest(self.changed).is_zero() && lasts(self.short_since) => {
                 Decision::Add(short)
@@ -101,7 +117,7 @@ impl Watch {
             Some(why) if !lasts(self.busy_since) => {
                 Decision::Wait(format!("{why}, not for long yet"))
             }
-            Some(why) if nodes.len() >= policy.max => {
+            Some(why) if running >= policy.max => {
                 Decision::Wait(format!("{why}, and there are as many nodes as --max allows"))
             }
             Some(why) => Decision::Add(why),
@@ -123,7 +139,7 @@ impl Watch {
             }
             None => {
                 // Who came last goes first.
-                let last = nodes.iter().max_by_key(|node| (node.name.len(), &node.name));
+                let last = nodes.iter().max_by_key(|node| rank(node));
                 let name = last.map(|node| node.name.clone()).unwrap_or_default();
                 let why = format!("{} nodes could do what {} do", nodes.len() - 1, nodes.len());
                 Decision::Remove { name, why }
@@ -131,7 +147,9 @@ impl Watch {
         };
         if !matches!(decision, Decision::Wait(_)) {
             let started = self.started + usize::from(is_short);
-            *self = Self { changed: Some(now), up: self.up, started, ..Self::default() };
+            let awaited_after = matches!(decision, Decision::Add(_)).then_some(running);
+            let changed = Some(now);
+            *self = Self { changed, up: self.up, started, awaited_after, ..Self::default() };
         }
         decision
     }
@@ -139,12 +157,35 @@ impl Watch {
     /// The node that was to be started was not.
     pub(super) fn has_not_started(&mut self) {
         self.started = self.started.saturating_sub(1);
+        self.awaited_after = None;
     }
 
     /// What was decided last is carried out, or has failed.
     pub(super) fn has_changed(&mut self, now: Duration) {
         self.changed = Some(now);
     }
+}
+
+/// Whether a member is up and holds data, or is about to.
+pub(super) fn is_serving(member: &Member) -> bool {
+    member.state == "joining" || member.state == "up" && member.partitions > 0
+}
+
+/// The node with the highest rank is decommissioned first: n10 before n9.
+pub(super) fn rank(member: &Member) -> (usize, &str) {
+    (member.name.len(), &member.name)
+}
+
+/// Names the members that are down, with the remedy. No data moves to or from them.
+pub(super) fn dead_nodes(members: &[Member]) -> Option<String> {
+    let dead = members.iter().filter(|it| matches!(&*it.state, "down" | "unreachable"));
+    let describe = |Member { name, state, .. }: &Member| {
+        format!(
+            "{name} is {state}: start it, or run `kvctl node remove --lost {name}` if it is \
+             permanently lost"
+        )
+    };
+    dead.map(describe).reduce(|all, next| format!("{all}; {next}"))
 }
 
 fn set(since: &mut Option<Duration>, is_so: bool, now: Duration) {
@@ -256,6 +297,30 @@ mod tests {
         assert!(matches!(at(&mut watch, 120, &nodes(3, 1500)), Decision::Add(_)));
         waits(&at(&mut watch, 200, &nodes(4, 1500)), "220 s left");
         waits(&at(&mut watch, 600, &nodes(4, 1500)), "as many nodes as --max");
+    }
+
+    #[test]
+    fn no_second_node_is_started_while_the_first_may_still_appear() {
+        let (mut watch, policy) = (Watch::default(), Policy { pause: Duration::ZERO, ..POLICY });
+        let mut at = |at| watch.judge(&policy, Duration::from_secs(at), &nodes(2, 1500), false);
+        at(0);
+        assert!(matches!(at(60), Decision::Add(_)));
+        waits(&at(70), "has not appeared");
+        waits(&at(350), "has not appeared");
+        assert!(matches!(at(360), Decision::Add(_)));
+    }
+
+    #[test]
+    fn a_node_without_data_is_never_decommissioned_and_counts_towards_the_maximum() {
+        let after_a_minute = |operations| {
+            let mut members = nodes(4, operations);
+            members[3].partitions = 0;
+            let mut watch = Watch::default();
+            at(&mut watch, 0, &members);
+            at(&mut watch, 60, &members)
+        };
+        assert!(matches!(after_a_minute(1), Decision::Remove { name, .. } if name == "n3"));
+        waits(&after_a_minute(1500), "as many nodes as --max");
     }
 
     #[test]
