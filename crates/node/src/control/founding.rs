@@ -267,7 +267,6 @@ impl Control {
     }
 
     /// Why this node has no cluster yet.
-    #[expect(dead_code, reason = "the readiness check does not call it yet")]
     pub(super) fn why_no_cluster(&self) -> String {
         const WAITS: &str = "this node has not yet learned of a cluster from its seeds";
         let missing: Vec<&str> = self.founding.missing().map(|seed| &**seed).collect();

@@ -166,17 +166,7 @@ impl Control {
                      and start it again"
                 )
             }
-            None if self.cluster.is_none() => {
-                let missing: Vec<&str> = self.founding.missing().map(|seed| &**seed).collect();
-                match missing[..] {
-                    [] => "this node has not yet learned of a cluster from its seeds".to_owned(),
-                    _ => format!(
-                        "this node has not yet learned of a cluster from its seeds; to found one, \
-                         all of them must answer, and {} did not",
-                        missing.join(", ")
-                    ),
-                }
-            }
+            None if self.cluster.is_none() => self.why_no_cluster(),
             None if self.layout().is_none()
                 && let Some((why, remedy)) =
                     self.held().and_then(|held| self.why_undecidable_by(held)) =>
