@@ -215,7 +215,7 @@ mod long {
     use super::*;
 
     /// A version of the program that speaks one protocol more.
-    const NEXT: &str = "7-8";
+    const NEXT: &str = "7-9";
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
@@ -240,12 +240,12 @@ mod long {
         };
         exchange(&mut cluster, "n1", Some(NEXT));
         exchange(&mut cluster, "n2", Some(NEXT));
-        assert_eq!(protocol(&cluster), 7, "n3 does not speak the next one");
+        assert_eq!(protocol(&cluster), 8, "n3 does not speak the next one");
         exchange(&mut cluster, "n2", None);
         for name in ["n2", "n3"] {
             exchange(&mut cluster, name, Some(NEXT));
         }
-        wait_for("the next one is in use", || (protocol(&cluster) == 8).then_some(()));
+        wait_for("the next one is in use", || (protocol(&cluster) == 9).then_some(()));
         assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());
         // An older version is told why nobody listens to it.
         let node = cluster.node_mut("n1");

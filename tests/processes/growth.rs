@@ -95,7 +95,7 @@ fn a_new_node_takes_its_share_and_one_that_leaves_hands_it_on() {
     for (replication, warning) in
         [("1", "a lost disk loses data"), ("dc1=3,rome=1", "data centre rome is to have replicas")]
     {
-        let plan = cluster.run("n1", &["layout", "plan", "replicate", replication]);
+        let plan = cluster.run("n1", &["layout", "plan", "replicate", replication, "--force"]);
         assert!(plan.contains(warning), "{plan}");
     }
     assert!(leave.contains("192 replicas to move") && leave.contains("from n2 to"), "{leave}");

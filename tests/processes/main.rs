@@ -40,6 +40,7 @@ mod metrics;
 mod mistakes;
 mod overload;
 mod pausing;
+mod placement;
 mod protocols;
 mod python;
 mod readme;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use kvorum_cli::{Exit, Failure, ProgressLine};
-use kvorum_client::{Layout, LayoutNode, NodeChange, Problem, RepairOptions};
+use kvorum_client::{Error, Layout, LayoutNode, NodeChange, NodeChangeOptions, Problem};
 use serde::Serialize;
 
 use crate::KVCTL;
@@ -21,6 +21,8 @@ use estimate::Estimate;
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How wide a sentence is shown.
 const WIDTH: usize = 80;
+/// What `layout replicate` does, for error messages.
+const REPLICATE: &str = "change the replication";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LayoutCommand {
@@ -38,7 +40,9 @@ pub(crate) enum LayoutCommand {
     #[command(after_help = "Examples:
   kvctl layout plan add n4
   kvctl layout plan remove --lost n3
-  kvctl layout plan replicate 5")]
+  kvctl layout plan replicate 5
+
+If the change would be refused, so is the plan, with the same exit code.")]
     Plan {
         #[command(subcommand)]
         change: Planned,
@@ -48,8 +52,8 @@ pub(crate) enum LayoutCommand {
   kvctl layout rate 16MiB
   kvctl layout rate auto                       as much as requests leave room for
 
-It holds for the nodes that run now, until they are started again. Start a new
-one with --transfer-rate, or with --join manual and say this before `node add`.")]
+The rate is stored in the cluster, so it also applies to nodes that join later.
+A node started with --transfer-rate uses that until the next `layout rate`.")]
     Rate {
         /// What each node fetches in a second
         #[arg(value_name = "SIZE", value_parser = pace)]
@@ -58,11 +62,15 @@ one with --transfer-rate, or with --join manual and say this before `node add`."
     /// Change how many replicas there are
     #[command(after_help = "Examples:
   kvctl layout replicate 5
-  kvctl layout replicate dc1=3,dc2=2")]
+  kvctl layout replicate dc1=3,dc2=2
+  kvctl layout replicate 2 --force             fewer replicas need --force")]
     Replicate {
         /// For every data centre, or for each
         #[arg(value_name = "N|DC=N,...")]
         replication: String,
+        /// Even if this reduces the number or the spread of replicas
+        #[arg(long)]
+        force: bool,
         /// Wait until the data is where it is wanted
         #[arg(long)]
         wait: bool,
@@ -79,6 +87,9 @@ pub(crate) enum Planned {
         /// For every data centre, or for each
         #[arg(value_name = "N|DC=N,...")]
         replication: String,
+        /// Even if this reduces the number or the spread of replicas
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -136,48 +147,62 @@ pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), F
             }
             show(target, layout).await
         }
-        LayoutCommand::Plan { change } => {
-            let (deed, change) = match change {
-                Planned::Node(command) => (command.deed(), command.into()),
-                Planned::Replicate { replication } => {
-                    ("change the replication".to_owned(), NodeChange::Replicate(replication))
-                }
-            };
-            let planned = target.client.plan_nodes(change).await;
-            let failed = |error| Failure::of(&format!("plan to {deed}"), &error);
-            let planned = planned.map_err(failed)?;
-            let is_stuck = needs_a_down_node(&planned);
-            print_layout(target, planned, is_stuck).await
-        }
-        LayoutCommand::Rate { rate } => {
-            let transfer_bytes_per_second = Some(rate);
-            let options = RepairOptions { transfer_bytes_per_second, ..RepairOptions::default() };
-            let told = target.client.repair(options).await;
-            let told = told.map_err(|error| Failure::of("list the members", &error))?;
-            let silent = told.unanswered.iter().map(|member| member.name.as_str());
-            match silent.collect::<Vec<_>>().join(", ") {
-                names if names.is_empty() => Ok(()),
-                names => {
-                    let message = format!("{names} did not answer, and did not change the rate");
-                    Err(Failure::new(Exit::Unavailable, message))
-                }
-            }
-        }
-        LayoutCommand::Replicate { replication, wait } => {
-            let replicate = NodeChange::Replicate(replication);
-            change(target, replicate, "change the replication", wait).await
+        LayoutCommand::Plan { change } => plan(target, change).await,
+        LayoutCommand::Rate { rate } => set_rate(target, rate).await,
+        LayoutCommand::Replicate { replication, force, wait } => {
+            let options = NodeChangeOptions::new().force(force);
+            change(target, NodeChange::Replicate(replication), options, REPLICATE, wait).await
         }
     }
+}
+
+async fn plan(target: &Target, planned: Planned) -> Result<(), Failure> {
+    let (deed, options, change): (_, _, NodeChange) = match planned {
+        Planned::Node(command) => (command.deed(), command.options(), command.into()),
+        Planned::Replicate { replication, force } => {
+            let options = NodeChangeOptions::new().force(force);
+            (REPLICATE.to_owned(), options, NodeChange::Replicate(replication))
+        }
+    };
+    let verdict = target.client.plan_nodes_with(change.clone(), options).await;
+    // An operator who considers --force needs to see what it would do.
+    let layout = match &verdict {
+        Ok(layout) => Some(layout.clone()),
+        Err(Error::Invalid { .. }) if !target.wants_json() => {
+            target.client.plan_nodes_with(change, options.force(true)).await.ok()
+        }
+        Err(_) => None,
+    };
+    if let Some(layout) = layout {
+        let is_stuck = needs_a_down_node(&layout);
+        print_layout(target, layout, is_stuck).await?;
+    }
+    verdict.map(drop).map_err(|error| Failure::of(&deed, &error))
+}
+
+async fn set_rate(target: &Target, rate: u64) -> Result<(), Failure> {
+    let missed = target.client.set_transfer_rate(rate).await;
+    let missed = missed.map_err(|error| Failure::of("set the transfer rate", &error))?;
+    if !missed.is_empty() {
+        let names: Vec<&str> = missed.iter().map(|member| member.name.as_str()).collect();
+        let message = format!("{} did not answer, and did not change the rate", names.join(", "));
+        return Err(Failure::new(Exit::Unavailable, message));
+    }
+    if target.wants_json() {
+        print_json(&serde_json::json!({ "bytes_per_second": rate }))?;
+    }
+    Ok(())
 }
 
 /// Changes who holds the data, and waits until it is where it is wanted, if asked to.
 pub(crate) async fn change(
     target: &Target,
     change: NodeChange,
+    options: NodeChangeOptions,
     deed: &str,
     waits: bool,
 ) -> Result<(), Failure> {
-    let changed = target.client.change_nodes(change).await;
+    let changed = target.client.change_nodes_with(change, options).await;
     let mut layout = changed.map_err(|error| Failure::of(deed, &error))?;
     if waits {
         layout = wait(target, layout).await?;

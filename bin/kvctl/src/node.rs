@@ -2,7 +2,7 @@
 
 use clap::{ArgGroup, Subcommand};
 use kvorum_cli::Failure;
-use kvorum_client::NodeChange;
+use kvorum_client::{NodeChange, NodeChangeOptions};
 
 use crate::layout;
 use crate::output::quoted;
@@ -15,8 +15,9 @@ pub(crate) enum NodeCommand {
   kvctl node add n4
   kvctl node add n4 --weight 2 --wait
 
-A node takes its share by itself when it is started, unless that was with
-`--join manual`. So this is for those, and for one that was told to leave.")]
+A new node joins automatically. Use this for a node that was started with
+`--join manual`, is decommissioned, or was removed and has come back; that one
+gets its old partitions again, so the writes that only it had are recovered.")]
     Add {
         /// Its name
         name: String,
@@ -31,14 +32,18 @@ A node takes its share by itself when it is started, unless that was with
   kvctl node leave n4 n5 n6                    at once, so that less has to move
 
 It goes on serving until others have its data; then `kvctl status` shows it as
-left, and it can be stopped. `kvctl node add` takes it back at any time.")]
+left, and it can be stopped. If it is started again, it rejoins, unless it left
+with --keep-out. `kvctl node add` takes it back at any time.")]
     Leave {
         /// Their names
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
-        /// Even if too few nodes are left for all replicas
+        /// Even if this reduces the number or the spread of replicas
         #[arg(long)]
         force: bool,
+        /// Do not rejoin after a restart, until `kvctl node add`
+        #[arg(long)]
+        keep_out: bool,
     },
     /// Give up a node that is lost for good
     #[command(after_help = "Examples:
@@ -47,7 +52,8 @@ left, and it can be stopped. `kvctl node add` takes it back at any time.")]
 Others take its places, from the replicas that are left. Only for a node that
 will never come back with its data: what it alone had acknowledged is lost. If
 its machine is replaced, start the new one under the same name, or see `kvctl
-node replace`.
+node replace`. If it comes back after all, it stays out and keeps its data until
+`kvctl node add`.
 
 Make sure that it is stopped. One that is only cut off does not hear of this, and
 answers reads that need no other replica with old values.")]
@@ -74,6 +80,9 @@ that it is stopped, and not only cut off.")]
         old: String,
         /// The name of the node that gets them
         new: String,
+        /// Even if this reduces the number or the spread of replicas
+        #[arg(long)]
+        force: bool,
     },
     /// Change how much a node takes, or where it stands
     #[command(after_help = "Examples:
@@ -93,16 +102,28 @@ that it is stopped, and not only cut off.")]
         /// Its rack
         #[arg(long, group = "what")]
         rack: Option<String>,
+        /// Even if this reduces the number or the spread of replicas
+        #[arg(long)]
+        force: bool,
     },
 }
 
 impl NodeCommand {
+    pub(crate) fn options(&self) -> NodeChangeOptions {
+        let options = NodeChangeOptions::new();
+        match *self {
+            Self::Add { .. } | Self::Remove { .. } => options,
+            Self::Leave { force, keep_out, .. } => options.force(force).keep_out(keep_out),
+            Self::Replace { force, .. } | Self::Set { force, .. } => options.force(force),
+        }
+    }
+
     /// What it is called in a sentence.
     pub(crate) fn deed(&self) -> String {
         let of = |verb: &str, name: &String| format!("{verb} node {}", quoted(name.as_bytes()));
         match self {
             Self::Add { name, .. } => of("add", name),
-            Self::Leave { names, .. } => of("hand on what is held by", &names.join(", ")),
+            Self::Leave { names, .. } => of("decommission", &names.join(", ")),
             Self::Remove { name, .. } => of("remove", name),
             Self::Replace { old, .. } => of("replace", old),
             Self::Set { name, .. } => of("change", name),
@@ -114,15 +135,16 @@ impl From<NodeCommand> for NodeChange {
     fn from(command: NodeCommand) -> Self {
         match command {
             NodeCommand::Add { name, weight } => Self::Add { name, weight },
-            NodeCommand::Leave { names, force } => Self::Leave { names, force },
+            NodeCommand::Leave { names, force, .. } => Self::Leave { names, force },
             NodeCommand::Remove { name, force, .. } => Self::Remove { name, force },
-            NodeCommand::Replace { old, new } => Self::Replace { old, new },
-            NodeCommand::Set { name, weight, dc, rack } => Self::Set { name, weight, dc, rack },
+            NodeCommand::Replace { old, new, .. } => Self::Replace { old, new },
+            NodeCommand::Set { name, weight, dc, rack, .. } => Self::Set { name, weight, dc, rack },
         }
     }
 }
 
 pub(crate) async fn run(target: &Target, command: NodeCommand, waits: bool) -> Result<(), Failure> {
     let deed = command.deed();
-    layout::change(target, command.into(), &deed, waits).await
+    let options = command.options();
+    layout::change(target, command.into(), options, &deed, waits).await
 }

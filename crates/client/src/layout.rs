@@ -7,7 +7,10 @@ use kvorum_wire::v1::cluster_client::ClusterClient;
 
 use crate::change::change;
 use crate::channel::Channel;
-use crate::{Client, Error, admin};
+use crate::{Client, ClusterMember, ClusterState, Error, RepairOptions, Unanswered, admin};
+
+/// The peer protocol from which on nodes can be kept out, and the transfer rate is cluster state.
+const EXTENDED_LAYOUT_PROTOCOL: u32 = 8;
 
 /// Who holds the data, and what is on its way from one node to another.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,6 +113,33 @@ pub enum NodeChange {
     Replicate(String),
 }
 
+/// Options of a [`NodeChange`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct NodeChangeOptions {
+    force: bool,
+    keep_out: bool,
+}
+
+impl NodeChangeOptions {
+    /// Neither forced nor keeping nodes out.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Applies the change even if it reduces the number or the spread of replicas.
+    #[must_use]
+    pub fn force(self, force: bool) -> Self {
+        Self { force, ..self }
+    }
+
+    /// With [`NodeChange::Leave`]: the nodes do not rejoin after a restart until they are added.
+    #[must_use]
+    pub fn keep_out(self, keep_out: bool) -> Self {
+        Self { keep_out, ..self }
+    }
+}
+
 impl Client {
     /// Who holds the data, as one of the endpoints knows it.
     ///
@@ -124,35 +154,107 @@ impl Client {
     /// moves by itself, while requests go on. Several changes may be under way at once.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`].
+    /// As [`Client::create_keyspace`]; [`Error::Invalid`] if the change would reduce the number or
+    /// the spread of replicas. [`Client::change_nodes_with`] can force it.
     pub async fn change_nodes(&self, change: NodeChange) -> Result<Layout, Error> {
-        self.ask_for_nodes(change, false).await
+        self.change_nodes_with(change, NodeChangeOptions::new()).await
+    }
+
+    /// As [`Client::change_nodes`], with options.
+    ///
+    /// # Errors
+    /// As [`Client::change_nodes`].
+    pub async fn change_nodes_with(
+        &self,
+        change: NodeChange,
+        options: NodeChangeOptions,
+    ) -> Result<Layout, Error> {
+        self.ask_for_nodes(change, options, false).await
     }
 
     /// What would follow on such a change. Nothing is changed.
     ///
     /// # Errors
-    /// As [`Client::change_nodes`].
+    /// The same as for the change itself.
     pub async fn plan_nodes(&self, change: NodeChange) -> Result<Layout, Error> {
-        self.ask_for_nodes(change, true).await
+        self.plan_nodes_with(change, NodeChangeOptions::new()).await
     }
 
-    async fn ask_for_nodes(&self, wanted: NodeChange, plan: bool) -> Result<Layout, Error> {
-        let (core, wanted) = (self.core(), to_wire(wanted));
+    /// As [`Client::plan_nodes`], with options.
+    ///
+    /// # Errors
+    /// The same as for the change itself.
+    pub async fn plan_nodes_with(
+        &self,
+        change: NodeChange,
+        options: NodeChangeOptions,
+    ) -> Result<Layout, Error> {
+        self.ask_for_nodes(change, options, true).await
+    }
+
+    /// Limits the bytes that each node fetches per second while rebalancing; 0 uses the capacity
+    /// that requests leave. The rate is stored in the cluster state.
+    ///
+    /// Until a rolling upgrade from peer protocol 7 is complete, only the running nodes get the
+    /// rate. The members that did not get it are returned then.
+    ///
+    /// # Errors
+    /// As [`Client::create_keyspace`].
+    pub async fn set_transfer_rate(&self, bytes_per_second: u64) -> Result<Vec<Unanswered>, Error> {
+        if !has_extended_layout(&self.cluster_state().await?) {
+            let transfer_bytes_per_second = Some(bytes_per_second);
+            let options = RepairOptions { transfer_bytes_per_second, ..RepairOptions::default() };
+            return Ok(self.repair(options).await?.unanswered);
+        }
+        let change = Some(v1::change_nodes_request::Change::TransferRate(bytes_per_second));
+        self.change_layout(v1::ChangeNodesRequest { change, ..Default::default() }).await?;
+        Ok(Vec::new())
+    }
+
+    async fn ask_for_nodes(
+        &self,
+        change: NodeChange,
+        NodeChangeOptions { force, keep_out }: NodeChangeOptions,
+        plan: bool,
+    ) -> Result<Layout, Error> {
+        if keep_out {
+            // An old node would ignore the option.
+            let state = self.cluster_state().await?;
+            if !has_extended_layout(&state) {
+                let message = format!(
+                    "keeping nodes out needs peer protocol {EXTENDED_LAYOUT_PROTOCOL}: upgrade all \
+                     nodes first; `kvctl cluster show` lists their protocols"
+                );
+                return Err(Error::Invalid { endpoint: state.answered_by, message });
+            }
+        }
+        let change = Some(to_wire(change, keep_out));
+        self.change_layout(v1::ChangeNodesRequest { change, plan, force, timeout_ms: 0 }).await
+    }
+
+    async fn change_layout(&self, request: v1::ChangeNodesRequest) -> Result<Layout, Error> {
+        let core = self.core();
         let timeout: Duration = core.config.timeout;
         let call = async |mut node: ClusterClient<Channel>, timeout_ms| {
-            let change = Some(wanted.clone());
-            node.change_nodes(v1::ChangeNodesRequest { change, plan, timeout_ms }).await
+            node.change_nodes(v1::ChangeNodesRequest { timeout_ms, ..request.clone() }).await
         };
         change(&core.routes, timeout, ClusterClient::new, call).await.map(Layout::from)
     }
 }
 
-fn to_wire(change: NodeChange) -> v1::change_nodes_request::Change {
+/// Whether the cluster uses the protocol, or will for the next change because all members speak it.
+fn has_extended_layout(state: &ClusterState) -> bool {
+    let speaks_it = |member: &ClusterMember| member.protocol >= Some(EXTENDED_LAYOUT_PROTOCOL);
+    state.protocol >= EXTENDED_LAYOUT_PROTOCOL || state.members.iter().all(speaks_it)
+}
+
+fn to_wire(change: NodeChange, keep_out: bool) -> v1::change_nodes_request::Change {
     use v1::change_nodes_request::Change;
     match change {
         NodeChange::Add { name, weight } => Change::Add(v1::AddNode { name, weight }),
-        NodeChange::Leave { names, force } => Change::Leave(v1::LeaveNodes { names, force }),
+        NodeChange::Leave { names, force } => {
+            Change::Leave(v1::LeaveNodes { names, force, keep_out })
+        }
         NodeChange::Remove { name, force } => Change::Remove(v1::RemoveNode { name, force }),
         NodeChange::Replace { old, new } => Change::Replace(v1::ReplaceNode { old, new }),
         NodeChange::Set { name, weight, dc, rack } => {

@@ -49,7 +49,7 @@ pub use health::{Health, Problem};
 pub use hints::{HintQueue, Hints};
 pub use keyspace::{Keyspace, KeyspaceAlteration, Keyspaces, NewKeyspace};
 pub use kvorum_quorum::Level;
-pub use layout::{Layout, LayoutNode, NodeChange, ReplicaMove};
+pub use layout::{Layout, LayoutNode, NodeChange, NodeChangeOptions, ReplicaMove};
 pub use members::Unanswered;
 pub use options::{DeleteOptions, GetOptions, PutOptions, ScanOptions};
 pub use repair::{Agreement, NodeRepair, RepairOptions, Repairs};

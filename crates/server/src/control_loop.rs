@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use kvorum_gossip::State;
 use kvorum_node::control::{
-    ChangeError, ChangeOutcome, ClusterStatus, DoubtEnd, Figures, Health, MemberEvent, NodeChange,
-    Note, Problem, Status,
+    ChangeError, ChangeOutcome, ClusterStatus, DoubtEnd, Figures, Health, LayoutRequest,
+    MemberEvent, Note, Problem, Status,
 };
 use kvorum_node::{
     CatalogChange, Control, ControlEffect, ControlInput, HintQueue, Input, Layout, NodeId, Secret,
@@ -32,6 +32,7 @@ use crate::peer::seal::Seal;
 use crate::peer::traffic::Traffic;
 use crate::repair::Repairs;
 use crate::straying;
+use crate::transfer_rate::TransferLimit;
 use crate::verify::{Progress, Verifier};
 
 const STORE_SIZE_INTERVAL: Duration = Duration::from_secs(2);
@@ -73,9 +74,9 @@ pub(crate) enum ControlEvent {
         reply: oneshot::Sender<ChangeOutcome>,
     },
     /// An operator asks for a change of who holds data.
-    ChangeNodes { change: NodeChange, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
+    ChangeNodes { change: LayoutRequest, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
     /// An operator asks what would follow on that.
-    PlanNodes { change: NodeChange, reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>> },
+    PlanNodes { change: LayoutRequest, reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>> },
 }
 
 /// What the rest of the node may know of the control part at any time.
@@ -128,8 +129,9 @@ pub(crate) struct ControlLoop {
     pub(crate) judged_clock: Arc<JudgedClock>,
     /// How often operators had everything compared, and the bytes a second that they want.
     pub(crate) repair: (u64, Option<u64>),
-    /// The bytes a second that they want of partitions that come here.
-    pub(crate) transfer: Option<u64>,
+    pub(crate) transfer: TransferLimit,
+    /// The reason that was last logged for why this node does not join.
+    pub(crate) admission_logged: Option<String>,
     pub(crate) verifier: Verifier,
     pub(crate) load: LoadMeter,
     /// When it was last said that saving fails.
@@ -190,23 +192,21 @@ impl ControlLoop {
             }
             ControlEvent::ChangeNodes { change, timeout, reply } => {
                 let ticket = self.changes.begin(reply);
-                let input = ControlInput::ChangeNodes { ticket, change, timeout };
-                control.handle(self.clock.now(), input, effects);
+                control.change_layout(self.clock.now(), ticket, change, timeout, effects);
             }
             ControlEvent::PlanNodes { change, reply } => {
-                drop(reply.send(control.plan(&change)));
+                drop(reply.send(control.plan_layout(&change)));
             }
             ControlEvent::Repair { begin, bytes_per_second, transfer, reply } => {
                 self.change_repair(begin, bytes_per_second);
                 if let Some(rate) = transfer {
-                    self.transfer = Some(rate).filter(|rate| *rate > 0);
-                    let part = self.transfer.map(|rate| self.part(rate));
-                    self.post(|| Input::TransferRate(part));
+                    self.transfer.bytes_per_second = Some(rate).filter(|rate| *rate > 0);
+                    self.post_transfer_rate();
                 }
                 let (progress, agreements) = control.repairs();
                 let (run, bytes_per_second) = self.repair;
                 let bytes_per_second = bytes_per_second.unwrap_or(0);
-                let transfer = self.transfer.unwrap_or(0);
+                let transfer = self.transfer.bytes_per_second.unwrap_or(0);
                 let repairs = Repairs { progress, agreements, run, bytes_per_second, transfer };
                 drop(reply.send(repairs));
             }
@@ -267,6 +267,9 @@ impl ControlLoop {
                     straying::come_back(cluster, engine, saves, self.took_over.clone());
                 }
                 ControlEffect::Publish(view) => {
+                    if view.layout.as_ref().is_some_and(|layout| self.transfer.follow(layout)) {
+                        self.post_transfer_rate();
+                    }
                     self.post(|| Input::View(Arc::clone(&view)));
                     self.dropped_data.look(&view.catalog);
                     self.judged_clock.judge(view.fitness());
@@ -301,6 +304,11 @@ impl ControlLoop {
         if begin {
             self.post(|| Input::Repair { run });
         }
+    }
+
+    fn post_transfer_rate(&self) {
+        let part = self.transfer.bytes_per_second.map(|rate| self.part(rate));
+        self.post(|| Input::TransferRate(part));
     }
 
     /// The part of one shard.
@@ -367,7 +375,12 @@ impl ControlLoop {
         });
     }
 
-    fn tell(&self, control: &Control) {
+    fn tell(&mut self, control: &Control) {
+        let not_admitted = control.not_admitted_because();
+        if not_admitted != self.admission_logged {
+            not_admitted.iter().for_each(|why| tracing::warn!("{why}"));
+            self.admission_logged = not_admitted;
+        }
         self.snapshot.send_if_modified(|snapshot| {
             let (serving, ready) = (control.is_serving(), control.is_ready());
             let why = control.not_ready_because();

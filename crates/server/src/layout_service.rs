@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kvorum_gossip::State;
-use kvorum_node::control::{MemberStatus, NodeChange, Status as NodeStatus};
+use kvorum_node::control::{LayoutRequest, MemberStatus, NodeChange, Status as NodeStatus};
 use kvorum_node::{Layout, NodeId};
 use kvorum_ring::Replication;
 use kvorum_wire::v1;
@@ -26,7 +26,8 @@ impl AdminService {
         &self,
         request: v1::ChangeNodesRequest,
     ) -> Result<v1::ShowLayoutResponse, Status> {
-        let change = change_from_wire(request.change)?;
+        let change = request_from_wire(request.change)?;
+        let change = if request.force { change.forced() } else { change };
         if request.plan {
             let plan = |reply| ControlEvent::PlanNodes { change, reply };
             let planned = self.ask(plan).await?.map_err(refused)?;
@@ -103,6 +104,7 @@ fn warnings(layout: &Layout) -> Vec<String> {
         ));
     }
     warnings.extend(shortfalls(layout));
+    warnings.extend(layout.rack_warnings());
     warnings
 }
 
@@ -142,35 +144,41 @@ fn place(name: String) -> Result<Arc<str>, Status> {
     if is_name(&name) {
         return Ok(name.into());
     }
-    Err(invalid(&format!("`{name}` names no place: leave out blanks, `,` and `=`")))
+    Err(invalid(&format!("`{name}` is not a valid data centre or rack: omit spaces, `,` and `=`")))
 }
 
-fn change_from_wire(
+fn request_from_wire(
     change: Option<v1::change_nodes_request::Change>,
-) -> Result<NodeChange, Status> {
+) -> Result<LayoutRequest, Status> {
     use v1::change_nodes_request::Change;
-    Ok(match change.ok_or_else(|| invalid("there is nothing to change"))? {
-        Change::Add(v1::AddNode { name, weight }) => NodeChange::Add { name: name.into(), weight },
-        Change::Leave(v1::LeaveNodes { names, force }) => NodeChange::Leave {
-            names: names.into_iter().map(Into::into).collect(),
-            is_forced: force,
-        },
-        Change::Remove(v1::RemoveNode { name, force }) => {
-            NodeChange::Remove { name: name.into(), is_forced: force }
-        }
-        Change::Replace(v1::ReplaceNode { old, new }) => {
-            NodeChange::Replace { old: old.into(), new: new.into() }
-        }
-        Change::Set(v1::SetNode { name, weight, dc, rack }) => NodeChange::Set {
-            name: name.into(),
-            weight,
-            dc: dc.map(place).transpose()?,
-            rack: rack.map(place).transpose()?,
-        },
-        Change::Replication(text) => {
-            let replication = text.parse();
-            let refuse = |error: kvorum_ring::Error| invalid(&error.to_string());
-            NodeChange::Replicate(replication.map_err(refuse)?)
-        }
-    })
+    let keep_out = matches!(change, Some(Change::Leave(v1::LeaveNodes { keep_out: true, .. })));
+    let request =
+        LayoutRequest::from(match change.ok_or_else(|| invalid("there is nothing to change"))? {
+            Change::TransferRate(rate) => return Ok(LayoutRequest::transfer_rate(rate)),
+            Change::Add(v1::AddNode { name, weight }) => {
+                NodeChange::Add { name: name.into(), weight }
+            }
+            Change::Leave(v1::LeaveNodes { names, force, .. }) => NodeChange::Leave {
+                names: names.into_iter().map(Into::into).collect(),
+                is_forced: force,
+            },
+            Change::Remove(v1::RemoveNode { name, force }) => {
+                NodeChange::Remove { name: name.into(), is_forced: force }
+            }
+            Change::Replace(v1::ReplaceNode { old, new }) => {
+                NodeChange::Replace { old: old.into(), new: new.into() }
+            }
+            Change::Set(v1::SetNode { name, weight, dc, rack }) => NodeChange::Set {
+                name: name.into(),
+                weight,
+                dc: dc.map(place).transpose()?,
+                rack: rack.map(place).transpose()?,
+            },
+            Change::Replication(text) => {
+                let replication = text.parse();
+                let refuse = |error: kvorum_ring::Error| invalid(&error.to_string());
+                NodeChange::Replicate(replication.map_err(refuse)?)
+            }
+        });
+    Ok(if keep_out { request.keeping_out() } else { request })
 }

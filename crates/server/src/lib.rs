@@ -56,6 +56,7 @@ mod store;
 mod store_failure;
 mod straying;
 mod trace;
+mod transfer_rate;
 mod transit;
 mod verify;
 mod watch_status;

@@ -42,6 +42,7 @@ use crate::shard_loop::Shared;
 use crate::shard_thread::{Services, ShardThread};
 use crate::store::Store;
 use crate::store_failure::{Pauses, StoreFailure};
+use crate::transfer_rate::TransferLimit;
 use crate::verify::Verifier;
 use crate::wrong_port::WrongPort;
 
@@ -149,7 +150,8 @@ impl Running {
             dropped_data: DroppedData::new(Arc::clone(&store.engine)),
             judged_clock: Arc::clone(&store.judged_clock),
             repair: (0, tuning.repair_rate),
-            transfer: tuning.transfer_rate,
+            transfer: TransferLimit::new(tuning.transfer_rate),
+            admission_logged: None,
             verifier: Verifier::new(Arc::clone(&store.engine), Arc::clone(&store.damages)),
             load: LoadMeter::new(Arc::clone(&room), config.memory, Arc::clone(&answers)),
             save_failure_told: None,

@@ -41,7 +41,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
 
 /// The versions of the peer protocol that are known here. A cluster uses the newest that all its
 /// members know.
-pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=7;
+pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=8;
 
 #[cfg(test)]
 mod tests {

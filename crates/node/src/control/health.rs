@@ -60,6 +60,8 @@ pub enum ProblemKind {
     UnderReplicated,
     /// A member has a weight, but its data centre gets no replicas.
     UnusedNode,
+    /// A node waits to join, because the cluster does not have its data centre.
+    NotAdmitted,
     /// Rebalancing makes no progress.
     RebalanceStuck,
 }
@@ -78,6 +80,7 @@ impl ProblemKind {
             Self::NotReady => "not_ready",
             Self::UnderReplicated => "under_replicated",
             Self::UnusedNode => "unused_node",
+            Self::NotAdmitted => "not_admitted",
             Self::RebalanceStuck => "rebalance_stuck",
         }
     }
@@ -101,6 +104,7 @@ impl Control {
             problems.extend(lost_replicas(layout));
             problems.extend(missing_replicas(layout));
             problems.extend(unused_nodes(layout));
+            problems.extend(self.waiting_nodes());
         } else {
             let message = "there is no layout yet".to_owned();
             problems.push(Problem::new(ProblemKind::NotReady, None, message));
@@ -117,6 +121,14 @@ impl Control {
             partitions: status.partitions,
             moves: self.layout().map_or(0, |layout| layout.moves().count()),
         }
+    }
+
+    fn waiting_nodes(&self) -> impl Iterator<Item = Problem> {
+        let live = self.members().filter(|(member, _)| member.state().is_live());
+        live.filter_map(|(member, meta)| {
+            let why = self.why_centre_is_unknown(*member.id(), meta)?;
+            Some(Problem::new(ProblemKind::NotAdmitted, Some(&meta.name), why))
+        })
     }
 
     pub(super) fn duplicate_names(&self) -> Vec<Problem> {

@@ -280,7 +280,7 @@ impl Control {
         )))
     }
 
-    fn is_there(&self, node: NodeId) -> bool {
+    pub(super) fn is_there(&self, node: NodeId) -> bool {
         self.gossip.member(&node).is_some_and(|member| member.state().is_live())
     }
 

@@ -401,9 +401,15 @@ impl Control {
                          {factor}: there are too few nodes, or data is still on its way"
                     ));
                 }
-                let idle = members.iter().filter(|it| it.partitions == 0 && it.weight > 0);
-                for member in idle.filter(|member| !has_twin(member)) {
-                    if matches!(member.state, MemberState::Detected(gossip::State::Up)) {
+                warnings.extend(layout.rack_warnings());
+                let idle = members.iter().filter(|it| it.partitions == 0 && !has_twin(it));
+                for member in idle {
+                    let meta = self.meta_of(&member.id).filter(|_| self.is_there(member.id));
+                    if let Some(why) = meta.and_then(|it| self.why_not_admitted(member.id, it)) {
+                        warnings.push(why);
+                    } else if member.weight > 0
+                        && matches!(member.state, MemberState::Detected(gossip::State::Up))
+                    {
                         let (name, dc) = (&member.name, &member.dc);
                         let remedy = match factor_of(dc) {
                             0 => format!(
