@@ -68,7 +68,10 @@ impl Control {
             return;
         }
         let Some(namesake) = self.namesake() else { return self.warn_of_rival(now.elapsed, out) };
-        if self.namesakes.seen_alive.contains(&namesake) {
+        // A removed node holds data of its own, and its name has been given to its successor.
+        let mut exclusions = self.layout().into_iter().flat_map(|layout| layout.exclusions());
+        let was_removed = exclusions.any(|exclusion| exclusion.node == self.me);
+        if was_removed || self.namesakes.seen_alive.contains(&namesake) {
             return self.warn_of_name(namesake, now.elapsed, out);
         }
         let boot = match self.gossip.member(&namesake) {

@@ -51,7 +51,7 @@ impl World {
         let random = &mut self.env.disk_random;
         let name: Arc<str> = format!("n{}", random.index(self.hosts.len())).into();
         match random.below(4) {
-            0 => NodeChange::Set { name, weight: None, dc: Some("dc9".into()), rack: None },
+            0 => NodeChange::Set { name, weight: None, dc: Some("dc8".into()), rack: None },
             1 => NodeChange::Set { name, weight: None, dc: None, rack: Some("rack9".into()) },
             2 => NodeChange::Replicate(self.config.by_centre(self.config.replication.max(2) - 1)),
             _ => {

@@ -140,6 +140,24 @@ fn a_removed_node_stays_out_and_gets_its_old_partitions_when_it_is_added() {
 }
 
 #[test]
+fn a_removed_node_does_not_take_over_from_a_successor_with_its_name() {
+    let mut bench = four_nodes();
+    let stopped = bench.kill(4);
+    bench.run(seconds(20));
+    assert!(ask(&mut bench, 1, NodeChange::Remove { name: "n4".into(), is_forced: false }).is_ok());
+    rebalance(&mut bench, &[1, 2, 3]);
+    let config = joiner(5, "dc");
+    let meta = MemberMeta { name: "n4".into(), ..config.meta.clone() };
+    bench.start(ControlConfig { meta, ..config });
+    bench.run(seconds(10));
+    assert!(target_share(&mut bench, 5) > 0);
+    bench.kill(5);
+    bench.run(seconds(20));
+    start_again(&mut bench, 4, &stopped);
+    assert_eq!(bench.at(4).taken_over, None);
+}
+
+#[test]
 fn the_transfer_rate_is_part_of_the_cluster_state_and_outlasts_other_changes() {
     let mut bench = upgraded();
     assert!(request(&mut bench, 1, LayoutRequest::transfer_rate(4096)).is_ok());
