@@ -117,6 +117,28 @@ mod long {
     use std::time::{Duration, Instant};
 
     use super::*;
+    use crate::harness::Network;
+
+    /// Gossip goes around the broken link, so no node is down.
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn a_move_over_a_broken_link_is_reported_as_stuck() {
+        let network = Network::new();
+        // Each further partition adds a timeout, after which n4 progresses with another source.
+        let mut cluster = Cluster::behind(&network, 3, &["--partitions", "2"]);
+        cluster.join(&["--join", "manual"]);
+        cluster.wait_until_up(4);
+        network.cut(&["n4"], &["n2"]);
+        cluster.run("n1", &["node", "add", "n4"]);
+        wait_for("status reports the stall", || {
+            let warnings = json(&cluster, &["status"])["warnings"].to_string();
+            warnings.contains("n4 has made no progress").then_some(())
+        });
+        assert_eq!(problem(&cluster, "rebalance_stuck")["node"], "n4");
+        network.heal();
+        cluster.run("n1", &["layout", "show", "--watch"]);
+        wait_until_healthy(&cluster);
+    }
 
     /// At this rate, the pause after one page is longer than the stall timeout of 30 s.
     #[test]
