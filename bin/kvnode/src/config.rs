@@ -5,7 +5,7 @@ use std::io::Write;
 use kvorum_cli::one_line;
 
 use crate::args::LayerArgs;
-use crate::layers::{Settings, Source, Value};
+use crate::layers::{Settings, Source, Value, unknown};
 use crate::settings::{SETTINGS, Setting};
 use crate::{Failure, effective};
 
@@ -16,6 +16,7 @@ const HEAD: &str = "\
 ";
 
 pub(crate) fn config(args: &LayerArgs) -> Result<(), Failure> {
+    unknown::print_warnings();
     let settings = Settings::gather(args, |name| std::env::var_os(name)).map_err(Failure::usage)?;
     let settings = settings.seen_by_seeds();
     effective::log(&settings).map_err(Failure::usage)?;

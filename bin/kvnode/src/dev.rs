@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use crate::args::DevArgs;
 use crate::called::{called, quoted};
-use crate::layers::{Settings, Source};
+use crate::layers::{Settings, Source, unknown};
 use crate::settings::{SETTINGS, Setting, size};
 use crate::{Failure, effective};
 
@@ -45,6 +45,7 @@ struct Node {
 }
 
 pub(crate) fn dev(args: &DevArgs) -> Result<(), Failure> {
+    unknown::print_warnings();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     if args.add {
         return Ok(runtime.block_on(added::add(args))?);
@@ -190,6 +191,7 @@ fn plan(args: &DevArgs) -> Result<Vec<Node>> {
     // All have the same: new ones found the cluster together, or join the one that there is.
     let seeds: Vec<&str> = addresses.iter().map(|[_, peer, _]| peer.as_str()).collect();
     let seeds = seeds.join(",");
+    let is_new = added::known(&args.dir) == 0;
     let mut nodes = Vec::new();
     for (name, [client, peer, http]) in names.iter().zip(&addresses) {
         let data_dir = dir.join(name);
@@ -209,7 +211,10 @@ fn plan(args: &DevArgs) -> Result<Vec<Node>> {
             chosen.set(key, value, Source::Default);
         }
         let mut fallback = Settings::default();
-        fallback.set("initial-nodes", count.to_string(), Source::Default);
+        // A cluster that has grown since its bootstrap would warn about the new count.
+        if is_new {
+            fallback.set("initial-nodes", count.to_string(), Source::Default);
+        }
         // They share one machine, and what one node would take of it.
         let memory = (default_memory() / u64::from(count)).max(MIN_MEMORY);
         fallback.set("memory", size(memory), Source::Default);

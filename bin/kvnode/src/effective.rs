@@ -12,7 +12,7 @@ use kvorum_ring::{MAX_WEIGHT, Partitions, Replication};
 use kvorum_server::config::{PAIR_BYTES_RANGE, Plan, is_name};
 use kvorum_server::engine::{Durability, EngineKind};
 use kvorum_server::memory::MIN_MEMORY;
-use kvorum_server::{Config, Tuning};
+use kvorum_server::{BootstrapSetting, Config, Tuning};
 use tracing_subscriber::EnvFilter;
 
 use crate::address::{self, Wrong};
@@ -107,6 +107,12 @@ pub(crate) fn tuning(settings: &Settings, protocols: Option<OsString>) -> Result
     let peer_protocols =
         range.with_context(|| format!("variable {PROTOCOLS}: it is a range, such as 7-8"))?;
     Ok(Tuning { peer_protocols, ..tuning })
+}
+
+/// The bootstrap settings that were given, as opposed to left at their defaults.
+pub(crate) fn explicit_bootstrap_settings(settings: &Settings) -> Vec<BootstrapSetting> {
+    let all = BootstrapSetting::ALL.iter().copied();
+    all.filter(|it| settings.given(setting(it.key())).is_some()).collect()
 }
 
 /// The log of a node.

@@ -4,6 +4,7 @@
 
 mod file;
 pub(crate) mod seen;
+pub(crate) mod unknown;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;

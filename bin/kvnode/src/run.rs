@@ -8,7 +8,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::args::RunArgs;
 use crate::effective::Log;
-use crate::layers::{Settings, seen};
+use crate::layers::{Settings, seen, unknown};
 use crate::{Failure, address, effective};
 
 pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
@@ -20,6 +20,9 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     let protocols = std::env::var_os(effective::PROTOCOLS);
     let tuning = effective::tuning(&settings, protocols).map_err(Failure::usage)?;
     start_log(log)?;
+    for warning in unknown::warnings(std::env::vars_os()) {
+        tracing::warn!("{warning}");
+    }
     stop_on_panic();
     raise_file_limit();
     for seed in &config.seeds {
@@ -43,7 +46,9 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
         let _ = writeln!(out, "ready name={name} id={id} client={client} peer={peer} http={http}")
             .and_then(|()| out.flush());
     };
-    kvorum_server::run_tuned(config, &tuning, ready, stop).map_err(|error| match error {
+    let explicit = effective::explicit_bootstrap_settings(&settings);
+    kvorum_server::run_checked(config, &tuning, &explicit, ready, stop).map_err(|error| match error
+    {
         // The file was named by a setting, which is wrong.
         ServerError::ClusterKey(_) => Failure::usage(error.into()),
         error => error.into(),

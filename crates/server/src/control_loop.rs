@@ -12,8 +12,8 @@ use kvorum_node::control::{
     MemberEvent, Note, Problem, Status,
 };
 use kvorum_node::{
-    CatalogChange, Control, ControlEffect, ControlInput, HintQueue, Input, Layout, NodeId, Secret,
-    View,
+    Address, CatalogChange, Cluster, Control, ControlEffect, ControlInput, HintQueue, Input,
+    Layout, NodeId, Secret, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -39,9 +39,11 @@ const STORE_SIZE_INTERVAL: Duration = Duration::from_secs(2);
 /// Saving is tried many times a second; that it fails is said this often.
 const SAVE_FAILURE_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A request of an operator to the control thread.
+/// A request to the control thread, from an operator or from the seed resolver.
 #[derive(Debug)]
 pub(crate) enum ControlEvent {
+    /// The current addresses of a seed's host name.
+    SeedResolved { seed: Address, addresses: Vec<Address> },
     /// An operator asks for the status.
     Status(oneshot::Sender<Status>),
     /// An operator asks for the cluster's problems.
@@ -92,6 +94,10 @@ pub(crate) struct Snapshot {
     /// The peer protocol that the cluster uses, once it is known.
     pub(crate) protocol: Option<u32>,
     pub(crate) figures: Figures,
+    /// The cluster state, once this node has one.
+    pub(crate) cluster: Option<Arc<Cluster>>,
+    /// See [`Control::duplicate_of`].
+    pub(crate) duplicate_of: Option<NodeId>,
     /// Since when partitions have been in step, see [`Control::in_step`].
     pub(crate) in_step: Arc<[(PartitionId, Option<u64>)]>,
 }
@@ -103,7 +109,17 @@ impl Snapshot {
         let (view, figures) = (Arc::clone(view), Figures::default());
         let in_step = Arc::default();
         let protocol = None;
-        Self { view, serving, ready, not_ready_because, protocol, figures, in_step }
+        Self {
+            view,
+            serving,
+            ready,
+            not_ready_because,
+            protocol,
+            figures,
+            in_step,
+            cluster: None,
+            duplicate_of: None,
+        }
     }
 }
 
@@ -193,6 +209,9 @@ impl ControlLoop {
             ControlEvent::ChangeNodes { change, timeout, reply } => {
                 let ticket = self.changes.begin(reply);
                 control.change_layout(self.clock.now(), ticket, change, timeout, effects);
+            }
+            ControlEvent::SeedResolved { seed, addresses } => {
+                control.seed_resolved(self.clock.now(), seed, addresses, effects);
             }
             ControlEvent::PlanNodes { change, reply } => {
                 drop(reply.send(control.plan_layout(&change)));
@@ -384,10 +403,16 @@ impl ControlLoop {
         self.snapshot.send_if_modified(|snapshot| {
             let (serving, ready) = (control.is_serving(), control.is_ready());
             let why = control.not_ready_because();
+            let cluster = control.cluster_state();
+            let duplicate_of = control.duplicate_of();
             let changed = (snapshot.serving, snapshot.ready) != (serving, ready)
+                || snapshot.cluster.is_some() != cluster.is_some()
+                || snapshot.duplicate_of != duplicate_of
                 || snapshot.not_ready_because.as_deref() != why.as_deref();
             (snapshot.serving, snapshot.ready) = (serving, ready);
             snapshot.not_ready_because = why.map(Into::into);
+            snapshot.cluster = cluster;
+            snapshot.duplicate_of = duplicate_of;
             snapshot.protocol = control.protocol();
             snapshot.figures = control.figures();
             snapshot.in_step = control.in_step();
@@ -440,7 +465,9 @@ fn log(note: &Note) {
                 name,
                 %by,
                 %address,
-                "another member has this node's name and is not down; give this node another --name"
+                "another member has this node's name and was seen alive, so this node will not \
+                 take its place; give this node another --name. To replace that member, stop both, \
+                 then start this node with an empty data directory"
             );
         }
         Note::Refuted => {
@@ -457,7 +484,8 @@ fn log(note: &Note) {
             tracing::error!(
                 %address,
                 "another process that was started earlier runs with this node's identity; this one \
-                 serves nothing more: stop it, and start it with a --data-dir of its own"
+                 serves nothing more: stop it, and start it with a --data-dir of its own. If the \
+                 other process took this name by mistake, stop that one and restart this one"
             );
         }
         Note::InDoubt { why } => {

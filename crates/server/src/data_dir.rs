@@ -8,6 +8,7 @@
 //!                 other members were last reached
 //! clock.ceiling   a time that rises as long as the node lives; an older copy of the directory has
 //!                 a lower one
+//! duplicate-of    only on a node that was started with a live member's name: that member's id
 //! lsm/, sled/     the store, by the engine it was made with
 //! ```
 //!
@@ -37,6 +38,7 @@ use crate::peer::cluster_codec::{saved_state_from_wire, saved_state_to_wire};
 
 const IDENTITY: &str = "identity.toml";
 const STATE: &str = "cluster.state";
+const DUPLICATE_OF: &str = "duplicate-of";
 /// What a start leaves behind that got no further: the identity comes first of all that tells of a
 /// node. Where there is more without it, that is somebody else's, or a node that has lost it.
 const BEFORE_IDENTITY: [&str; 2] = ["LOCK", "identity.toml.new"];
@@ -366,6 +368,14 @@ impl DataDir {
     /// When it cannot be written.
     pub fn save_ceiling(&self, ceiling: Timestamp) -> io::Result<()> {
         self.replace("clock.ceiling", &sealed(&ceiling.to_bits().to_be_bytes()))
+    }
+
+    /// The live member whose name this node was once started with, if any.
+    pub(crate) fn duplicate_of(&self) -> Result<Option<NodeId>, DataDirError> {
+        let Some(bytes) = self.read(DUPLICATE_OF)? else { return Ok(None) };
+        let id = u64::from_str_radix(String::from_utf8_lossy(&bytes).trim(), 16);
+        let id = id.map_err(|_| self.damaged(DUPLICATE_OF, "it is not a hexadecimal id"))?;
+        Ok(Some(NodeId(id)))
     }
 
     /// Reads a sealed file.

@@ -9,5 +9,6 @@ pub(crate) mod inbound;
 pub(crate) mod lane;
 pub(crate) mod protocols;
 pub(crate) mod seal;
+pub(crate) mod seed_names;
 pub(crate) mod seeds;
 pub(crate) mod traffic;

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 
 use crate::accept::{self, Refusals, accept};
 use crate::arrival::StallWatch;
+use crate::bootstrap_settings::{self, BootstrapSetting};
 use crate::cluster_key::ClusterKey;
 use crate::config::{Config, Tuning, default_hints};
 use crate::control_inbox::ControlInbox;
@@ -23,6 +24,7 @@ use crate::descriptors::{self, Bounds};
 use crate::disk_room::{self, Room};
 use crate::doubt;
 use crate::dropped_data::DroppedData;
+use crate::duplicate;
 use crate::engine::EngineKind;
 use crate::http;
 use crate::identity::random;
@@ -33,6 +35,7 @@ use crate::memory::Shares;
 use crate::metrics::{Metrics, Sources};
 use crate::peer::control_lane::SeedWatch;
 use crate::peer::seal::Seal;
+use crate::peer::seed_names;
 use crate::peer::seeds::{Seeds, Word};
 use crate::peer::traffic::Traffic;
 use crate::ports::{Port, Ports};
@@ -128,9 +131,20 @@ impl Running {
         let seeds: Vec<Address> = config.seeds.iter().map(|seed| seed.as_str().into()).collect();
         let (unmet, word) = Seeds::new(seeds.iter().cloned(), &process.peer);
         word.iter().for_each(Word::log);
+        let requests = to_control.operators.clone();
+        let names: Vec<Address> =
+            seeds.iter().filter(|seed| seed_names::is_name(seed)).cloned().collect();
+        let is_new = saved.cluster.is_none();
         let control_config = process.control_config(config, tuning, seeds, saved)?;
         let mut first_effects = Vec::new();
-        let control = Control::new(control_config, clock.now(), &mut first_effects);
+        let mut control = Control::new(control_config, clock.now(), &mut first_effects);
+        let duplicate_of = data_dir.duplicate_of()?;
+        if let Some(member) = duplicate_of {
+            control.restore_duplicate_of(member);
+        }
+        for name in &names {
+            control.expect_seed_addresses(Address::clone(name));
+        }
         let control_loop = ControlLoop {
             me,
             clock,
@@ -188,6 +202,19 @@ impl Running {
         let threads = start_threads(config, &process, limits, &unpublished, shared, services)?;
 
         let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
+        tasks.push(tokio::spawn(duplicate::record(snapshots.clone(), saves.clone(), duplicate_of)));
+        for name in names.iter().cloned() {
+            tasks.push(tokio::spawn(seed_names::resolve(
+                name,
+                requests.clone(),
+                snapshots.clone(),
+            )));
+        }
+        if is_new && !config.seeds.is_empty() {
+            let report =
+                seed_names::report_bootstrap(names, process.peer.clone(), snapshots.clone());
+            tasks.push(tokio::spawn(report));
+        }
         if config.engine != EngineKind::Memory {
             let directory = data_dir.path().join(config.engine.to_string());
             let (room, mailboxes) = (Arc::clone(&room), Arc::clone(&mailboxes));
@@ -237,6 +264,21 @@ impl Running {
             accepting,
             tasks,
         })
+    }
+
+    /// Warns, once the cluster is known, if it does not have these settings as configured.
+    pub(crate) fn check_bootstrap_settings(
+        &mut self,
+        config: &Config,
+        explicit: &[BootstrapSetting],
+    ) {
+        let snapshots = self.snapshots.clone();
+        let check = bootstrap_settings::warn_if_ignored(
+            snapshots,
+            config.founding.clone(),
+            explicit.to_vec(),
+        );
+        self.tasks.push(tokio::spawn(check));
     }
 
     /// Waits until something ends the run. `ready` is called once, when the node serves.

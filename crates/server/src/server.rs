@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use kvorum_gossip::MAX_ADDRESS_BYTES;
 use kvorum_node::{NodeId, StoreError};
 
+use crate::bootstrap_settings::BootstrapSetting;
 use crate::checkup;
 use crate::cluster_key::ClusterKeyError;
 use crate::config::{Config, Tuning};
@@ -101,6 +102,21 @@ pub fn run_tuned(
     ready: impl FnOnce(&Ready),
     stop: impl Future<Output = ()>,
 ) -> Result<(), ServerError> {
+    run_checked(config, tuning, &[], ready, stop)
+}
+
+/// The same, and logs a warning for each of the `explicit` settings whose value in
+/// [`Config::founding`] differs from the cluster's.
+///
+/// # Errors
+/// When it cannot start, or its store could not be closed.
+pub fn run_checked(
+    config: Config,
+    tuning: &Tuning,
+    explicit: &[BootstrapSetting],
+    ready: impl FnOnce(&Ready),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServerError> {
     let runtime = runtime("kvorum-control")?;
     runtime.block_on(async {
         let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
@@ -118,6 +134,7 @@ pub fn run_tuned(
                 let ports = Ports::open(&mut config).await?;
                 let (data_dir, damages) = (Arc::clone(&data_dir), Arc::clone(&damages));
                 let mut running = Running::start((&config, tuning), ports, data_dir, damages)?;
+                running.check_bootstrap_settings(&config, explicit);
                 let ended = running.serve(&mut told, &mut stop, &pauses).await;
                 running.stop(ended).await.map(|()| ended)
             };

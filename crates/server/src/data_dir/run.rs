@@ -4,10 +4,11 @@
 use std::io;
 use std::sync::{Arc, PoisonError};
 
+use kvorum_node::NodeId;
 use kvorum_node::control::SavedState;
 use kvorum_vclock::Timestamp;
 
-use super::{DataDir, DataDirError, Identity};
+use super::{DUPLICATE_OF, DataDir, DataDirError, Identity};
 
 /// May save as long as no later run has begun.
 #[derive(Clone, Debug)]
@@ -30,6 +31,10 @@ impl Run {
 
     pub(crate) fn save_ceiling(&self, ceiling: Timestamp) -> io::Result<()> {
         self.in_time(|directory| directory.save_ceiling(ceiling))?
+    }
+
+    pub(crate) fn save_duplicate_of(&self, member: NodeId) -> io::Result<()> {
+        self.in_time(|directory| directory.replace(DUPLICATE_OF, format!("{member}\n").as_bytes()))?
     }
 
     pub(crate) fn change_identity(
