@@ -101,9 +101,9 @@ impl Founders {
         !self.own_seeds.is_empty()
     }
 
-    /// Whether this node was started with that one as a seed.
+    /// Whether this node was started with that one as a seed, or with a name that resolves to it.
     pub(super) fn has_seed(&self, address: &Address) -> bool {
-        self.own_seeds.contains(address)
+        self.own_seeds.iter().chain(self.names.addresses()).any(|seed| seed == address)
     }
 
     /// Whether a message comes from a seed: this node belongs where its seeds do.

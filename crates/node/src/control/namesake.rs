@@ -32,15 +32,19 @@ pub(super) struct Namesakes {
 }
 
 impl Control {
-    /// The member whose name this node has by mistake. The caller must persist it, and pass it to
-    /// [`Control::restore_duplicate_of`] after a restart.
+    /// The live node whose name this node shares while it is not in the layout itself. The caller
+    /// must persist it, and pass it to [`Control::restore_duplicate_of`] after a restart.
     #[must_use]
     pub fn duplicate_of(&self) -> Option<NodeId> {
         let seen_alive = &self.namesakes.seen_alive;
         if seen_alive.is_empty() {
             return None;
         }
-        self.namesake().filter(|namesake| seen_alive.contains(namesake))
+        match self.layout() {
+            Some(_) => self.namesake().filter(|namesake| seen_alive.contains(namesake)),
+            // The layout arrives later than gossip, and this node may be restarted in between.
+            None => seen_alive.first().copied(),
+        }
     }
 
     /// Restores an earlier process's [`Control::duplicate_of`]. Call it before any input.
@@ -67,7 +71,7 @@ impl Control {
         if self.namesakes.has_taken_over {
             return;
         }
-        let Some(namesake) = self.namesake() else { return self.warn_of_rival(now.elapsed, out) };
+        let Some(namesake) = self.namesake() else { return self.watch_rival(now.elapsed, out) };
         // A removed node holds data of its own, and its name has been given to its successor.
         let mut exclusions = self.layout().into_iter().flat_map(|layout| layout.exclusions());
         let was_removed = exclusions.any(|exclusion| exclusion.node == self.me);
@@ -105,8 +109,9 @@ impl Control {
         }
     }
 
-    /// Warns if another running node has this name while neither is in the layout.
-    fn warn_of_rival(&mut self, now: Duration, out: &mut impl Extend<ControlEffect>) {
+    /// Watches another node of this name while neither is known to be in the layout. It may turn
+    /// out to be the namesake when the layout arrives.
+    fn watch_rival(&mut self, now: Duration, out: &mut impl Extend<ControlEffect>) {
         if self.layout().is_some_and(|layout| layout.index_of(self.me).is_some()) {
             return;
         }
@@ -114,8 +119,11 @@ impl Control {
             let is_down = matches!(member.state(), State::Down | State::Left);
             *member.id() != self.me && !is_down && meta.name == self.meta.name
         });
-        if let Some(rival) = rival.map(|(member, _)| *member.id()) {
+        let Some(rival) = rival.map(|(member, _)| *member.id()) else { return };
+        if self.namesakes.seen_alive.contains(&rival) {
             self.warn_of_name(rival, now, out);
+        } else {
+            self.probe(rival, now, out);
         }
     }
 

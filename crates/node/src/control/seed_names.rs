@@ -61,8 +61,8 @@ impl Control {
         addresses.sort();
         addresses.dedup();
         addresses.truncate(MOST_SEEDS);
+        self.founding.names.0.insert(seed, addresses.clone());
         if self.cluster.is_none() {
-            self.founding.names.0.insert(seed, addresses);
             self.founding.gather_seeds();
         } else if addresses.len() > 1 {
             // Members that all restart at new addresses find each other only this way.
