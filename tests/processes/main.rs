@@ -27,6 +27,7 @@ mod harness;
 mod health;
 mod hints;
 mod hostile;
+mod identity;
 mod joining;
 mod keyspaces;
 mod killing;
