@@ -133,6 +133,8 @@ mod tests {
         ));
         let figures = Figures::default();
         let (_snapshot, snapshot) = watch::channel(Snapshot {
+            cluster: None,
+            duplicate_of: None,
             view,
             serving: true,
             ready: true,
