@@ -1,6 +1,7 @@
 //! `kvctl layout`: who holds the data, what is on its way, and what a change would move.
 
 mod estimate;
+mod legacy;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -169,7 +170,7 @@ async fn plan(target: &Target, planned: Planned) -> Result<(), Failure> {
     let layout = match &verdict {
         Ok(layout) => Some(layout.clone()),
         Err(Error::Invalid { .. }) if !target.wants_json() => {
-            target.client.plan_nodes_with(change, options.force(true)).await.ok()
+            target.client.plan_nodes_with(change.clone(), options.force(true)).await.ok()
         }
         Err(_) => None,
     };
@@ -177,7 +178,8 @@ async fn plan(target: &Target, planned: Planned) -> Result<(), Failure> {
         let is_stuck = needs_a_down_node(&layout);
         print_layout(target, layout, is_stuck).await?;
     }
-    verdict.map(drop).map_err(|error| Failure::of(&deed, &error))
+    verdict.map_err(|error| Failure::of(&deed, &error))?;
+    legacy::check(target, &change, options, &deed).await
 }
 
 async fn set_rate(target: &Target, rate: u64) -> Result<(), Failure> {
@@ -202,6 +204,7 @@ pub(crate) async fn change(
     deed: &str,
     waits: bool,
 ) -> Result<(), Failure> {
+    legacy::check(target, &change, options, deed).await?;
     let changed = target.client.change_nodes_with(change, options).await;
     let mut layout = changed.map_err(|error| Failure::of(deed, &error))?;
     if waits {
