@@ -14,6 +14,7 @@
 //! | what it may have lost | `control/losses.rs` |
 //! | health problems, stuck rebalancing | `control/health.rs`, `stalls.rs`, `transfer.rs` |
 
+mod addresses;
 mod agreed;
 mod ceiling;
 mod changes;

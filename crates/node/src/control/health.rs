@@ -54,6 +54,8 @@ pub enum ProblemKind {
     ClockWrong,
     /// Two live nodes have the same name.
     DuplicateName,
+    /// Two live nodes advertise the same peer address.
+    DuplicateAddress,
     /// There is no layout yet, or the answering node serves no data.
     NotReady,
     /// Partitions have fewer replicas than the replication factor.
@@ -77,6 +79,7 @@ impl ProblemKind {
             Self::DiskFull => "disk_full",
             Self::ClockWrong => "clock_wrong",
             Self::DuplicateName => "duplicate_name",
+            Self::DuplicateAddress => "duplicate_address",
             Self::NotReady => "not_ready",
             Self::UnderReplicated => "under_replicated",
             Self::UnusedNode => "unused_node",
@@ -106,10 +109,14 @@ impl Control {
             problems.extend(unused_nodes(layout));
             problems.extend(self.waiting_nodes());
         } else {
-            let message = "there is no layout yet".to_owned();
+            let message = match self.not_ready_because() {
+                Some(why) => format!("there is no layout yet: {why}"),
+                None => "there is no layout yet".to_owned(),
+            };
             problems.push(Problem::new(ProblemKind::NotReady, None, message));
         }
         problems.extend(self.duplicate_names());
+        problems.extend(self.duplicate_peer_addresses());
         if let Some(why) = self.not_ready_because().filter(|_| problems.is_empty()) {
             let name = &*self.meta.name;
             let message = format!("{name} serves no data: {why}");
@@ -199,14 +206,36 @@ fn missing_replicas(layout: &Layout) -> impl Iterator<Item = Problem> {
         if is_leaving || held.max(target) >= factor * partitions {
             return None;
         }
-        let message = format!(
+        let mut message = format!(
             "partitions have {} of {factor} replicas in {dc}, which has {} nodes: add nodes there, \
              or see `kvctl layout replicate`",
             held / partitions,
             if target == 0 { "no" } else { "too few" },
         );
+        if let Some(advice) = stray_advice(layout, dc) {
+            message = format!("{message}. {advice}");
+        }
         Some(Problem::new(ProblemKind::UnderReplicated, None, message))
     })
+}
+
+/// How to correct a node that is alone in a data centre that no setting names. The initial nodes
+/// define the data centres, so a wrong `--dc` among them is accepted.
+pub(super) fn stray_advice(layout: &Layout, dc: &str) -> Option<String> {
+    if !matches!(layout.replication(), Replication::PerCentre(factor) if *factor > 1) {
+        return None;
+    }
+    let nodes = |dc: &str| -> Vec<&str> {
+        let local = layout.members().iter().filter(|it| it.weight > 0 && *it.dc == *dc);
+        local.map(|member| &*member.name).collect()
+    };
+    let [name] = nodes(dc)[..] else { return None };
+    let others = layout.centres().into_iter().filter(|other| *other != dc);
+    let largest = others.max_by_key(|other| nodes(other).len())?;
+    Some(format!(
+        "{name} is the only node in data centre {dc}; if it belongs in {largest}, run `kvctl node \
+         set {name} --dc {largest} --force`"
+    ))
 }
 
 /// Members that are configured to hold data, in a data centre that gets none.

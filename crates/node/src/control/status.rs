@@ -345,6 +345,8 @@ impl Control {
             duplicates.iter().any(|problem| problem.node.as_ref() == Some(&member.name))
         };
         warnings.extend(duplicates.iter().map(|problem| problem.message.clone()));
+        warnings.extend(self.duplicate_peer_addresses().into_iter().map(|it| it.message));
+        warnings.extend(self.client_address_warnings());
         for member in members.iter().filter(|it| it.store_failed && it.id != self.me) {
             warnings.push(format!(
                 "{} serves no data: its store has failed; its log says why, and what to do",
@@ -401,6 +403,8 @@ impl Control {
                          {factor}: there are too few nodes, or data is still on its way"
                     ));
                 }
+                let strays = layout.centres().into_iter();
+                warnings.extend(strays.filter_map(|dc| super::health::stray_advice(layout, dc)));
                 warnings.extend(layout.rack_warnings());
                 let idle = members.iter().filter(|it| it.partitions == 0 && !has_twin(it));
                 for member in idle {
@@ -415,6 +419,10 @@ impl Control {
                             0 => format!(
                                 "no replicas are to be in {dc}; see `kvctl layout replicate`, or \
                                  `kvctl node set --dc` if it stands elsewhere"
+                            ),
+                            _ if !layout.has_centre(dc) => format!(
+                                "the cluster has no data centre {dc}, and `kvctl node add` would \
+                                 create it; if that is a mistake, restart it with the right --dc"
                             ),
                             _ => "`kvctl node add` gives it its share".to_owned(),
                         };

@@ -160,3 +160,63 @@ fn a_node_in_a_data_centre_without_replicas_is_a_problem() {
     bench.run(seconds(5));
     assert_eq!(problems(&mut bench), [("unused_node", "n2".into())]);
 }
+
+fn warnings(bench: &mut Bench) -> String {
+    let now = bench.elapsed;
+    bench.at(1).control.status(now).warnings.join("\n")
+}
+
+fn in_rome(n: u64) -> ControlConfig {
+    ControlConfig { meta: MemberMeta { dc: "rome".into(), ..meta(n) }, ..newcomer(n) }
+}
+
+#[test]
+fn an_initial_node_alone_in_its_data_centre_is_named_with_the_fix() {
+    let mut bench = Bench::default();
+    bench.start(founder(1, 3));
+    bench.start(newcomer(2));
+    bench.start(in_rome(3));
+    bench.run(seconds(5));
+    let fix = "`kvctl node set n3 --dc dc --force`";
+    let problems = bench.at(1).control.health().problems;
+    assert!(problems.iter().any(|it| it.message.contains(fix)), "{problems:#?}");
+    assert!(warnings(&mut bench).contains(fix));
+}
+
+#[test]
+fn adding_a_manual_node_is_not_suggested_without_naming_its_unknown_data_centre() {
+    let mut bench = founded();
+    bench.start(in_rome(4));
+    bench.run(seconds(3));
+    let warnings = warnings(&mut bench);
+    assert!(warnings.contains("the cluster has no data centre rome"), "{warnings}");
+}
+
+#[test]
+fn health_says_why_there_is_no_layout() {
+    let mut bench = Bench::default();
+    let mut first = founder(1, 1);
+    first.founding.as_mut().unwrap().plan.replication = "cd=1".parse().unwrap();
+    bench.start(first);
+    bench.run(seconds(5));
+    let problems = bench.at(1).control.health().problems;
+    assert!(problems[0].message.contains("replication factors"), "{problems:#?}");
+}
+
+#[test]
+fn a_shared_client_address_is_a_warning_and_a_shared_peer_address_a_problem() {
+    let mut bench = founded();
+    let copied = MemberMeta { client: meta(2).client, ..meta(4) };
+    bench.start(ControlConfig { meta: copied, ..newcomer(4) });
+    bench.run(seconds(3));
+    assert!(warnings(&mut bench).contains("n2 and n4 advertise the same client address host2:2"));
+    assert_eq!(problems(&mut bench), [], "it may be a load balancer");
+
+    bench.start(ControlConfig { peer: address(3), ..newcomer(5) });
+    let is_reported = (0..50).any(|_| {
+        bench.run(core::time::Duration::from_millis(100));
+        problems(&mut bench).iter().any(|(kind, _)| *kind == "duplicate_address")
+    });
+    assert!(is_reported);
+    assert!(warnings(&mut bench).contains("n3 and n5 advertise the same peer address host3:1"));
+}
