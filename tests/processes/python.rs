@@ -22,7 +22,7 @@ fn copy(from: &Path, to: &Path) {
 #[test]
 fn the_python_example_works_as_its_readme_says() {
     if !has_grpc() {
-        println!("skipped: python3 has no grpcio-tools (pip install grpcio-tools)");
+        crate::harness::missing("grpcio-tools for python3");
         return;
     }
     // Generated files stay out of the project.

@@ -31,7 +31,7 @@ fn data_directories_of_commit_632ad12_open_whole() {
     let ports = FIRST_PORT..FIRST_PORT + 23;
     if let Some(taken) = ports.clone().find(|port| TcpListener::bind(("127.0.0.1", *port)).is_err())
     {
-        eprintln!("skipped: port {taken}, by which these nodes know each other, is taken");
+        crate::harness::missing(&format!("port {taken}, by which these nodes know each other"));
         return;
     }
     let released = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/released/632ad12"));

@@ -44,7 +44,7 @@ fn later_writes_stand<G>(
     stall: impl Fn(&Process) -> Option<G>,
 ) {
     if !has_grpc() {
-        return println!("skipped: python3 has no grpcio-tools (pip install grpcio-tools)");
+        return crate::harness::missing("grpcio-tools for python3");
     }
     let cluster = Cluster::start(nodes, &["--engine", "memory"]);
     let mut python = Command::new("python3");

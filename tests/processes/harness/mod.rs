@@ -74,6 +74,13 @@ pub(crate) fn binary(name: &str) -> Command {
     command
 }
 
+/// Reports that a test cannot run without a tool or a port. In CI that is a failure; a missing
+/// privilege is the only reason to skip there.
+pub(crate) fn missing(what: &str) {
+    assert!(std::env::var_os("KVORUM_TEST_NO_SKIP").is_none(), "this test needs {what}");
+    println!("skipped: this test needs {what}");
+}
+
 /// Waits until `condition` gives a value.
 pub(crate) fn wait_for<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();

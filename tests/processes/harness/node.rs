@@ -12,6 +12,9 @@ use rustix::process::Signal;
 
 use super::{Network, Process, binary, wait_for};
 
+/// The clusters in `tests/released` have their addresses stored in their data.
+const RELEASED_PORTS: std::ops::Range<u16> = 19_700..19_900;
+
 /// A free port below those that the system hands out by itself: a node that is killed must find its
 /// port free again, and not taken by somebody's outgoing connection.
 pub(crate) fn free_port() -> u16 {
@@ -19,7 +22,8 @@ pub(crate) fn free_port() -> u16 {
     let first = 12_000 + (std::process::id() % 160) as u16 * 100;
     wait_for("a port is free", || {
         let port = 12_000 + (first - 12_000 + NEXT.fetch_add(1, Ordering::Relaxed)) % 18_000;
-        TcpListener::bind(("127.0.0.1", port)).is_ok().then_some(port)
+        (!RELEASED_PORTS.contains(&port) && TcpListener::bind(("127.0.0.1", port)).is_ok())
+            .then_some(port)
     })
 }
 
