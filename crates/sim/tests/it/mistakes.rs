@@ -1,6 +1,7 @@
 //! Growth runs in which the operator also makes mistakes: those whose seed is 2 modulo 4.
 
-use kvorum_sim::{Scenario, SimConfig, World, run};
+use kvorum_quorum::Level;
+use kvorum_sim::{Levels, Scenario, SimConfig, World, run};
 
 use crate::common::assert_clean;
 
@@ -21,6 +22,12 @@ fn mistyped_commands_that_skip_the_safety_check_are_detected() {
         let report = World::new(config.clone(), None).with_forced_mistakes().run();
         report.violations.iter().any(|violation| violation.kind() == "growth")
     };
-    let config = configs().take(20).find(is_detected).expect("20 seeds show the lost replicas");
+    // Simulated clients assert that a quorum keeps its size, which the sabotage would break first.
+    let levels = Levels { read: Level::One, write: Level::One };
+    let config = configs()
+        .map(|config| config.with_levels(levels))
+        .take(20)
+        .find(is_detected)
+        .expect("20 seeds show the lost replicas");
     assert_clean(&run(config));
 }
