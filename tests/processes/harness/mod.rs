@@ -77,7 +77,7 @@ pub(crate) fn binary(name: &str) -> Command {
 /// Reports that a test cannot run without a tool or a port. In CI that is a failure; a missing
 /// privilege is the only reason to skip there.
 pub(crate) fn missing(what: &str) {
-    assert!(std::env::var_os("KVORUM_TEST_NO_SKIP").is_none(), "this test needs {what}");
+    assert!(std::env::var_os("TESTS_MUST_NOT_SKIP").is_none(), "this test needs {what}");
     println!("skipped: this test needs {what}");
 }
 
