@@ -2,13 +2,14 @@
 //! `args/options.rs`; what a command does with them is in the command's own file.
 
 mod options;
+mod suggestions;
 
 use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use kvorum_cli::duration;
+use kvorum_cli::{duration, endpoint};
 use kvorum_client::{Bytes, Retry};
 
 pub(crate) use options::{
@@ -45,14 +46,16 @@ pub(crate) struct Args {
 /// What every command takes, before or after its name.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Global {
-    /// The nodes to go through, the first that works; CLUSTER@HOST:PORT works on no other cluster
     #[arg(
+        help = "Nodes to try in order, as HOST, HOST:PORT or http://HOST:PORT; with CLUSTER@ in \
+                front, a node of another cluster is rejected",
         short,
         long = "endpoint",
         value_name = "HOST:PORT",
         env = "KVORUM_ENDPOINT",
         default_value = "127.0.0.1:7400",
         value_delimiter = ',',
+        value_parser = |text: &str| endpoint::normalise(text, 7400),
         global = true
     )]
     pub(crate) endpoints: Vec<String>,
@@ -419,7 +422,7 @@ impl Command {
 }
 
 pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::Error> {
-    Args::try_parse_from(args)
+    Args::try_parse_from(args).map_err(|error| suggestions::improve(error, &definition()))
 }
 
 /// An argument as the bytes that were typed.

@@ -5,7 +5,8 @@ use clap::builder::PossibleValuesParser;
 use clap_complete::Shell;
 use kvorum_cli::Failure;
 
-use crate::args;
+use crate::args::{self, Output};
+use crate::output;
 
 /// Stands in a script where the names of keyspaces belong, until each shell gets its own way to ask
 /// for them.
@@ -13,8 +14,14 @@ const NAMES: &str = "KVORUM_KEYSPACES";
 const ASK: &str = "kvctl --timeout 1s keyspace list --names 2>/dev/null";
 const LEVELS: [&str; 7] = ["one", "two", "three", "quorum", "all", "local_quorum", "each_quorum"];
 
-pub(crate) fn print(shell: Shell) -> Result<(), Failure> {
-    crate::output::print(script(shell).as_bytes())
+pub(crate) fn print(shell: Shell, format: Output) -> Result<(), Failure> {
+    let script = script(shell);
+    match format {
+        Output::Text => output::print(script.as_bytes()),
+        Output::Json => {
+            output::print_json(&serde_json::json!({ "shell": shell.to_string(), "script": script }))
+        }
+    }
 }
 
 fn script(shell: Shell) -> String {

@@ -51,6 +51,9 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
         }
         KeyspaceCommand::List { names } => {
             let all = list(target).await?;
+            if names && target.wants_json() {
+                return print_json(&all.keyspaces.iter().map(|it| &it.name).collect::<Vec<_>>());
+            }
             if names {
                 let names: String =
                     all.keyspaces.iter().map(|it| format!("{}\n", one_line(&it.name))).collect();

@@ -58,7 +58,7 @@ fn main() -> ExitCode {
 
 fn run(args: Args) -> Result<(), Failure> {
     if let Command::Completions { shell } = args.command {
-        return completions::print(shell);
+        return completions::print(shell, args.global.output);
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::other(format!("cannot start: {error}")))?;

@@ -4,6 +4,7 @@
 
 pub mod duration;
 mod ending;
+pub mod endpoint;
 mod progress;
 mod usage;
 

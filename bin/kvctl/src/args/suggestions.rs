@@ -1,0 +1,118 @@
+//! Suggestions for commands and flags that people bring from redis-cli, etcdctl, nodetool and
+//! cqlsh. Similar spelling, which clap goes by, would turn `set` into `get`.
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+/// Foreign commands, in lower case, and the command that does their job.
+const COMMANDS: &[(&[&str], &str)] = &[
+    (&["set", "mset", "write", "insert", "update"], "kvctl put KEY VALUE"),
+    (&["setex", "psetex", "expire", "lease"], "kvctl put KEY VALUE --ttl DURATION"),
+    (&["mget", "exists", "read", "select"], "kvctl get KEY"),
+    (&["ttl", "pttl"], "kvctl get KEY -o json"),
+    (&["delete", "unlink", "rm"], "kvctl del KEY"),
+    (&["keys", "ls", "list", "range"], "kvctl scan --keys-only"),
+    (&["dbsize"], "kvctl count"),
+    (&["flushdb", "flushall", "truncate"], "kvctl del --prefix ''"),
+    (&["ping", "endpoint", "alarm", "check"], "kvctl health"),
+    (&["info", "member", "members", "nodes", "gossipinfo", "stats"], "kvctl status"),
+    (&["watch", "monitor"], "kvctl status --watch"),
+    (&["describecluster", "role"], "kvctl cluster show"),
+    (&["describering"], "kvctl ring"),
+    (&["getendpoints", "keyslot"], "kvctl ring KEY"),
+    (&["decommission", "drain", "leave"], "kvctl node leave NAME"),
+    (&["removenode", "assassinate", "forget"], "kvctl node remove --lost NAME"),
+    (&["join", "bootstrap", "meet"], "kvctl node add NAME"),
+    (&["netstats", "rebalance"], "kvctl layout show"),
+    (&["setstreamthroughput"], "kvctl layout rate SIZE"),
+    (&["scrub", "hashkv"], "kvctl verify"),
+    (&["statushandoff", "listpendinghints"], "kvctl hints"),
+    (&["save", "bgsave", "dump", "snapshot"], "kvctl export FILE"),
+    (&["load", "sstableloader"], "kvctl import FILE"),
+    (&["keyspaces", "describe", "tablestats", "cfstats"], "kvctl keyspace list"),
+];
+
+/// Foreign flags, and what to pass instead.
+const FLAGS: &[(&[&str], &str)] = &[
+    (
+        &["--consistency", "--consistency-level", "--level", "--cl"],
+        "pass -r LEVEL for reads or -w LEVEL for writes, and --strict or --sloppy",
+    ),
+    (&["--host", "--port", "--endpoints", "--url", "-p", "-u"], "pass -e HOST:PORT"),
+    (&["--write-out", "--json"], "pass -o json"),
+    (&["--db", "--database", "-n"], "pass -k KEYSPACE"),
+    (&["--command-timeout", "--dial-timeout"], "pass --timeout DURATION"),
+];
+
+/// Replaces clap's suggestion where the unknown word is known from another tool.
+pub(super) fn improve(error: clap::Error, definition: &clap::Command) -> clap::Error {
+    let word = |kind| match error.get(kind) {
+        Some(ContextValue::String(word)) => Some(word.as_str()),
+        _ => None,
+    };
+    let message = match error.kind() {
+        ErrorKind::InvalidSubcommand => word(ContextKind::InvalidSubcommand).and_then(|word| {
+            let command = command_for(&word.to_lowercase(), definition, &error)?;
+            Some(format!("unrecognized subcommand '{word}'; use `{command}`"))
+        }),
+        ErrorKind::UnknownArgument => word(ContextKind::InvalidArg).and_then(|word| {
+            Some(format!("unexpected argument '{word}' found; {}", look_up(FLAGS, word)?))
+        }),
+        _ => None,
+    };
+    match message {
+        Some(message) => clap::Error::raw(error.kind(), message),
+        None => error,
+    }
+}
+
+fn command_for(word: &str, definition: &clap::Command, error: &clap::Error) -> Option<String> {
+    let usage = error.get(ContextKind::Usage).map(ToString::to_string).unwrap_or_default();
+    let group = usage.split_whitespace().find_map(|word| definition.find_subcommand(word));
+    let known = look_up(COMMANDS, word).map(str::to_owned);
+    match group {
+        // `kvctl keyspace ls` does not ask for keys.
+        Some(group) => known.filter(|it| it.split(' ').nth(1) == Some(group.get_name())),
+        None => known.or_else(|| definition.find_subcommand(word).map(|_| format!("kvctl {word}"))),
+    }
+}
+
+fn look_up(table: &[(&[&str], &'static str)], word: &str) -> Option<&'static str> {
+    table.iter().find(|(words, _)| words.contains(&word)).map(|(_, advice)| *advice)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(line: &str) -> Result<(), String> {
+        let words = line.split(' ').map(Into::into);
+        crate::args::parse(words).map(drop).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn words_of_other_tools_lead_to_the_command_that_does_their_job() {
+        for (line, advice) in [
+            ("kvctl set k v", "`kvctl put KEY VALUE`"),
+            ("kvctl GET k", "`kvctl get`"),
+            ("kvctl PING", "`kvctl health`"),
+            ("kvctl -k a keys *", "`kvctl scan --keys-only`"),
+            ("kvctl node decommission n3", "`kvctl node leave NAME`"),
+            ("kvctl get k --consistency quorum", "-r LEVEL"),
+            ("kvctl put k v --consistency=all", "-w LEVEL"),
+            ("kvctl --endpoints a:1 status", "-e HOST:PORT"),
+            ("kvctl statsu", "'status'"),
+        ] {
+            let message = parse(line).unwrap_err();
+            assert!(message.contains(advice), "{line}: {message}");
+        }
+        assert!(!parse("kvctl keyspace ls").unwrap_err().contains("scan"));
+    }
+
+    #[test]
+    fn every_suggested_command_is_valid() {
+        for (_, command) in COMMANDS {
+            let line = command.replace("DURATION", "1s").replace("SIZE", "1MiB");
+            assert_eq!(parse(&line), Ok(()), "{command}");
+        }
+    }
+}
