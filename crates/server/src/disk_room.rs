@@ -34,7 +34,7 @@ const MARGIN_PART: u64 = 4;
 pub(crate) struct Reading {
     /// Bytes that this process may still write.
     pub(crate) free: u64,
-    /// Bytes that it has, free or not.
+    /// Used and free bytes together. As in `df`, blocks reserved for the superuser are neither.
     pub(crate) total: u64,
     /// Files that can still be made; none where that is not limited.
     pub(crate) free_files: Option<u64>,
@@ -46,10 +46,15 @@ impl Reading {
     /// # Errors
     /// Of the system.
     pub(crate) fn of(directory: &Path) -> std::io::Result<Self> {
-        let it = rustix::fs::statvfs(directory)?;
+        Ok(Self::from_statvfs(&rustix::fs::statvfs(directory)?))
+    }
+
+    fn from_statvfs(it: &rustix::fs::StatVfs) -> Self {
         let bytes = |blocks: u64| blocks.saturating_mul(it.f_frsize);
+        let free = bytes(it.f_bavail);
+        let used = bytes(it.f_blocks.saturating_sub(it.f_bfree));
         let free_files = (it.f_files > 0).then_some(it.f_favail);
-        Ok(Self { free: bytes(it.f_bavail), total: bytes(it.f_blocks), free_files })
+        Self { free, total: used.saturating_add(free), free_files }
     }
 }
 
@@ -156,6 +161,15 @@ mod tests {
     use super::*;
 
     const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn reserved_blocks_count_neither_as_used_nor_as_free() {
+        let mut disk = rustix::fs::statvfs("/").unwrap();
+        (disk.f_frsize, disk.f_blocks, disk.f_bfree, disk.f_bavail) = (1, 1000, 940, 240);
+        let room = Room::for_store(&Shares::of(64 * MIB));
+        room.judge(Reading::from_statvfs(&disk));
+        assert_eq!(room.used(), Some((60, 300)));
+    }
 
     fn reading(free: u64) -> Reading {
         Reading { free, total: 1 << 40, free_files: None }
