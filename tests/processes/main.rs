@@ -11,6 +11,7 @@ mod check;
 mod clock;
 mod cluster_key;
 mod control_plane;
+mod conventions;
 mod cut;
 mod damage;
 mod descriptors;

@@ -79,24 +79,32 @@ fn stop_on_panic() {
 
 /// Connections and store files are all files: lets the process have as many as it may.
 fn raise_file_limit() {
-    use rustix::process::{Resource, getrlimit, setrlimit};
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, limit) {
+    // macOS reports an unlimited maximum, and accepts no more than OPEN_MAX on some versions.
+    let fallback = Rlimit { current: Some(10_240), ..limit };
+    let raised = setrlimit(Resource::Nofile, limit);
+    if let Err(error) = raised.or_else(|_| setrlimit(Resource::Nofile, fallback)) {
         tracing::warn!("cannot raise the limit of open files: {error}");
     }
 }
 
 async fn signalled() {
-    let (Ok(mut terminate), Ok(mut interrupt)) =
-        (signal(SignalKind::terminate()), signal(SignalKind::interrupt()))
+    let [Ok(mut terminate), Ok(mut interrupt), Ok(mut hang_up)] =
+        [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()].map(signal)
     else {
         tracing::error!("cannot listen for signals: stop this node with SIGKILL");
         return std::future::pending().await;
     };
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
+    loop {
+        tokio::select! {
+            _ = terminate.recv() => return,
+            _ = interrupt.recv() => return,
+            Some(()) = hang_up.recv() => {
+                tracing::info!("ignored SIGHUP; to change settings, restart the node");
+            }
+        }
     }
 }
 

@@ -315,9 +315,8 @@ impl Kind {
 }
 
 fn host_name() -> Option<String> {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname")
-        .or_else(|_| std::env::var("HOSTNAME").map_err(std::io::Error::other));
-    name.ok().map(|name| name.trim().to_owned()).filter(|name| !name.is_empty())
+    let system = rustix::system::uname();
+    system.nodename().to_str().ok().filter(|name| !name.is_empty()).map(str::to_owned)
 }
 
 /// Exactly so many bytes, in the largest unit that divides them.

@@ -74,7 +74,10 @@ pub fn limit() -> u64 {
 
 /// How many it has; none where the system does not tell.
 pub(crate) fn open() -> Option<u64> {
-    std::fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as u64)
+    std::fs::read_dir("/proc/self/fd")
+        .or_else(|_| std::fs::read_dir("/dev/fd"))
+        .ok()
+        .map(|files| files.count() as u64)
 }
 
 #[cfg(test)]

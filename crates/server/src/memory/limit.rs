@@ -13,11 +13,27 @@ const LIMITS_V2: &[&str] = &["memory.max", "memory.high"];
 /// What this process may use, in bytes: the machine's memory, or the limit of its container if
 /// that is lower.
 #[must_use]
-#[expect(clippy::useless_conversion, reason = "the word is narrower on other machines")]
 pub fn available() -> u64 {
-    let info = rustix::system::sysinfo();
-    let machine = u64::from(info.totalram) * u64::from(info.mem_unit);
+    let machine = physical_memory();
     container(Path::new("/")).map_or(machine, |limit| limit.min(machine))
+}
+
+#[cfg(target_os = "linux")]
+#[expect(clippy::useless_conversion, reason = "the word is narrower on other machines")]
+fn physical_memory() -> u64 {
+    let info = rustix::system::sysinfo();
+    u64::from(info.totalram) * u64::from(info.mem_unit)
+}
+
+/// macOS and the BSDs. If `sysctl` fails, a small machine is assumed; `--memory` overrides that.
+#[cfg(not(target_os = "linux"))]
+fn physical_memory() -> u64 {
+    let read = |(program, name): (&str, &str)| {
+        let output = std::process::Command::new(program).args(["-n", name]).output().ok()?;
+        String::from_utf8(output.stdout).ok()?.trim().parse().ok()
+    };
+    let sources = [("/usr/sbin/sysctl", "hw.memsize"), ("/sbin/sysctl", "hw.physmem")];
+    sources.into_iter().find_map(read).unwrap_or(4 << 30)
 }
 
 /// The lowest limit of this process's groups; none outside of containers. Everything is looked up
