@@ -299,7 +299,9 @@ impl Control {
         founders.push(candidate(self.me, &self.meta));
         founders.sort_by_key(|founder| founder.member.id);
         founders.dedup_by_key(|founder| founder.member.id);
-        let protocol = *self.protocols.start();
+        // Other nodes may be older; their protocols are known only once they gossip.
+        let is_alone = founders.len() == 1 && plan.nodes <= 1;
+        let protocol = *if is_alone { self.protocols.end() } else { self.protocols.start() };
         let found = |plan| Cluster::found(cluster, secret, protocol, plan, &founders);
         match found(plan.clone()) {
             Ok(cluster) => Some(cluster),

@@ -93,7 +93,10 @@ impl Control {
         }
         if held.layout.is_none() {
             return match held.laid_out(&self.founders()) {
-                Ok(next) => Some(next),
+                Ok(next) => {
+                    let protocol = self.common_protocol(held).max(held.protocol);
+                    Some(Cluster { protocol, ..next })
+                }
                 Err(error) => {
                     self.upkeep.unplaceable = Some(error.to_string());
                     note(out, Note::BadLayout { error: error.to_string() });
