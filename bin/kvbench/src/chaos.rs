@@ -2,6 +2,7 @@
 //! n2 at 20s; pause n3 at 30s for 5s`. How it is done to a process is in `chaos/nodes.rs`.
 
 mod nodes;
+mod processes;
 
 use std::collections::BTreeMap;
 use std::str::FromStr;

@@ -1,54 +1,12 @@
 //! Owns waiting for less than a millisecond: the runtime's own timers are coarser than most
-//! operations are long.
+//! operations are long. A timer serves one wait at a time.
 
-use std::io;
-use std::os::fd::OwnedFd;
-use std::time::Duration;
+#[cfg(any(test, not(target_os = "linux")))]
+mod thread;
+#[cfg(target_os = "linux")]
+mod timerfd;
 
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
-    timerfd_settime,
-};
-use tokio::io::unix::AsyncFd;
-
-/// A timer of the kernel's.
-#[derive(Debug)]
-pub(crate) struct Timer(AsyncFd<OwnedFd>);
-
-impl Timer {
-    #[expect(
-        deprecated,
-        reason = "its successor is unsafe for types that change their descriptor; an `OwnedFd` \
-                  cannot"
-    )]
-    pub(crate) fn new() -> io::Result<Timer> {
-        let timer = timerfd_create(
-            TimerfdClockId::Monotonic,
-            TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC,
-        )?;
-        Ok(Timer(AsyncFd::new(timer)?))
-    }
-
-    /// Waits so long. Nothing is no time at all.
-    pub(crate) async fn wait(&self, left: Duration) -> io::Result<()> {
-        if left.is_zero() {
-            // The kernel would take that as never.
-            return Ok(());
-        }
-        let tv_sec = i64::try_from(left.as_secs()).unwrap_or(i64::MAX);
-        let it_value = Timespec { tv_sec, tv_nsec: left.subsec_nanos().into() };
-        let it_interval = Timespec { tv_sec: 0, tv_nsec: 0 };
-        timerfd_settime(
-            self.0.get_ref(),
-            TimerfdTimerFlags::empty(),
-            &Itimerspec { it_interval, it_value },
-        )?;
-        loop {
-            let mut ready = self.0.readable().await?;
-            let read = ready.try_io(|timer| Ok(rustix::io::read(timer.get_ref(), &mut [0u8; 8])?));
-            if let Ok(read) = read {
-                return read.map(drop);
-            }
-        }
-    }
-}
+#[cfg(not(target_os = "linux"))]
+pub(crate) use thread::Timer;
+#[cfg(target_os = "linux")]
+pub(crate) use timerfd::Timer;

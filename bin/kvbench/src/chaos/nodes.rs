@@ -9,6 +9,8 @@ use kvorum_cli::{Exit, Failure};
 use kvorum_client::Member;
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::processes::running;
+
 /// The settings files of the nodes, by name.
 #[derive(Debug, Clone)]
 pub(crate) struct Nodes(BTreeMap<String, PathBuf>);
@@ -90,30 +92,6 @@ impl Nodes {
     }
 }
 
-/// All processes of this machine that run `kvnode run --config FILE`, with the file.
-fn running() -> Vec<(Pid, PathBuf)> {
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    processes.filter_map(|process| node(&process.path())).collect()
-}
-
-fn node(process: &Path) -> Option<(Pid, PathBuf)> {
-    let pid = process.file_name()?.to_str()?.parse().ok().and_then(Pid::from_raw)?;
-    let line = fs::read(process.join("cmdline")).ok()?;
-    let settings = settings(&line)?;
-    // It may be told from where the process stands.
-    let settings = fs::read_link(process.join("cwd")).ok()?.join(settings);
-    Some((pid, settings.canonicalize().ok()?))
-}
-
-/// The settings file that a command line names, if it is that of a node.
-fn settings(line: &[u8]) -> Option<PathBuf> {
-    let words: Vec<&str> = line.split(|byte| *byte == 0).flat_map(str::from_utf8).collect();
-    let is_node =
-        Path::new(words.first()?).file_name()? == "kvnode" && words.get(1) == Some(&"run");
-    let flag = words.iter().position(|word| *word == "--config").filter(|_| is_node)?;
-    words.get(flag + 1).map(PathBuf::from)
-}
-
 /// Whether the node with these settings serves its clients there.
 fn listens(settings: &Path, client: &str) -> bool {
     let text = fs::read_to_string(settings).unwrap_or_default();
@@ -124,18 +102,6 @@ fn listens(settings: &Path, client: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_node_is_known_by_its_command_line() {
-        let line = |words: &[&str]| settings(words.join("\0").as_bytes());
-        let dev = ["/x/kvnode", "run", "--config", "./kvorum-dev/n1.toml", "--stop-with-stdin"];
-        assert_eq!(line(&dev), Some("./kvorum-dev/n1.toml".into()));
-        for other in
-            [&["vi", "run", "--config", "x"][..], &["kvnode", "dev"], &["kvnode", "run"], &[]]
-        {
-            assert_eq!(line(other), None, "{other:?}");
-        }
-    }
 
     #[test]
     fn only_the_node_with_that_address_is_meant() {
