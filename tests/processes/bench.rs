@@ -2,6 +2,7 @@
 
 mod chaos;
 mod conditions;
+mod files;
 mod others;
 mod reports;
 mod stalls;

@@ -12,7 +12,8 @@ mod verify;
 use std::ffi::OsString;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory as _, Parser, Subcommand, ValueEnum};
+use clap::parser::ValueSource;
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
 
 pub(crate) use check::{CheckArgs, Model};
 pub(crate) use cluster::{Cluster, LoadArgs, Target};
@@ -58,6 +59,7 @@ for as long as --timeout.")]
     Load(LoadArgs),
     /// Run a workload and measure it
     #[command(after_help = "Examples:
+  kvbench run        loads 10000 records of 100 bytes, then runs workload a for 10s
   kvbench run --workload a --records 100000 --value-size 100 --clients 64 --duration 30s
   kvbench run --workload b --records 100000 --value-size 100 --clients 64 --duration 60s \\
               --rate 20000 --report b.json
@@ -86,7 +88,8 @@ endpoints, in turn, and carries the requests of its clients whatever the key: na
   kvbench compare before.json after.json
 
 With several runs on each side it tells whether a difference is more than chance, and how large it
-is: from the logarithms of the runs' figures, by Welch's t-test with 99 % confidence.")]
+is: from the logarithms of the runs' figures, by Welch's t-test with 99 % confidence. A
+figure is inconclusive if the runs show no difference but cannot rule out one of 10 %.")]
     Compare(CompareArgs),
     /// Add up what several load testers measured at the same time
     #[command(after_help = "Examples:
@@ -153,18 +156,16 @@ pub(crate) enum Output {
 }
 
 pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::Error> {
-    let args = Args::try_parse_from(args)?;
-    let missing = |message| Err(Args::command().error(ErrorKind::MissingRequiredArgument, message));
-    // The file of a workload may say it, too.
-    let has_value_size = match &args.command {
-        Command::Load(load) => load.target.value_size.is_some(),
-        Command::Run(run) => run.value_size().is_some(),
-        _ => true,
-    };
-    if !has_value_size {
-        return missing("say with --value-size how long the values are, such as 100 or 4KiB");
+    let matches = Args::command().try_get_matches_from(args)?;
+    let mut args = Args::from_arg_matches(&matches)?;
+    if let (Command::Run(run), Some((_, flags))) = (&mut args.command, matches.subcommand()) {
+        run.complete(flags.value_source("records") != Some(ValueSource::DefaultValue));
     }
+    let missing = |message| Err(Args::command().error(ErrorKind::MissingRequiredArgument, message));
     match &args.command {
+        Command::Load(load) if load.target.value_size.is_none() => {
+            missing("say with --value-size how long the values are, such as 100 or 4KiB")
+        }
         Command::Run(run) if run.duration.is_none() && run.rate.is_some_and(Rate::changes) => {
             missing("say with --duration over which time --rate changes")
         }

@@ -2,11 +2,11 @@
 //! where it is not. The format and the verdict are `kvorum-history`'s.
 
 use std::fmt::Write;
-use std::io;
+use std::io::{self, Read as _};
 use std::path::Path;
 use std::process::ExitCode;
 
-use kvorum_cli::{Exit, Failure};
+use kvorum_cli::{Exit, Failure, one_line};
 use kvorum_history::jsonl::{self, KeyHistory, Line, Object, Recording};
 use kvorum_history::linearizability::{Stuck, Undecided, Unexplained};
 use kvorum_textfile::{Encoding, TextFile, has_old_line_ends};
@@ -22,6 +22,9 @@ const LAST: usize = 24;
 
 /// So many bytes show how lines end.
 const HEAD: usize = 64 * 1024;
+
+/// The size limit of a history, which is checked in memory.
+const LONGEST_GIB: u64 = 1;
 
 /// Not linearizable; the code is told in the interface beside those of [`Exit`].
 const NOT_LINEARIZABLE: u8 = 1;
@@ -86,7 +89,18 @@ fn read(args: &CheckArgs) -> Result<Recording, Failure> {
         Failure::new(Exit::Usage, format!("cannot read {name}: {error}{advice}"))
     };
     let source = open(&args.history).map_err(|error| unreadable(&error, ""))?;
-    let recording = jsonl::read(source, object)
+    let longest = LONGEST_GIB << 30;
+    let too_long =
+        || unreadable(&format!("it is larger than {LONGEST_GIB} GiB"), "; split it by key");
+    if source.length().is_some_and(|length| length > longest) {
+        return Err(too_long());
+    }
+    let mut source = source.take(longest + 1);
+    let recording = jsonl::read(&mut source, object);
+    if source.limit() == 0 {
+        return Err(too_long());
+    }
+    let recording = recording
         .map_err(|error| unreadable(&error, "; see kvbench check --help for the format"))?;
     if recording.operations() == 0 {
         let message =
@@ -130,7 +144,10 @@ fn text(recording: &Recording, verdict: &Verdict<'_>) -> String {
         let more = verdict.undecided.len();
         put(
             &mut text,
-            format_args!("and {more} could not be decided, such as {}: {undecided}\n", other.key()),
+            format_args!(
+                "and {more} could not be decided, such as {}: {undecided}\n",
+                one_line(other.key())
+            ),
         );
     }
     let last = key.line(stuck.call);
@@ -140,7 +157,7 @@ fn text(recording: &Recording, verdict: &Verdict<'_>) -> String {
         format_args!(
             "\nkey {}: everything before line {end} has an explanation, and nothing explains that \
              line:\n",
-            key.key()
+            one_line(key.key())
         ),
     );
     let (asked, outcome) = (brief(&last.asked), brief(&last.outcome));
@@ -213,12 +230,13 @@ fn shortened(
     }
 }
 
-/// A value that is too long for a line loses its middle.
+/// A value that is too long for a line loses its middle. Control characters are escaped.
 fn brief(text: &str) -> String {
     const MOST: usize = 120;
+    let text = one_line(text);
     let count = text.chars().count();
     if count <= MOST {
-        return text.into();
+        return text;
     }
     let begin: String = text.chars().take(MOST / 2).collect();
     let end: String = text.chars().skip(count - MOST / 2).collect();

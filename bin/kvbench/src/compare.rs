@@ -1,13 +1,13 @@
 //! `kvbench compare`: two runs side by side, and whether what differs is more than chance.
 
-use kvorum_cli::Failure;
+use kvorum_cli::{Failure, one_line};
 use serde::Serialize;
 
 use crate::args::{CompareArgs, Output};
 use crate::figure::Figure;
 use crate::figures::wrapped;
 use crate::latencies::FAILED_US;
-use crate::ratio::{CONFIDENCE_PERCENT, Ratio};
+use crate::ratio::{CONFIDENCE_PERCENT, Ratio, is_separation_significant};
 use crate::report::rounded;
 use crate::saved::Saved;
 use crate::tell;
@@ -68,7 +68,7 @@ enum Verdict {
     Alike,
     /// It does not.
     Different,
-    /// There are too few runs to know.
+    /// There are too few runs to know, or they scatter too much.
     Unknown,
 }
 
@@ -90,7 +90,9 @@ impl Row {
             // Zeros and failures have no ratio. If all of one side are beyond all of the other,
             // they differ.
             None if one.iter().chain(&other).all(|value| *value == one[0]) => Some(false),
-            None => (one.len().min(other.len()) > 3).then(is_apart),
+            None => {
+                (is_separation_significant(one.len(), other.len()) && is_apart()).then_some(true)
+            }
         };
         let verdict = match is_shown {
             Some(true) => Verdict::Different,
@@ -122,19 +124,22 @@ impl Row {
             (Verdict::Alike, _) => format!("no difference shown{range}"),
             (Verdict::Different, Some(ratio)) => format!("{} %{range}", percent(ratio)),
             (Verdict::Different, None) => "different".into(),
-            (Verdict::Unknown, Some(ratio)) => format!("{} %, perhaps by chance", percent(ratio)),
-            (Verdict::Unknown, None) => "perhaps by chance".into(),
+            (Verdict::Unknown, Some(ratio)) if self.low.is_none() => {
+                format!("{} %, perhaps by chance", percent(ratio))
+            }
+            (Verdict::Unknown, _) => format!("inconclusive{range}"),
         }
     }
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
+pub(crate) fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or_default()
 }
 
 /// Both side by side, each with its name.
 pub(crate) fn text(names: &[String; 2], first: &Saved, second: &Saved) -> String {
+    let names = names.each_ref().map(|name| one_line(name));
     let rows = rows(first, second);
     let shown = |row: &Row| [row.first, row.second].map(|value| row.kind.show(value));
     let width = |column: usize| {
@@ -153,6 +158,10 @@ pub(crate) fn text(names: &[String; 2], first: &Saved, second: &Saved) -> String
             first.setting(),
             second.setting()
         ));
+    }
+    let differences = first.differences(second);
+    if !differences.is_empty() {
+        text += &wrapped(&format!("note: the options differ: {}", differences.join("; ")));
     }
     let runs = first.runs().len().min(second.runs().len());
     text += &wrapped(&if runs > 1 {

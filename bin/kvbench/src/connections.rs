@@ -46,11 +46,11 @@ pub(crate) async fn open_stores(
     target: &Target,
     sharing: Sharing,
     clients: usize,
-    patient: bool,
+    retries: bool,
 ) -> Result<Vec<Store>, Failure> {
     let (endpoints, timeout) = (&target.cluster.endpoints, target.cluster.timeout);
     if target.kind == Kind::Kvorum {
-        let opened = open(&target.cluster, sharing, clients, patient).await?;
+        let opened = open(&target.cluster, sharing, clients, retries).await?;
         return Ok(opened.into_iter().map(Store::Kvorum).collect());
     }
     let connections = match sharing {
@@ -83,19 +83,19 @@ const AT_ONCE: usize = 64;
 
 /// For each of `clients` what it calls. All connections are open when this returns. A client with a
 /// connection of its own begins with the first endpoint, the next client with the next, and goes on
-/// through another while its own cannot be reached. Without patience a refusal is final: an open
-/// loop counts them.
+/// through another while its own cannot be reached. Without `retries` a request that reached a node
+/// is not sent again.
 pub(crate) async fn open(
     cluster: &Cluster,
     sharing: Sharing,
     clients: usize,
-    patient: bool,
+    retries: bool,
 ) -> Result<Vec<Client>, Failure> {
     let endpoints = &cluster.endpoints;
     let settings = |config: Config| {
         let config = config.timeout(cluster.timeout).keyspace(cluster.keyspace.clone());
         let config = config.retry_indeterminate(cluster.retry);
-        if patient { config } else { config.retry_reserve(0) }
+        if retries { config } else { config.retry_reserve(0) }
     };
     let failure =
         |error: &Error| Failure::of(&format!("connect to {}", endpoints.join(",")), error);

@@ -231,9 +231,10 @@ impl Course {
     /// Adds this interval to the log of histograms.
     fn log(&self, interval: &Recorder, start: Duration, length: Duration) {
         let Some(log) = &self.hdr_log else { return };
-        for (kind, latencies) in interval.kinds() {
-            let (kind, latencies) = (kind.name().to_owned(), latencies.clone());
-            log.add(Slice { kind, start, length, latencies });
+        let kinds: Vec<_> = interval.kinds().map(|(kind, it)| (kind.name(), it.clone())).collect();
+        // An empty interval is an outage, unless it is only the remainder at the end of the run.
+        if !kinds.is_empty() || length >= TICK / 2 {
+            log.add(Slice { start, length, kinds });
         }
     }
 

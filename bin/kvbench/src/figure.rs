@@ -48,7 +48,7 @@ impl Figure {
         let latency = run.latency();
         match self {
             Figure::Throughput => run.throughput,
-            Figure::Errors => crate::figures::share(run.errors, run.ops + run.errors),
+            Figure::Errors => crate::figures::share(run.errors, run.ops.saturating_add(run.errors)),
             Figure::Outage => run.longest_without_success.seconds * 1e6,
             Figure::Mean => latency.mean,
             Figure::P50 => latency.p50,

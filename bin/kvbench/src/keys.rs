@@ -28,6 +28,17 @@ impl Keys {
     }
 }
 
+/// The exclusive end of the range of `count` records that begins at `key`.
+pub(crate) fn range_end(key: &[u8], count: u64) -> Bytes {
+    let digits = key.strip_prefix(PREFIX).and_then(|digits| str::from_utf8(digits).ok());
+    let end = digits.and_then(|digits| digits.parse::<u64>().ok()?.checked_add(count));
+    match end {
+        Some(end @ ..MAX_RECORDS) => Bytes::copy_from_slice(&format(end)),
+        // A colon sorts after all digits.
+        _ => Bytes::from_static(b"user:"),
+    }
+}
+
 /// Without the formatting machinery, which would cost more than the rest of the operation's
 /// preparation.
 fn format(record: u64) -> [u8; LENGTH] {
@@ -52,6 +63,13 @@ mod tests {
         for record in [0, 7, 42, 1_234_567_890, MAX_RECORDS - 1] {
             assert_eq!(keys.key(record), std::format!("user{record:012}"));
         }
+    }
+
+    #[test]
+    fn a_range_ends_after_its_records() {
+        assert_eq!(range_end(&format(95), 10), "user000000000105");
+        assert_eq!(range_end(&format(MAX_RECORDS - 1), 1), "user:");
+        assert_eq!(range_end(&format(7), u64::MAX), "user:");
     }
 
     #[test]

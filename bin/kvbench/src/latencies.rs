@@ -50,18 +50,13 @@ impl Latencies {
         histogram
     }
 
-    /// What [`Latencies::to_histogram`] gave, or that of another program.
-    pub(crate) fn from_histogram(histogram: &Histogram<u64>) -> Latencies {
-        let mut latencies = Latencies::new();
-        for value in histogram.iter_recorded() {
-            let (nanos, count) = (value.value_iterated_to(), value.count_at_value());
-            if nanos >= LONGEST_NS {
-                latencies.failed += count;
-            } else {
-                latencies.succeeded.saturating_record_n(nanos, count);
-            }
+    /// Adds `count` operations from [`Latencies::to_histogram`] or from another program's log.
+    pub(crate) fn record_logged(&mut self, nanos: u64, count: u64) {
+        if nanos >= LONGEST_NS {
+            self.failed += count;
+        } else {
+            self.succeeded.saturating_record_n(nanos, count);
         }
-        latencies
     }
 
     pub(crate) fn record(&mut self, latency: Duration) {

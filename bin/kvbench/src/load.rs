@@ -1,6 +1,7 @@
 //! `kvbench load`: writes every record once. The first that cannot be written ends it, since a run
 //! needs them all.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -11,12 +12,12 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use crate::KVBENCH;
-use crate::args::LoadArgs;
+use crate::args::{LoadArgs, Target};
 use crate::connections::{Sharing, open_stores};
 use crate::figures::{grouped, per_second};
 use crate::keys::Keys;
 use crate::random::Random;
-use crate::store::{Manner, Store};
+use crate::store::{Kind, Manner, Store};
 use crate::values::Values;
 
 const TICK: Duration = Duration::from_millis(250);
@@ -36,6 +37,19 @@ struct Job {
 
 pub(crate) async fn load(args: LoadArgs) -> Result<(), Failure> {
     let LoadArgs { target, clients } = args;
+    if target.kind != Kind::Redis {
+        return load_into(target, clients).await;
+    }
+    // Redis servers share no data, and a client of a run reads from only one of them.
+    for endpoint in &target.cluster.endpoints {
+        let mut server = target.clone();
+        server.cluster.endpoints = vec![endpoint.clone()];
+        load_into(server, clients).await?;
+    }
+    Ok(())
+}
+
+async fn load_into(target: Target, clients: NonZeroUsize) -> Result<(), Failure> {
     let sizes = target.value_size.expect("the command line was checked");
     let handles = open_stores(&target, Sharing::PerNode, clients.get(), true).await?;
     let job = Arc::new(Job {

@@ -31,6 +31,7 @@ mod rate_search;
 mod ratio;
 mod recorder;
 mod records;
+mod repeats;
 mod report;
 mod report_file;
 mod report_writer;

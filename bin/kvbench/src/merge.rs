@@ -1,142 +1,99 @@
 //! `kvbench merge`: what several load testers measured at the same time, as one run. The histograms
-//! are added up, so that percentiles are exact.
+//! are added up, so that percentiles are exact. The logs are read side by side in time order.
 
-use std::collections::BTreeMap;
+mod sum;
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
 use std::time::Duration;
 
-use kvorum_cli::Failure;
-use serde_json::json;
+use kvorum_cli::{Exit, Failure};
 
 use crate::args::MergeArgs;
 use crate::figure::Figure;
-use crate::figures::{counted, share};
-use crate::hdr_log::{Slice, read};
-use crate::latencies::Latencies;
-use crate::report::{Silent, rounded};
+use crate::figures::{counted, per_second};
+use crate::hdr_log::reader::{Entry, Reader};
 use crate::report_file::ReportFile;
 use crate::saved::Saved;
-use crate::tell;
+use crate::{KVBENCH, tell};
+use sum::Sum;
 
-/// For so long every second is written.
-const MOST_SECONDS: u64 = 100_000;
+/// Each log holds a file descriptor and a line.
+const MOST_LOGS: usize = 500;
 
 pub(crate) fn merge(args: &MergeArgs) -> Result<(), Failure> {
+    if args.logs.len() > MOST_LOGS {
+        return Err(Failure::new(Exit::Usage, format!("cannot merge more than {MOST_LOGS} logs")));
+    }
     let file = args.report.as_deref().map(ReportFile::open).transpose()?;
-    let logs = args.logs.iter().map(|log| read(log)).collect::<Result<Vec<_>, _>>()?;
-    let (intervals, rest) = merged(&logs);
-    let run = json!({ "intervals": &intervals }).as_object().cloned().unwrap_or_default();
-    let mut whole = rest.clone();
-    whole.as_object_mut().expect("it is an object").extend(run);
-    let run: Saved = serde_json::from_value(whole).expect("what is written can be read");
+    let mut logs = args.logs.iter().map(|log| Log::open(log)).collect::<Result<Vec<_>, _>>()?;
+    let mut sum = Sum::new(logs.iter().map(|log| log.begin).min().unwrap_or_default());
+    while let Some((_, log)) = logs
+        .iter_mut()
+        .filter_map(|log| Some((middle(log.next.as_ref()?), log)))
+        .min_by_key(|(at, _)| *at)
+    {
+        log.advance(&mut sum)?;
+    }
+    let throughput = logs.iter().map(|log| per_second(log.ops, log.length)).sum();
+    let longest = logs.iter().map(|log| log.length).max().unwrap_or_default();
+    let (intervals, rest) = sum.finish(logs.len(), throughput, longest);
+    let run: Saved = serde_json::from_value(rest.clone()).expect("what is written can be read");
     let mut text = format!("{} together\n", counted(logs.len() as u64, "run", "runs"));
     for figure in Figure::ALL {
         text += &format!("{:<10}  {:>13}\n", figure.name(), figure.show(figure.of(&run)));
     }
     tell(&text)?;
     let Some(mut file) = file else { return Ok(()) };
-    file.update(&intervals, &rest).and_then(|()| file.finish())
+    intervals.chunks(4096).try_for_each(|intervals| file.update(intervals, &rest))?;
+    file.finish()
 }
 
-/// The intervals of all together, by the wall clocks of their machines, and the rest of the report.
-fn merged(logs: &[(Duration, Vec<Slice>)]) -> (Vec<serde_json::Value>, serde_json::Value) {
-    let begin = logs.iter().map(|(begin, _)| *begin).min().unwrap_or_default();
-    let mut kinds: BTreeMap<&str, Latencies> = BTreeMap::new();
-    let mut seconds: BTreeMap<u64, Latencies> = BTreeMap::new();
-    let (mut all, mut throughput, mut longest) = (Latencies::new(), 0.0, Duration::ZERO);
-    for (own_begin, slices) in logs {
-        let (mut ops, mut end) = (0, Duration::ZERO);
-        for slice in slices {
-            let middle = *own_begin - begin + slice.start + slice.length / 2;
-            kinds.entry(&slice.kind).or_insert_with(Latencies::new).add(&slice.latencies);
-            seconds.entry(middle.as_secs()).or_insert_with(Latencies::new).add(&slice.latencies);
-            all.add(&slice.latencies);
-            ops += slice.latencies.count();
-            end = end.max(slice.start + slice.length);
-        }
-        throughput += crate::figures::per_second(ops, end);
-        longest = longest.max(end);
-    }
-    let (mut silent, mut from) = (Silent::default(), 0);
-    for (second, _) in seconds.iter().filter(|(_, latencies)| latencies.count() > 0) {
-        if (second - from) as f64 > silent.seconds {
-            silent = Silent { from: from as f64, seconds: (second - from) as f64 };
-        }
-        from = second + 1;
-    }
-    let interval = |(second, latencies): (&u64, &Latencies)| {
-        json!({
-            "at": second + 1,
-            "throughput": latencies.count(),
-            "errors": latencies.failed(),
-            "p50": latencies.quantile(0.5),
-            "p99": latencies.quantile(0.99),
-            "max": latencies.quantile(1.0),
-        })
-    };
-    let by_kind: BTreeMap<_, _> =
-        kinds.iter().map(|(kind, latencies)| (kind, latencies.percentiles())).collect();
-    let rest = json!({
-        "target": "kvorum",
-        "version": env!("CARGO_PKG_VERSION"),
-        "workload": "merged",
-        "merged": logs.len(),
-        "ops": all.count(),
-        "errors": all.failed(),
-        "error_share": rounded(share(all.failed(), all.count() + all.failed()), 6),
-        "seconds": rounded(longest.as_secs_f64(), 3),
-        "throughput": rounded(throughput, 1),
-        // To the second.
-        "longest_without_success": silent,
-        "latency_us": by_kind,
-        "overall_latency_us": all.percentiles(),
-    });
-    // Nothing may have ended for a while. Runs that lie further apart were not made together.
-    let (last, none) = (seconds.keys().next_back().copied().unwrap_or(0), Latencies::new());
-    let all = (0..=last).map(|second| (second, seconds.get(&second).unwrap_or(&none)));
-    let intervals = match last {
-        0..MOST_SECONDS => all.map(|(second, latencies)| interval((&second, latencies))).collect(),
-        _ => seconds.iter().map(interval).collect(),
-    };
-    (intervals, rest)
+/// An interval is counted in the second that contains its middle.
+fn middle(entry: &Entry) -> Duration {
+    entry.start + entry.length / 2
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// A log that is being read, and the totals of what was read so far.
+struct Log<'a> {
+    path: &'a Path,
+    reader: Reader<BufReader<File>>,
+    next: Option<Entry>,
+    begin: Duration,
+    length: Duration,
+    ops: u64,
+}
 
-    /// Two seconds of reads with this latency.
-    fn log(begin: f64, millis: u64) -> (Duration, Vec<Slice>) {
-        let mut latencies = Latencies::new();
-        (0..100).for_each(|_| latencies.record(Duration::from_millis(millis)));
-        let slice = |second| Slice {
-            kind: "read".into(),
-            start: Duration::from_secs(second),
-            length: Duration::from_secs(1),
-            latencies: latencies.clone(),
-        };
-        (Duration::from_secs_f64(begin), (0..2).map(slice).collect())
+impl Log<'_> {
+    fn open(path: &Path) -> Result<Log<'_>, Failure> {
+        let file = File::open(path).map_err(|error| unreadable(path, &error.to_string()))?;
+        let mut reader = Reader::new(BufReader::new(file));
+        let first = reader.next_entry().map_err(|error| unreadable(path, &error))?;
+        let first = first.ok_or_else(|| unreadable(path, "it has no intervals"))?;
+        let begin = first.start;
+        Ok(Log { path, reader, next: Some(first), begin, length: Duration::ZERO, ops: 0 })
     }
 
-    #[test]
-    fn runs_at_the_same_time_add_up_and_percentiles_are_those_of_all() {
-        let (intervals, rest) = merged(&[log(1000.2, 10), log(1000.0, 30)]);
-        assert_eq!((&rest["ops"], &rest["throughput"]), (&400.into(), &200.0.into()));
-        let near = |value: &serde_json::Value, millis: f64| {
-            (value.as_f64().unwrap() / 1e3 / millis - 1.0).abs() < 0.01
-        };
-        assert!(near(&rest["overall_latency_us"]["p50"], 10.0), "{rest:#}");
-        assert!(near(&rest["latency_us"]["read"]["p95"], 30.0), "{rest:#}");
-        assert_eq!(intervals.len(), 2);
-        assert!(intervals.iter().all(|it| it["throughput"] == 200), "{intervals:?}");
-        // One that began later goes on for longer.
-        assert_eq!(merged(&[log(1000.0, 10), log(1001.0, 30)]).0.len(), 3);
+    /// Adds the next histogram to the sum.
+    fn advance(&mut self, sum: &mut Sum) -> Result<(), Failure> {
+        let Some(entry) = self.next.take() else { return Ok(()) };
+        let kind = entry.tag.as_deref().unwrap_or("all");
+        let added = entry.values().and_then(|values| sum.add(kind, middle(&entry), &values));
+        self.ops += added
+            .map_err(|error| unreadable(self.path, &format!("line {}: {error}", entry.line)))?;
+        self.length = self.length.max((entry.start + entry.length).saturating_sub(self.begin));
+        self.next = self.reader.next_entry().map_err(|error| unreadable(self.path, &error))?;
+        if self.reader.is_cut() {
+            let name = self.path.display();
+            KVBENCH.complain(&format!("note: ignored the incomplete last line of {name}"));
+        }
+        Ok(())
     }
+}
 
-    #[test]
-    fn seconds_in_which_nothing_ended_are_an_outage() {
-        let (intervals, rest) = merged(&[log(1000.0, 10), log(1006.0, 10)]);
-        let done = intervals.iter().map(|it| it["throughput"].as_u64().unwrap());
-        assert_eq!(done.collect::<Vec<_>>(), [100, 100, 0, 0, 0, 0, 100, 100]);
-        assert_eq!(rest["longest_without_success"], json!({ "from": 2.0, "seconds": 4.0 }));
-    }
+fn unreadable(path: &Path, error: &str) -> Failure {
+    let name = path.display();
+    let message = format!("cannot read {name}: {error}; name a log of `kvbench run --hdr-log`");
+    Failure::new(Exit::Usage, message)
 }

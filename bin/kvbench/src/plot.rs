@@ -22,6 +22,9 @@ const POINTS: usize = 480;
 
 const STYLE: &str = include_str!("plot/style.css");
 
+const LEGEND: &str = "<p class=\"legend\"><span class=\"p50\"></span>p50 \
+                      <span class=\"p99\"></span>p99</p>\n";
+
 pub(crate) fn plot(args: &PlotArgs) -> Result<(), Failure> {
     let mut runs = Vec::new();
     for path in std::iter::once(&args.report).chain(&args.other) {
@@ -100,7 +103,7 @@ fn charts(runs: &[Saved]) -> String {
     let mut latencies = lines("p50", |second| Some(second.p50).filter(|it| *it > 0.0));
     latencies.extend(lines("p99", |second| Some(second.p99).filter(|it| *it > 0.0)));
     let latency = Chart {
-        title: "Latency: half of the operations (thin) and 99 % (thick) took no longer",
+        title: "Latency",
         time,
         values: Axis::log(seconds().flat_map(|second| [second.p50, second.p99])),
         show: latency,
@@ -115,7 +118,7 @@ fn charts(runs: &[Saved]) -> String {
         lines: lines("", |second| Some(second.errors as f64)),
         faults: &faults,
     };
-    [throughput, latency, errors].iter().map(Chart::svg).collect()
+    throughput.svg() + &latency.svg() + LEGEND + &errors.svg()
 }
 
 #[cfg(test)]

@@ -5,6 +5,9 @@
 /// differ by chance too often.
 pub(crate) const CONFIDENCE_PERCENT: u32 = 99;
 
+/// Groups count as alike only if a larger relative difference is ruled out.
+const NEGLIGIBLE: f64 = 0.1;
+
 /// The second group divided by the first, by their geometric means.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Ratio {
@@ -29,10 +32,20 @@ impl Ratio {
         Some(Ratio { ratio: difference.exp(), range })
     }
 
-    /// Whether chance does not explain it; none if that cannot be known.
+    /// Whether chance does not explain it; none if that cannot be known, or if the range
+    /// includes both no difference and one beyond [`NEGLIGIBLE`].
     pub(crate) fn is_shown(&self) -> Option<bool> {
-        self.range.map(|(low, high)| low > 1.0 || high < 1.0)
+        let (low, high) = self.range?;
+        let differs = low > 1.0 || high < 1.0;
+        (differs || low >= 1.0 - NEGLIGIBLE && high <= 1.0 + NEGLIGIBLE).then_some(differs)
     }
+}
+
+/// Whether groups of these sizes differ with [`CONFIDENCE_PERCENT`] if they do not overlap. Chance
+/// alone separates them in 2 of the (first + second choose first) possible orders.
+pub(crate) fn is_separation_significant(first: usize, second: usize) -> bool {
+    let orders: f64 = (1..=first).map(|n| (second + n) as f64 / n as f64).product();
+    2.0 / orders <= f64::from(100 - CONFIDENCE_PERCENT) / 100.0
 }
 
 /// Logarithms.

@@ -170,6 +170,11 @@ pub(crate) struct Config {
     pub(crate) warm_up_s: f64,
     pub(crate) timeout_s: f64,
     pub(crate) seed: u64,
+    pub(crate) strict: bool,
+    /// Whether failed requests were retried. Only Kvorum's client does that.
+    pub(crate) retries: bool,
+    /// Whether writes with an unknown outcome were retried too.
+    pub(crate) retry_indeterminate: bool,
 }
 
 impl Config {
@@ -190,6 +195,9 @@ impl Config {
             warm_up_s: args.warm_up.as_secs_f64(),
             timeout_s: target.cluster.timeout.as_secs_f64(),
             seed: target.seed,
+            strict: target.strict,
+            retries: target.kind == crate::store::Kind::Kvorum && !args.no_retries,
+            retry_indeterminate: target.cluster.retry,
         }
     }
 }

@@ -34,7 +34,7 @@ use crate::turnstile::Turnstile;
 use crate::values::Values;
 use crate::workers::{Job, work};
 use crate::workload::Operation;
-use crate::{KVBENCH, compare, find_rate, plot, summary, tell};
+use crate::{KVBENCH, compare, find_rate, plot, repeats, summary, tell};
 
 pub(crate) async fn run(args: RunArgs) -> Result<(), Failure> {
     if args.load {
@@ -97,7 +97,8 @@ async fn repeat(
     let mut median = runs.swap_remove(runs.len() / 2);
     median.report.repeats = repeats;
     let written = file.map_or(Ok(()), |file| median.write(file));
-    Ok((median, written))
+    let told = tell(&repeats::summary(&median.saved()));
+    Ok((median, written.and(told)))
 }
 
 /// What several runs have in common.
@@ -121,8 +122,8 @@ impl Bench {
             Some(number) => Sharing::Number(number.get()),
             None => Sharing::PerNode,
         };
-        let patient = args.rate.is_none() && args.find_rate.is_none();
-        let stores = open_stores(&args.target, sharing, args.clients.get(), patient).await?;
+        let stores =
+            open_stores(&args.target, sharing, args.clients.get(), !args.no_retries).await?;
         let (mut partitions, mut chaos) = (0, None);
         match stores[0].kvorum() {
             Some(client) => {
@@ -282,6 +283,10 @@ fn job(args: &RunArgs, partitions: u32, history: Option<Events>) -> io::Result<J
 fn check_other(args: &RunArgs) -> Result<(), Failure> {
     let cluster = &args.target.cluster;
     let is_levelled = args.read.or(cluster.write).is_some() || args.target.strict || cluster.retry;
+    let is_split = args.target.kind == Kind::Redis && cluster.endpoints.len() > 1;
+    if is_split && args.workload.has(Operation::Insert) {
+        KVBENCH.complain("note: an insert reaches one Redis server; reads from the others miss it");
+    }
     let lacks = match args.target.kind {
         _ if args.chaos.is_some() => "--chaos",
         _ if is_levelled => "levels, --strict and --retry",

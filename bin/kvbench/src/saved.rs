@@ -1,14 +1,24 @@
 //! Owns reports that are read again, by whichever version they were written.
 
+mod config;
+
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::Path;
 
-use kvorum_cli::{Exit, Failure};
-use serde::Deserialize;
+use kvorum_cli::{Exit, Failure, one_line};
+use serde::de::{Error as _, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 
 use crate::figures::{counted, grouped};
 use crate::latencies::Percentiles;
 use crate::report::{Event, Interval, Report, Silent};
+
+/// The size limit of a report: about two weeks of intervals.
+const LONGEST_MIB: u64 = 128;
+/// The most runs in one report.
+const MOST_REPEATS: usize = 10_000;
 
 /// What is compared, judged and drawn of a run. What an earlier version did not write is at its
 /// default.
@@ -18,6 +28,11 @@ pub(crate) struct Saved {
     pub(crate) workload: String,
     #[serde(default)]
     pub(crate) clients: usize,
+    target: Option<String>,
+    records: Option<u64>,
+    value_size: Option<u64>,
+    #[serde(default)]
+    config: config::Config,
     pub(crate) ops: u64,
     pub(crate) errors: u64,
     pub(crate) throughput: f64,
@@ -34,8 +49,32 @@ pub(crate) struct Saved {
     #[serde(default)]
     pub(crate) events: Vec<Event>,
     /// All runs that were made in the same way, with their figures alone.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "repeats")]
     repeats: Vec<Saved>,
+}
+
+/// A run takes much more memory than its shortest JSON, so they are counted while decoding.
+fn repeats<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Saved>, D::Error> {
+    struct Runs;
+    impl<'de> Visitor<'de> for Runs {
+        type Value = Vec<Saved>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            write!(f, "a flat list of at most {MOST_REPEATS} runs")
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<Saved>, A::Error> {
+            let mut runs = Vec::new();
+            while let Some(run) = list.next_element::<Saved>()? {
+                if runs.len() == MOST_REPEATS || !run.repeats.is_empty() {
+                    return Err(A::Error::invalid_length(runs.len() + 1, &self));
+                }
+                runs.push(run);
+            }
+            Ok(runs)
+        }
+    }
+    deserializer.deserialize_seq(Runs)
 }
 
 /// What an open loop asked for.
@@ -71,7 +110,16 @@ impl Saved {
             );
             Failure::new(Exit::Usage, message)
         };
-        let text = std::fs::read(path).map_err(|error| unreadable(&error))?;
+        let file = File::open(path).map_err(|error| unreadable(&error))?;
+        let (longest, mut text) = (LONGEST_MIB << 20, Vec::new());
+        // A pipe has no length in advance.
+        let length = file.metadata().map_or(0, |metadata| metadata.len());
+        if length <= longest {
+            file.take(longest + 1).read_to_end(&mut text).map_err(|error| unreadable(&error))?;
+        }
+        if length.max(text.len() as u64) > longest {
+            return Err(unreadable(&format!("it is larger than {LONGEST_MIB} MiB")));
+        }
         serde_json::from_slice(&text).map_err(|error| unreadable(&error))
     }
 
@@ -87,9 +135,28 @@ impl Saved {
             .map_or("closed loop".into(), |open| format!("{} ops/s asked for", grouped(open.rate)));
         format!(
             "workload {}, {}, {pace}",
-            self.workload,
+            one_line(&self.workload),
             counted(self.clients as u64, "client", "clients")
         )
+    }
+
+    /// The options beyond [`Saved::setting`] that both reports record and that differ, in words.
+    pub(crate) fn differences(&self, other: &Saved) -> Vec<String> {
+        let [first, second] = [self, other].map(|run| {
+            let size = run.value_size.map(|size| format!("{size} B"));
+            let mut options = vec![
+                ("target", run.target.clone()),
+                ("records", run.records.map(grouped)),
+                ("value size", run.config.value_sizes.clone().or(size)),
+            ];
+            options.extend(run.config.options());
+            options
+        });
+        let differing = first.into_iter().zip(second).filter_map(|((name, one), (_, other))| {
+            let (one, other) = one.zip(other).filter(|(one, other)| one != other)?;
+            Some(one_line(&format!("{name} {one} and {other}")))
+        });
+        differing.collect()
     }
 
     /// The same with at most so many intervals. Where several become one, the worst latency stays.
@@ -100,7 +167,7 @@ impl Saved {
         let thin = |seconds: &[Second]| Second {
             at: seconds[seconds.len() - 1].at,
             throughput: seconds.iter().map(|it| it.throughput).sum::<f64>() / seconds.len() as f64,
-            errors: seconds.iter().map(|it| it.errors).sum(),
+            errors: seconds.iter().map(|it| it.errors).fold(0, u64::saturating_add),
             p50: worst(seconds, |it| it.p50),
             p99: worst(seconds, |it| it.p99),
         };

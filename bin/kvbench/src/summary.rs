@@ -35,8 +35,9 @@ fn heading(report: &Report, sharing: Sharing) -> String {
     };
     let target =
         if report.target == "kvorum" { String::new() } else { format!("{}, ", report.target) };
+    let retries = if target.is_empty() && !report.config.retries { ", no retries" } else { "" };
     format!(
-        "{target}workload {}: {} {}, {pace}, {} of {}, {distribution}",
+        "{target}workload {}: {} {}, {pace}, {} of {}, {distribution}{retries}",
         report.workload,
         counted(report.clients as u64, "client", "clients"),
         sharing.text(),

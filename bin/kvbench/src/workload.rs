@@ -10,6 +10,9 @@ use crate::distribution::Kind;
 use crate::random::Random;
 use crate::sizes::Sizes;
 
+/// The size limit of a workload file, in bytes.
+const LONGEST_FILE: u64 = 64 * 1024;
+
 /// One kind of operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operation {
@@ -107,7 +110,8 @@ impl FromStr for Workload {
         if !text.contains(['.', '/']) {
             return Err("name one of a b c d e f put get, or a file such as mine.toml".into());
         }
-        let content = std::fs::read_to_string(text).map_err(|error| format!("{error}"))?;
+        let content = kvorum_textfile::read_to_string(text.as_ref(), LONGEST_FILE)
+            .map_err(|error| error.to_string())?;
         let name = std::path::Path::new(text).file_stem().unwrap_or_default();
         file::parse(&name.to_string_lossy(), &content)
     }

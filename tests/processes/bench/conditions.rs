@@ -53,6 +53,8 @@ fn runs_are_repeated_and_compared() {
         });
         assert_success(&output, name);
         assert!(table(&output).contains("run 3 of 3\n"), "{}", table(&output));
+        let summary = table(&output).split_once("summary of 3 runs\n").expect("a summary").1;
+        assert!(summary.contains("median") && summary.contains("\nthroughput "), "{summary}");
         assert_eq!(report(&path(name))["repeats"].as_array().unwrap().len(), 3);
     }
     let mut run = kvbench(&cluster, "n1", "run", &format!("{RUN} --ops 200"));

@@ -12,7 +12,7 @@ fn start(name: &str, flags: &str, port: u16, directory: &Path) -> Option<Process
     let mut server = Command::new(name);
     server.args(flags.split_whitespace()).current_dir(directory).stderr(Stdio::null());
     if Command::new(name).arg("--version").output().is_err() {
-        println!("skipped: there is no {name}");
+        crate::harness::missing(name);
         return None;
     }
     let server = Process::start(name, server);
@@ -57,6 +57,23 @@ fn redis_and_etcd_are_targets_too() {
         assert_eq!(output.status.code(), Some(2));
         assert!(complaint(&output).contains("knows no levels"), "{}", complaint(&output));
     }
+}
+
+#[test]
+fn each_of_several_redis_servers_is_loaded_with_all_records() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("report.json");
+    let ports = [(); 2].map(|()| free_port());
+    let servers = ports.map(|port| {
+        let flags = format!("--port {port} --bind 127.0.0.1 --save --appendonly no");
+        start("redis-server", &flags, port, directory.path())
+    });
+    if servers.iter().any(Option::is_none) {
+        return;
+    }
+    let flags = format!("--workload c -e 127.0.0.1:{}", ports[1]);
+    assert_success(&run("redis", ports[0], &flags, &path), "run");
+    assert_eq!(report(&path)["misses"], 0);
 }
 
 #[test]

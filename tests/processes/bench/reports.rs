@@ -167,3 +167,27 @@ fn what_two_load_testers_logged_is_merged_into_one_report() {
     let report = report(&at("all.json"));
     assert_eq!((&report["ops"], &report["errors"]), (&400.into(), &0.into()), "{report:#}");
 }
+
+#[test]
+fn a_run_needs_no_flags_and_its_log_survives_a_kill() {
+    let cluster = Cluster::start(1, &["--engine", "memory"]);
+    let directory = tempfile::tempdir().unwrap();
+    let at = |name: &str| directory.path().join(name);
+    let mut run = binary("kvbench");
+    run.args(["run", "-e", &cluster.node("n1").client, "--hdr-log"]).arg(at("a.hlog"));
+    let mut running = begun("kvbench", run, &at("run.json"));
+    // HistogramLogProcessor reads the lines without a tag.
+    let log = crate::harness::wait_for("an interval without a tag is on disk", || {
+        let log = std::fs::read_to_string(at("a.hlog")).ok()?;
+        let is_untagged = |line: &str| line.starts_with(|first: char| first.is_ascii_digit());
+        log.lines().any(is_untagged).then_some(log)
+    });
+    running.kill();
+    assert_eq!(report(&at("run.json"))["misses"], 0);
+    std::fs::write(at("a.hlog"), log + "Tag=read,9.0").unwrap();
+    let mut merge = binary("kvbench");
+    merge.arg("merge").arg(at("a.hlog"));
+    let output = finish(merge);
+    assert_success(&output, "merge");
+    assert!(complaint(&output).contains("incomplete last line"), "{}", complaint(&output));
+}

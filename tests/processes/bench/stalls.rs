@@ -85,3 +85,27 @@ fn a_load_tester_that_stood_still_blames_itself() {
     assert_eq!(report["generator"]["limit"], "late", "{report:#}");
     assert!(number(&report, "/generator/late_us/max") > 900_000.0, "{report:#}");
 }
+
+#[test]
+fn an_open_loop_retries_reads_beside_a_paused_node_unless_told_not_to() {
+    let mut cluster = Cluster::start(3, &["--engine", "memory", "--partitions", "8"]);
+    let directory = tempfile::tempdir().unwrap();
+    let paths = ["default.json", "bare.json"].map(|name| directory.path().join(name));
+    let run = "--load --workload c --distribution uniform --clients 32 --duration 4s --rate 100";
+    let mut running = [(&paths[0], ""), (&paths[1], "--no-retries")].map(|(path, flag)| {
+        let flags = format!("{run} --warm-up 0s --timeout 30s {flag}");
+        begin("kvbench", kvbench(&cluster, "n1,n2,n3", "run", &flags), path)
+    });
+    paths.iter().for_each(|path| wait_for_measurements(path));
+    cluster.node_mut("n3").process().signal(Signal::STOP);
+    for run in &mut running {
+        run.wait();
+    }
+    cluster.node_mut("n3").process().signal(Signal::CONT);
+    let [default, bare] = paths.map(|path| report(&path));
+    assert_eq!(default["errors"], 0, "{default:#}");
+    assert_eq!(
+        (&default["config"]["retries"], &bare["config"]["retries"]),
+        (&true.into(), &false.into())
+    );
+}

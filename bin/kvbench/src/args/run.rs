@@ -17,7 +17,8 @@ use crate::sizes::Sizes;
 use crate::workload::Workload;
 
 #[derive(Debug, Clone, clap::Args)]
-#[command(group(ArgGroup::new("length").required(true).args(["duration", "ops"])))]
+#[command(group(ArgGroup::new("length").args(["duration", "ops"])))]
+#[command(mut_arg("records", |records| records.required(false).default_value("10000")))]
 #[command(group(ArgGroup::new("sharing").args(["connections", "own_connections"])))]
 pub(crate) struct RunArgs {
     #[command(flatten)]
@@ -26,15 +27,15 @@ pub(crate) struct RunArgs {
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
     /// What the clients do: YCSB's a b c d e f, put, get, or a file such as mine.toml
-    #[arg(long, value_name = "NAME|FILE")]
+    #[arg(long, value_name = "NAME|FILE", default_value = "a")]
     pub(crate) workload: Workload,
     /// Which records they choose [default: zipfian; latest for d; or what the file says]
     #[arg(long, value_enum)]
     pub(crate) distribution: Option<Kind>,
     /// How many clients there are, each with one operation at a time
-    #[arg(long, value_name = "C")]
+    #[arg(long, value_name = "C", default_value = "64")]
     pub(crate) clients: NonZeroUsize,
-    /// How long to measure
+    /// How long to measure [default: 10s, unless --ops is given]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) duration: Option<Duration>,
     /// How many operations to measure
@@ -47,7 +48,7 @@ pub(crate) struct RunArgs {
     /// rises evenly over --duration
     #[arg(long, value_name = "OPS")]
     pub(crate) rate: Option<Rate>,
-    /// Write the records first, as `kvbench load` does
+    /// Write the records first, as `kvbench load` does; implied if --records is not given
     #[arg(long)]
     pub(crate) load: bool,
     /// Compare it with the report of an earlier run, as `kvbench compare` does
@@ -72,6 +73,9 @@ pub(crate) struct RunArgs {
     /// n3 at 30s for 5s'
     #[arg(long, value_name = "PLAN", conflicts_with = "find_rate")]
     pub(crate) chaos: Option<Plan>,
+    /// Report the first error of each operation; by default it is retried as by any client
+    #[arg(long, conflicts_with = "retry")]
+    pub(crate) no_retries: bool,
     /// The clients share so many connections
     #[arg(long, value_name = "N")]
     pub(crate) connections: Option<NonZeroUsize>,
@@ -93,6 +97,17 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
+    /// Fills in the defaults that depend on other flags.
+    pub(super) fn complete(&mut self, has_records: bool) {
+        self.load |= !has_records;
+        if self.ops.is_none() {
+            self.duration.get_or_insert(Duration::from_secs(10));
+        }
+        if self.value_size().is_none() {
+            self.target.value_size = Some(Sizes { shortest: 100, longest: 100 });
+        }
+    }
+
     /// Which records are chosen.
     pub(crate) fn distribution(&self) -> Kind {
         self.distribution.unwrap_or(self.workload.distribution)

@@ -38,6 +38,19 @@ fn the_flags_of_a_run_are_understood() {
 }
 
 #[test]
+fn a_run_has_defaults_and_loads_only_records_that_were_not_named() {
+    let run = |line| match parse(line).unwrap().command {
+        Command::Run(run) => run,
+        other => panic!("{other:?}"),
+    };
+    let plain = run("kvbench run");
+    assert_eq!((plain.load, plain.duration), (true, Some(Duration::from_secs(10))));
+    assert_eq!((plain.target.records, plain.value_size().unwrap().longest), (10_000, 100));
+    let named = run("kvbench run --records 10000 --ops 5");
+    assert_eq!((named.load, named.duration), (false, None));
+}
+
+#[test]
 fn a_history_may_come_from_standard_input() {
     let Command::Check(check) = parse("kvbench check - --model set -o json").unwrap().command
     else {
@@ -63,7 +76,7 @@ fn what_makes_no_sense_is_refused() {
         "kvbench load --records 0 --value-size 10".to_owned(),
         "kvbench load --records 10 --value-size 10 --clients 0".to_owned(),
         "kvbench load --records 10 --value-size 1TiB".to_owned(),
-        run.to_owned(),
+        format!("{run} --retry --no-retries"),
         format!("{run} --ops 5 --duration 5s"),
         format!("{run} --ops 0"),
         format!("{run} --duration 0s"),

@@ -61,9 +61,10 @@ impl Axis {
     }
 }
 
-/// 1, 2 or 5 times a power of ten, so that there are four to ten of them.
+/// 1, 2 or 5 times a power of ten, so that there are four to ten of them. At least 1: the
+/// axes count operations and seconds.
 fn step(most: f64) -> f64 {
-    if most <= 0.0 {
+    if most <= 4.0 {
         return 1.0;
     }
     let power = 10f64.powf((most / 4.0).log10().floor());
@@ -78,7 +79,7 @@ mod tests {
     #[test]
     fn a_linear_axis_has_round_numbers_and_room_for_all() {
         for (most, end, ticks) in
-            [(0.0, 1.0, 6), (9.0, 10.0, 6), (2953.0, 3000.0, 7), (41.0, 50.0, 6)]
+            [(0.0, 1.0, 2), (9.0, 10.0, 6), (2953.0, 3000.0, 7), (41.0, 50.0, 6)]
         {
             let axis = Axis::linear([most, 1.0f64.min(most)].into_iter());
             assert_eq!((axis, axis.ticks().len()), (Axis::Linear { end }, ticks), "{most}");

@@ -94,8 +94,8 @@ impl Etcd {
     }
 
     pub(super) async fn scan(&self, key: Bytes, most: u64) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        // A zero byte stands for the end of all keys.
-        let (range_end, limit) = (Bytes::from_static(&[0]), most as i64);
+        // etcd visits every key of a range to count them, whatever the limit.
+        let (range_end, limit) = (crate::keys::range_end(&key, most), most as i64);
         let range = RangeRequest { key, range_end, limit };
         let found: RangeResponse = self.ask("/etcdserverpb.KV/Range", range, false).await?;
         Ok(found.kvs.into_iter().map(|pair| (pair.key, pair.value)).collect())
