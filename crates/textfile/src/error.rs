@@ -20,6 +20,14 @@ pub enum Error {
     /// It is an archive of several files, as a workbook is.
     #[error("it is a ZIP archive or a workbook (xlsx, ods); unpack it, or save the sheet as CSV")]
     Archive,
+    /// It is another kind of archive, or a binary format.
+    #[error("it is {kind}; {advice}")]
+    Container {
+        /// What it is, such as "a tar archive".
+        kind: &'static str,
+        /// How to get text out of it.
+        advice: &'static str,
+    },
     /// Nearly nothing writes it.
     #[error("it is UTF-32; save it as UTF-8, or convert it with `iconv -f UTF-32 -t UTF-8`")]
     Utf32,

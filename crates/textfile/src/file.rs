@@ -7,14 +7,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use flate2::bufread::MultiGzDecoder;
-
+use crate::containers::{TAR_HEADER, may_be_tar};
 use crate::convert::Converted;
 use crate::frames::Frames;
+use crate::members::Members;
 use crate::start::{ENOUGH, Start};
 use crate::{Encoding, Error};
 
 const BUFFER: usize = 64 * 1024;
+/// How far to look for the end of a skippable zstd frame at the start of a file.
+const LOOKAHEAD: usize = 16 << 20;
 
 type Source = Box<dyn BufRead + Send>;
 
@@ -55,7 +57,8 @@ impl TextFile {
     /// Reads text from anywhere, such as standard input. Waits for the first few bytes.
     ///
     /// # Errors
-    /// [`Error::Io`], [`Error::Compressed`], [`Error::Archive`] and [`Error::Utf32`].
+    /// [`Error::Io`], [`Error::Compressed`], [`Error::Archive`], [`Error::Container`] and
+    /// [`Error::Utf32`].
     pub fn new(source: impl Read + Send + 'static, encoding: Encoding) -> Result<Self, Error> {
         let position = Position::default();
         let source = Counted { source, position: position.clone() };
@@ -139,7 +142,7 @@ pub fn read_to_string(path: &Path, longest: u64) -> Result<String, Error> {
 fn text(source: Source, encoding: Encoding) -> Result<Source, Error> {
     let (start, source) = started(source)?;
     let (start, source) = match start {
-        Start::Gzip => started(buffered(MultiGzDecoder::new(source)))?,
+        Start::Gzip => started(buffered(Members::new(source)))?,
         Start::Zstd => started(buffered(Frames::new(source)))?,
         _ => (start, source),
     };
@@ -147,7 +150,7 @@ fn text(source: Source, encoding: Encoding) -> Result<Source, Error> {
         (Start::Gzip, _) => {
             return Err(Error::Compressed { with: "gzip, twice", unpack: "gzip -d" });
         }
-        (Start::Zstd, _) => {
+        (Start::Zstd | Start::Skippable, _) => {
             return Err(Error::Compressed { with: "zstd, twice", unpack: "zstd -d" });
         }
         (Start::Marked(found, length), _) => {
@@ -165,9 +168,30 @@ fn started(mut source: Source) -> Result<(Start, Source), Error> {
     // A whole line tells enough, unless it may be UTF-16: that has zeros, and may begin with an
     // empty line.
     let is_line = |first: &[u8]| first.len() > 1 && first.ends_with(b"\n") && !first.contains(&0);
-    let first = first(&mut source, |first| first.len() >= ENOUGH || is_line(first))?;
-    let start = Start::of(&first[..first.len().min(ENOUGH)])?;
+    let needed = |first: &[u8]| if may_be_tar(first) { TAR_HEADER } else { ENOUGH };
+    let mut first = first(&mut source, |first| first.len() >= needed(first) || is_line(first))?;
+    let start = match Start::of(&first)? {
+        Start::Skippable => after_skippable(&mut first, &mut source)?,
+        start => start,
+    };
     Ok((start, Box::new(Cursor::new(first).chain(source))))
+}
+
+/// Distinguishes zstd that begins with a skippable frame, as `pzstd` writes it, from text that
+/// begins with the same four bytes. What it reads is added to `head`.
+fn after_skippable(head: &mut Vec<u8>, source: &mut Source) -> Result<Start, Error> {
+    let Some(&[a, b, c, d]) = head.get(4..8) else { return Ok(Start::Plain) };
+    let end = (u32::from_le_bytes([a, b, c, d]) as usize).saturating_add(8);
+    if end > LOOKAHEAD {
+        // In text, the length's highest byte would be a tab or above.
+        return Ok(if d < b'\t' { Start::Zstd } else { Start::Plain });
+    }
+    let missing = (end + 4).saturating_sub(head.len());
+    head.extend(first(source, |more| more.len() >= missing)?);
+    Ok(match head.get(end..).map(Start::of).transpose()? {
+        Some(Start::Zstd | Start::Skippable) => Start::Zstd,
+        _ => Start::Plain,
+    })
 }
 
 /// Reads until that suffices, or to the end; each time as much as there is.

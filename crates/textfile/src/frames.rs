@@ -6,8 +6,8 @@ use std::io::{self, BufRead, Read};
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-/// The most that `zstd` itself takes unless it is told otherwise.
-const MOST_WINDOW: u64 = 128 << 20;
+/// The window of `zstd --long=28`. The decoder keeps this much of the text in memory.
+const MOST_WINDOW: u64 = 256 << 20;
 /// What is said of damage, as of that of other packed files.
 const DAMAGED: io::ErrorKind = io::ErrorKind::InvalidInput;
 
@@ -39,6 +39,19 @@ impl<R: BufRead> Frames<R> {
                     if skipped < length {
                         return Err(io::ErrorKind::UnexpectedEof.into());
                     }
+                }
+                Err(FrameDecoderError::WindowSizeTooBig { requested, .. }) => {
+                    let why = format!(
+                        "its zstd window is {} MiB, and the limit is {} MiB; unpack it first, \
+                         with `zstd -d --long=31`",
+                        requested >> 20,
+                        MOST_WINDOW >> 20
+                    );
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+                }
+                Err(FrameDecoderError::DictNotProvided { .. }) => {
+                    let why = "it needs a zstd dictionary; unpack it first, with `zstd -d -D`";
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, why));
                 }
                 Err(error) => return Err(io::Error::new(DAMAGED, error)),
             }

@@ -22,11 +22,13 @@
 
 #![forbid(unsafe_code)]
 
+mod containers;
 mod convert;
 mod encoding;
 mod error;
 mod file;
 mod frames;
+mod members;
 mod start;
 
 pub use encoding::{Encoding, UnknownEncoding};

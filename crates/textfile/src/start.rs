@@ -2,12 +2,12 @@
 
 use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 
-use crate::Error;
+use crate::{Error, containers};
 
 /// The byte-order mark of UTF-8. What stands behind it is taken as it is.
 pub const MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// How many bytes tell all there is to tell.
+/// How many bytes identify an encoding or a compression.
 pub(crate) const ENOUGH: usize = 64;
 
 const GZIP: &[u8] = b"\x1f\x8b\x08";
@@ -22,10 +22,12 @@ pub(crate) enum Start {
     Marked(&'static encoding_rs::Encoding, usize),
     Gzip,
     Zstd,
+    /// The magic number of a skippable zstd frame. What follows the frame decides.
+    Skippable,
 }
 
 impl Start {
-    /// `first` holds the first [`ENOUGH`] bytes, or all there are.
+    /// `first` holds at least [`ENOUGH`] bytes, a whole header if it may be tar, or all there are.
     pub(crate) fn of(first: &[u8]) -> Result<Self, Error> {
         // Before the marks of UTF-16: the first of these begins with one. An empty UTF-16 file is
         // no UTF-32.
@@ -35,17 +37,14 @@ impl Start {
         if let Some((encoding, length)) = encoding_rs::Encoding::for_bom(first) {
             return Ok(Self::Marked(encoding, length));
         }
-        let compressed = |with, unpack| Err(Error::Compressed { with, unpack });
+        if let Some(refusal) = containers::refusal(first) {
+            return Err(refusal);
+        }
+        let first = &first[..first.len().min(ENOUGH)];
         match first {
             _ if first.starts_with(GZIP) => Ok(Self::Gzip),
             _ if first.starts_with(ZSTD) => Ok(Self::Zstd),
-            _ if first.starts_with(b"\xfd7zXZ\0") => compressed("xz", "xz -d"),
-            _ if first.starts_with(b"BZh") && first.get(4..10) == Some(b"1AY&SY") => {
-                compressed("bzip2", "bzip2 -d")
-            }
-            _ if first.starts_with(b"\x04\x22\x4d\x18") => compressed("lz4", "lz4 -d"),
-            _ if first.starts_with(b"7z\xbc\xaf\x27\x1c") => compressed("7-Zip", "7z x"),
-            _ if first.starts_with(b"PK\x03\x04") => Err(Error::Archive),
+            [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Ok(Self::Skippable),
             _ if has_nothing_but(first, 1) => Ok(Self::Marked(UTF_16LE, 0)),
             _ if has_nothing_but(first, 0) => Ok(Self::Marked(UTF_16BE, 0)),
             _ => Ok(Self::Plain),
