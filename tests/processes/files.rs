@@ -1,6 +1,10 @@
 //! Files as people save them, imported: each gives the pairs that are meant, or one message that
 //! names the cause.
 
+mod limits;
+mod misreads;
+mod signals;
+
 use std::io::Write;
 use std::process::Output;
 

@@ -266,9 +266,9 @@ fn import_with_bad_lines(format: &str, lines: &[(&[u8], bool)]) {
     let output = kvctl(&cluster.node("n1").client, &["import", "-", "--format", format], &input);
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(4), "{message}");
+    let errors = || message.lines().filter(|said| !said.starts_with("kvctl: note: "));
     for (number, (line, good)) in (1..).zip(lines) {
-        let reported =
-            message.lines().filter(|said| said.contains(&format!(" line {number}: "))).count();
+        let reported = errors().filter(|said| said.contains(&format!(" line {number}: "))).count();
         assert_eq!(
             reported,
             usize::from(!good),

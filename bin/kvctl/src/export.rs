@@ -29,7 +29,7 @@ const MARK_BYTES: u64 = 8 * 1024 * 1024;
 /// Where the lines go.
 enum Sink {
     /// Standard output, or something that is no regular file.
-    Stream(Box<dyn Write>),
+    Stream(Box<dyn Write + Send>),
     File {
         partial: Partial,
         marked: u64,
@@ -131,13 +131,20 @@ impl Sink {
     }
 }
 
+/// Writes on another thread, so that a signal is handled while a full pipe blocks.
+async fn write_stream(stream: &mut Box<dyn Write + Send>, lines: Vec<u8>) -> io::Result<()> {
+    let mut taken = std::mem::replace(stream, Box::new(io::sink()));
+    let writing = tokio::task::spawn_blocking(move || taken.write_all(&lines).map(|()| taken));
+    *stream = writing.await??;
+    Ok(())
+}
+
 impl Export<'_> {
     async fn copy(&mut self, scan: &mut Scan) -> Result<(), Failure> {
-        let mut lines = Vec::new();
         let mut attempts = 1;
         while let Some(page) = self.next_page(scan, attempts).await? {
             attempts = PAGE_ATTEMPTS;
-            lines.clear();
+            let mut lines = Vec::new();
             let is_first = self.progress.pairs == 0;
             self.lines(&page, &mut lines);
             if is_first && needs_mark(&lines) {
@@ -145,7 +152,11 @@ impl Export<'_> {
                 lines.splice(0..0, MARK.iter().copied());
             }
             let written = match &mut self.sink {
-                Sink::Stream(stream) => stream.write_all(&lines),
+                Sink::Stream(_) if lines.is_empty() => Ok(()),
+                Sink::Stream(stream) => tokio::select! {
+                    written = write_stream(stream, lines) => written,
+                    () = self.interrupts.next() => return Err(self.interrupted(scan)),
+                },
                 Sink::File { partial, .. } => partial.write(&lines),
             };
             written.map_err(|error| self.unwritten(&error))?;
@@ -197,7 +208,7 @@ impl Export<'_> {
         }
     }
 
-    /// Somebody pressed Ctrl-C.
+    /// After Ctrl-C, SIGTERM or SIGHUP.
     fn interrupted(&mut self, scan: &Scan) -> Failure {
         if let Err(failure) = self.mark(scan, 1) {
             return failure;

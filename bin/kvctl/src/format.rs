@@ -8,6 +8,9 @@ mod document;
 mod dump;
 mod expiry;
 mod jsonl;
+#[cfg(test)]
+mod laws;
+mod limits;
 mod name;
 mod tsv;
 
@@ -21,7 +24,9 @@ use kvorum_textfile::{TextFile, has_old_line_ends};
 pub(crate) use content::{HEAD, looks_like, names_expiry};
 pub(crate) use csv::Columns;
 pub(crate) use dump::{Dump, Loss, write_key};
+pub(crate) use limits::shortened;
 pub(crate) use name::UnwritableEnding;
+pub(crate) use tsv::TsvOptions;
 
 /// How a file that is imported is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -103,12 +108,13 @@ impl Format {
         text: TextFile,
         head: &[u8],
         columns: Columns,
+        options: TsvOptions,
     ) -> io::Result<Box<dyn Reader>> {
         let is_old =
             has_old_line_ends(head) && (self != Format::Tsv || tsv::has_old_line_ends(head));
         let text = if is_old { text.with_newlines() } else { text };
         Ok(match self {
-            Format::Tsv => Box::new(tsv::TsvReader::new(text)),
+            Format::Tsv => Box::new(tsv::TsvReader::new(text, head, options)),
             Format::Jsonl => Box::new(jsonl::JsonReader::new(text)),
             Format::Csv => Box::new(csv::CsvReader::open(text, head, columns)?),
         })
@@ -163,7 +169,8 @@ mod testing {
     pub(super) fn read(format: Format, file: &[u8], columns: Columns) -> io::Result<Vec<Entry>> {
         let text = TextFile::new(io::Cursor::new(file.to_vec()), kvorum_textfile::Encoding::Bytes)
             .unwrap();
-        let mut reader = format.read(text, &file[..file.len().min(HEAD)], columns)?;
+        let options = TsvOptions { has_escapes: true, from_line: 1 };
+        let mut reader = format.read(text, &file[..file.len().min(HEAD)], columns, options)?;
         std::iter::from_fn(|| reader.next().transpose()).collect()
     }
 

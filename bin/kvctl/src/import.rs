@@ -56,8 +56,20 @@ struct Import<'a> {
 }
 
 pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure> {
-    let input = Input::open(&args).await?;
-    let keyspace = target.keyspace(&format!("import {}", input.name)).await?;
+    let mut interrupts = Interrupts::new();
+    let opening = async {
+        let input = Input::open(&args).await?;
+        let keyspace = target.keyspace(&format!("import {}", input.name)).await?;
+        Ok::<_, Failure>((input, keyspace))
+    };
+    let (input, keyspace) = tokio::select! {
+        opened = opening => opened?,
+        () = interrupts.next() => {
+            let line = args.from_line;
+            let message = format!("stopped before the first pair: go on with --from-line {line}");
+            return Err(Failure::new(Exit::Other, message));
+        }
+    };
     let lifetime = Lifetime::of(args.ttl, args.no_ttl, input.names_expiry, &keyspace);
     let store = Store {
         client: target.client.clone(),
@@ -74,7 +86,7 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
     let mut import = Import {
         target,
         store,
-        interrupts: Interrupts::new(),
+        interrupts,
         interrupted: 0,
         report,
         writes: JoinSet::new(),
@@ -100,7 +112,7 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
     // The reading thread ends with the next group it has.
     drop(entries);
     while import.settle_one().await {}
-    import.finish(unread)
+    import.finish(unread, args.from_line)
 }
 
 impl Import<'_> {
@@ -207,7 +219,7 @@ impl Import<'_> {
         true
     }
 
-    fn finish(self, unread: Option<io::Error>) -> Result<(), Failure> {
+    fn finish(self, unread: Option<io::Error>, from_line: u64) -> Result<(), Failure> {
         self.report.progress.clear();
         let name = &self.report.name;
         // What is still in flight when nobody waits any more is not done either.
@@ -233,7 +245,7 @@ impl Import<'_> {
                 Err(Failure::new(Exit::Refused, message))
             }
             Some(error) => Err(going_on(unreadable(name, &error), self.next_line)),
-            None => self.report.finish(self.target.wants_json()),
+            None => self.report.finish(self.target.wants_json(), from_line),
         }
     }
 }

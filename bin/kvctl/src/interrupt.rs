@@ -1,9 +1,12 @@
-//! Ctrl-C, for commands that tell how to go on before they end. Once one is made, it does not end
-//! the process by itself.
+//! Ctrl-C, SIGTERM and SIGHUP, for commands that print how to resume before they end. Once an
+//! `Interrupts` exists, these signals do not end the process by themselves.
 
+use std::io::{self, IsTerminal};
+
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
-/// Counts how often somebody pressed Ctrl-C.
+/// Counts the requests to stop.
 #[derive(Debug)]
 pub(crate) struct Interrupts(watch::Receiver<u32>);
 
@@ -11,13 +14,17 @@ impl Interrupts {
     /// Within a runtime.
     pub(crate) fn new() -> Interrupts {
         let (sender, receiver) = watch::channel(0);
-        tokio::spawn(async move {
-            while tokio::signal::ctrl_c().await.is_ok() {
-                sender.send_modify(|count| *count += 1);
-            }
-            // Where no signal can be heard, none comes; and it must not look as if one had.
-            std::future::pending::<()>().await;
-        });
+        let hangup = (!is_hangup_ignored()).then(SignalKind::hangup);
+        let kinds = [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup);
+        // A signal that cannot be handled keeps its default action.
+        for mut signals in kinds.filter_map(|kind| signal(kind).ok()) {
+            let sender = sender.clone();
+            tokio::spawn(async move {
+                while signals.recv().await.is_some() {
+                    sender.send_modify(|count| *count += 1);
+                }
+            });
+        }
         Interrupts(receiver)
     }
 
@@ -27,4 +34,13 @@ impl Interrupts {
             std::future::pending::<()>().await;
         }
     }
+}
+
+/// Whether the process was started to survive a hangup, as by `nohup`: a handler would undo that.
+/// Without `/proc`, the sign is that `nohup` redirects standard error away from the terminal.
+fn is_hangup_ignored() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());
+    mask.map_or_else(|| !io::stderr().is_terminal(), |mask| mask & 1 == 1)
 }

@@ -6,6 +6,18 @@ use std::io::{self, BufRead, Read};
 /// No pair that a cluster takes needs a longer line, whatever is escaped in it.
 pub(crate) const LONGEST: usize = 16 * 1024 * 1024;
 
+/// A longer line is skipped, but only up to this length: the input may have no end.
+pub(crate) const ENDLESS: u64 = 256 * 1024 * 1024;
+
+/// The error for what begins on this line and exceeds [`ENDLESS`].
+pub(crate) fn endless(line: u64) -> io::Error {
+    let message = format!(
+        "what begins on line {line} has no end within {} MiB; is it the right file?",
+        ENDLESS >> 20
+    );
+    io::Error::new(io::ErrorKind::InvalidData, message)
+}
+
 /// The lines of an input.
 #[derive(Debug)]
 pub(crate) struct Lines<R> {
@@ -41,7 +53,10 @@ impl<R: BufRead> Lines<R> {
         self.number += 1;
         let is_whole = text.last() == Some(&b'\n') || length < bound;
         if !is_whole {
-            length += self.input.skip_until(b'\n')? as u64;
+            length += self.input.by_ref().take(ENDLESS).skip_until(b'\n')? as u64;
+            if length > ENDLESS {
+                return Err(endless(self.number));
+            }
         }
         if text.last() == Some(&b'\n') {
             text.pop();
@@ -82,6 +97,12 @@ mod tests {
             lines(b"a\r\n\nb\r"),
             [(1, 3, text("a")), (2, 1, text("")), (3, 2, text("b\r"))]
         );
+    }
+
+    #[test]
+    fn a_line_without_an_end_is_an_error() {
+        let mut lines = Lines::new(io::BufReader::new(io::repeat(0)), 0);
+        assert!(lines.next().unwrap().unwrap_err().to_string().contains("line 1 has no end"));
     }
 
     #[test]

@@ -2,12 +2,11 @@
 //! matter.
 
 mod table;
+mod text;
 
 use std::io::{self, IsTerminal};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use kvorum_cli::{Failure, one_line};
 use kvorum_client::{Replicas, Version, Written};
 use serde::Serialize;
@@ -26,29 +25,7 @@ pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
     print_json_text(&line)
 }
 
-/// Bytes as JSON can carry them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Text {
-    pub(crate) text: String,
-    pub(crate) is_base64: bool,
-}
-
-impl Text {
-    pub(crate) fn of(bytes: &[u8]) -> Text {
-        match str::from_utf8(bytes) {
-            Ok(text) => Text { text: text.into(), is_base64: false },
-            Err(_) => Text { text: STANDARD.encode(bytes), is_base64: true },
-        }
-    }
-
-    pub(crate) fn into_bytes(self) -> Option<Vec<u8>> {
-        if self.is_base64 { STANDARD.decode(self.text).ok() } else { Some(self.text.into_bytes()) }
-    }
-
-    pub(crate) fn encoding(&self) -> &'static str {
-        if self.is_base64 { "base64" } else { "utf8" }
-    }
-}
+pub(crate) use text::Text;
 
 /// A key in every JSON object that has one.
 #[derive(Debug, Serialize)]

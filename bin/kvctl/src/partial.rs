@@ -3,13 +3,16 @@
 //! matter.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use kvorum_client::Cursor;
 use serde::{Deserialize, Serialize};
 
 use crate::format::Dump;
+
+/// No more is read of a cursor file, which holds one key and a few names.
+const LONGEST_MARK: u64 = 64 * 1024;
 
 /// A file in the making. Two cannot be made under one name at a time.
 #[derive(Debug)]
@@ -124,8 +127,9 @@ impl Partial {
 
     /// The mark, if there is one and the file has what it tells of.
     fn read_mark(&self) -> io::Result<Option<Mark>> {
-        let text = match fs::read(self.mark_path()) {
-            Ok(text) => text,
+        let mut text = Vec::new();
+        match File::open(self.mark_path()) {
+            Ok(file) => file.take(LONGEST_MARK).read_to_end(&mut text)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(error),
         };
@@ -264,6 +268,16 @@ mod tests {
         assert_eq!(mode(partial.path()), 0o600);
         partial.finish().unwrap();
         assert_eq!(mode(&name), 0o600);
+    }
+
+    #[test]
+    fn a_cursor_file_beyond_the_limit_is_no_mark() {
+        let directory = tempfile::tempdir().unwrap();
+        let name = directory.path().join("dump.tsv");
+        let (partial, _) = Partial::open(&name, false).unwrap();
+        partial.mark(&Mark { keyspace: "k".repeat(100_000), ..mark(0) }).unwrap();
+        drop(partial);
+        assert!(Partial::open(&name, true).unwrap().1.is_none());
     }
 
     #[test]

@@ -164,6 +164,9 @@ pub(crate) struct ImportArgs {
     /// csv: the column that holds the values; without it, all others as one JSON object
     #[arg(long, value_name = "COLUMN")]
     pub(crate) value: Option<String>,
+    /// tsv: read every backslash as a backslash, as in Windows paths
+    #[arg(long)]
+    pub(crate) no_escapes: bool,
     /// How long values live of which the file does not say it
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) ttl: Option<Duration>,

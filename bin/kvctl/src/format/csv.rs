@@ -14,6 +14,7 @@ pub(crate) use header::Columns;
 use header::{Header, Layout};
 use rows::Rows;
 
+use super::limits::MAX_HEADER;
 use super::{BadLine, Entry, Expiry, OLD_TEXT, Pair, Reader, Value, expiry, looks_like_old_text};
 
 /// Titles stand above a header, but no more lines than these.
@@ -38,9 +39,10 @@ impl<R: BufRead> CsvReader<R> {
         let mut builder = ReaderBuilder::new();
         let builder = builder.has_headers(false).flexible(true).delimiter(separator);
         let mut rows = builder.from_reader(Rows::new(text, separator));
-        let mut first = Vec::new();
-        while first.len() < HEADER_WITHIN {
+        let (mut first, mut bytes) = (Vec::new(), 0);
+        while first.len() < HEADER_WITHIN && bytes <= MAX_HEADER {
             let Some(row) = next_row(&mut rows)? else { break };
+            bytes += row.1.as_slice().len();
             first.push(row);
         }
         let (header, above) = Header::find(&first, &columns)
@@ -51,7 +53,8 @@ impl<R: BufRead> CsvReader<R> {
     }
 
     fn note(&mut self, row: &ByteRecord) -> Option<String> {
-        let is_first = !self.has_told_old_text && row.iter().any(looks_like_old_text);
+        let is_first =
+            self.note.is_none() && !self.has_told_old_text && row.iter().any(looks_like_old_text);
         self.has_told_old_text |= is_first;
         self.note.take().or_else(|| is_first.then(|| OLD_TEXT.into()))
     }

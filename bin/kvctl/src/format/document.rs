@@ -4,7 +4,8 @@
 
 use std::io::{self, BufRead};
 
-use crate::lines::LONGEST;
+use super::limits::MAX_DEPTH;
+use crate::lines::{ENDLESS, LONGEST, endless};
 
 /// The objects of a text, whatever stands between them.
 #[derive(Debug)]
@@ -44,7 +45,7 @@ impl<R: BufRead> Documents<R> {
     /// The text cannot be read, or ends within an array: then it may be half a file.
     pub(super) fn next(&mut self) -> io::Result<Option<(u64, Option<Vec<u8>>)>> {
         let Some(begin) = self.skip_to_object()? else { return Ok(None) };
-        let mut cut = Cut::default();
+        let (mut cut, mut length) = (Cut::default(), 0);
         loop {
             let bytes = self.text.fill_buf()?;
             if bytes.is_empty() {
@@ -67,6 +68,13 @@ impl<R: BufRead> Documents<R> {
             if is_whole {
                 break;
             }
+            length += taken as u64;
+            if length > ENDLESS {
+                return Err(endless(begin));
+            }
+            if cut.is_too_long && cut.depth > MAX_DEPTH {
+                return Err(too_deep(begin));
+            }
         }
         Ok(Some((begin, (!cut.is_too_long).then_some(cut.bytes))))
     }
@@ -81,6 +89,7 @@ impl<R: BufRead> Documents<R> {
             let (mut passed, mut is_found) = (0, false);
             for byte in bytes {
                 match byte {
+                    b'[' if self.arrays.len() == MAX_DEPTH => return Err(too_deep(self.line)),
                     b'[' => self.arrays.push(self.line),
                     b']' => drop(self.arrays.pop()),
                     b'\n' => self.line += 1,
@@ -99,6 +108,12 @@ impl<R: BufRead> Documents<R> {
             }
         }
     }
+}
+
+fn too_deep(line: u64) -> io::Error {
+    let message =
+        format!("line {line} is nested more than {MAX_DEPTH} levels deep; is it the right file?");
+    io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
 fn unended(line: u64) -> io::Error {

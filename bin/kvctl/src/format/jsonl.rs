@@ -10,6 +10,7 @@ use kvorum_client::{Row, Version};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::document::Documents;
+use super::limits::{MAX_VALUES, check_json};
 use super::{BadLine, Entry, Expiry, Loss, Pair, Reader, expiry};
 use crate::lines::Lines;
 use crate::output::Text;
@@ -135,13 +136,21 @@ impl<R: BufRead + Send> Reader for JsonReader<R> {
         let Some(text) = text else {
             return Ok(Some(Entry { line, next, pair: Err(BadLine::too_long()), note: None }));
         };
-        let (pair, ignored) = match serde_json::from_slice::<Object>(&text) {
-            Ok(object) => (pair(object), None),
-            Err(error) => loose::parse(&text, &error)
-                .map_or_else(|bad| (Err(bad), None), |(pair, ignored)| (Ok(pair), ignored)),
-        };
+        let (pair, ignored) =
+            parse(&text).map_or_else(|bad| (Err(bad), None), |(pair, ignored)| (Ok(pair), ignored));
         let note = ignored.filter(|_| !std::mem::replace(&mut self.has_told_fields, true));
         Ok(Some(Entry { line, next, pair, note }))
+    }
+}
+
+/// The pair, and a note of fields that are ignored.
+fn parse(text: &[u8]) -> Result<(Pair, Option<String>), BadLine> {
+    check_json(text)?;
+    match serde_json::from_slice::<Object>(text) {
+        // The value is missing or null, and only the loose parser can say which.
+        Ok(Object { value: None, values: None, .. }) => loose::parse(text, ""),
+        Ok(object) => Ok((pair(object)?, None)),
+        Err(error) => loose::parse(text, &error.to_string()),
     }
 }
 
@@ -163,6 +172,9 @@ fn pair(object: Object) -> Result<Pair, BadLine> {
     };
     if values.is_empty() {
         return Err(BadLine("\"values\" is empty".into()));
+    }
+    if values.len() > MAX_VALUES {
+        return Err(BadLine(format!("\"values\" has more than {MAX_VALUES} elements")));
     }
     let value = |Value { value, encoding, expires_at }| {
         let expiry = match expires_at {

@@ -2,42 +2,37 @@
 //! and every other byte as it is. A backslash before anything else is a backslash, and is written
 //! as one: so a file of JSON values, say, is read as it is meant, and comes out as it went in.
 
+mod notes;
+
 use std::io::{self, BufRead};
 
 use kvorum_client::Row;
 
-use super::{BadLine, Entry, Expiry, Loss, OLD_TEXT, Pair, Reader, Value, looks_like_old_text};
+use super::{BadLine, Entry, Expiry, Loss, Pair, Reader, Value};
 use crate::lines::Lines;
+use notes::Notes;
 
-const HEADER: &str = "this names columns, and is stored as a pair; tsv has no header, --from-line \
-                      2 would pass it over";
-const QUOTES: &str =
-    "its quotes are stored too; if a spreadsheet put them there, --format csv takes them away";
+/// How TSV is read.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TsvOptions {
+    /// Without them, every backslash is a backslash.
+    pub(crate) has_escapes: bool,
+    /// Earlier lines are not imported, and get no notes.
+    pub(crate) from_line: u64,
+}
 
 /// Reads a file line by line.
 #[derive(Debug)]
 pub(super) struct TsvReader<R> {
     lines: Lines<R>,
-    has_told_old_text: bool,
-    has_told_quotes: bool,
+    has_escapes: bool,
+    notes: Notes,
 }
 
 impl<R: BufRead> TsvReader<R> {
-    pub(super) fn new(text: R) -> TsvReader<R> {
-        TsvReader { lines: Lines::new(text, 0), has_told_old_text: false, has_told_quotes: false }
-    }
-
-    fn note(&mut self, line: u64, text: &[u8]) -> Option<String> {
-        if line == 1 && text.eq_ignore_ascii_case(b"key\tvalue") {
-            return Some(HEADER.into());
-        }
-        if !self.has_told_quotes && is_quoted(text) {
-            self.has_told_quotes = true;
-            return Some(QUOTES.into());
-        }
-        let is_first = !self.has_told_old_text && looks_like_old_text(text);
-        self.has_told_old_text |= is_first;
-        is_first.then(|| OLD_TEXT.into())
+    pub(super) fn new(text: R, head: &[u8], options: TsvOptions) -> TsvReader<R> {
+        let notes = Notes::new(head, options);
+        TsvReader { lines: Lines::new(text, 0), has_escapes: options.has_escapes, notes }
     }
 }
 
@@ -54,9 +49,9 @@ impl<R: BufRead + Send> Reader for TsvReader<R> {
                 }));
             };
             if !is_blank(&text) {
-                let note = self.note(line.number, &text);
+                let note = self.notes.of(line.number, &text);
                 let (line, next) = (line.number, line.number + 1);
-                return Ok(Some(Entry { line, next, pair: parse(&text), note }));
+                return Ok(Some(Entry { line, next, pair: parse(&text, self.has_escapes), note }));
             }
         }
         Ok(None)
@@ -69,16 +64,6 @@ fn is_blank(line: &[u8]) -> bool {
     line.trim_ascii().is_empty() && (line.starts_with(b"\t") || !line.contains(&b'\t'))
 }
 
-/// Whether a spreadsheet put quotes around a cell, as it does with some, or with all.
-fn is_quoted(line: &[u8]) -> bool {
-    let (key, value) = split(line).unwrap_or_default();
-    let inner = |cell: &[u8]| {
-        cell.strip_prefix(b"\"").and_then(|cell| cell.strip_suffix(b"\"")).map(<[u8]>::to_vec)
-    };
-    inner(key).is_some()
-        || inner(value).is_some_and(|inner| inner.windows(2).any(|two| two == b"\"\""))
-}
-
 /// Whether carriage returns alone end the lines, and do not stand in values: what they part are
 /// pairs. The last part may be cut off.
 pub(super) fn has_old_line_ends(head: &[u8]) -> bool {
@@ -89,10 +74,11 @@ pub(super) fn has_old_line_ends(head: &[u8]) -> bool {
         && (is_cut_off || last.is_empty() || last.contains(&b'\t'))
 }
 
-fn parse(line: &[u8]) -> Result<Pair, BadLine> {
+fn parse(line: &[u8], has_escapes: bool) -> Result<Pair, BadLine> {
+    let decode = if has_escapes { unescape } else { <[u8]>::to_vec };
     let (key, value) = split(line)?;
-    let value = Value { bytes: unescape(value).into(), expiry: Expiry::Unsaid };
-    Ok(Pair { key: unescape(key).into(), values: vec![value] })
+    let value = Value { bytes: decode(value).into(), expiry: Expiry::Unsaid };
+    Ok(Pair { key: decode(key).into(), values: vec![value] })
 }
 
 /// The newest value; nothing for a key without any.
@@ -164,7 +150,13 @@ mod tests {
 
     use super::super::testing::{row, shown};
     use super::super::{Columns, Format};
+    use super::notes::HEADER;
     use super::*;
+    use crate::format::OLD_TEXT;
+
+    fn parse(line: &[u8]) -> Result<Pair, BadLine> {
+        super::parse(line, true)
+    }
 
     /// Bytes among which those that matter are common.
     fn bytes() -> impl Strategy<Value = Vec<u8>> {

@@ -8,7 +8,10 @@ use kvorum_textfile::{Encoding, Position, TextFile};
 use tokio::sync::mpsc;
 
 use crate::args::ImportArgs;
-use crate::format::{Columns, Entry, Format, HEAD, Pair, Reader, looks_like, names_expiry};
+use crate::format::{
+    BadLine, Columns, Entry, Format, HEAD, Pair, Reader, TsvOptions, looks_like, names_expiry,
+    shortened,
+};
 
 /// Entries are handed over in groups of so many, or of so many bytes.
 const GROUP: usize = 128;
@@ -32,8 +35,10 @@ impl Input {
     pub(super) async fn open(args: &ImportArgs) -> Result<Input, Failure> {
         let (file, format, encoding) = (args.file.clone(), args.format, args.encoding);
         let columns = Columns { key: args.key.clone(), value: args.value.clone() };
+        let options = TsvOptions { has_escapes: !args.no_escapes, from_line: args.from_line };
         let opened =
-            tokio::task::spawn_blocking(move || open(&file, format, encoding, columns)).await;
+            tokio::task::spawn_blocking(move || open(&file, format, encoding, columns, options))
+                .await;
         opened.unwrap_or_else(|panicked| std::panic::resume_unwind(panicked.into_panic()))
     }
 }
@@ -41,6 +46,7 @@ impl Input {
 pub(super) fn unreadable(name: &str, error: &io::Error) -> Failure {
     match error.kind() {
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
+            let error = shortened(error.to_string());
             Failure::new(Exit::Refused, format!("cannot read {name}: {error}"))
         }
         _ if is_damaged(error) => {
@@ -62,6 +68,7 @@ fn open(
     asked: Option<Format>,
     encoding: Encoding,
     columns: Columns,
+    options: TsvOptions,
 ) -> Result<Input, Failure> {
     let is_stdin = file == Path::new("-");
     let name = if is_stdin { "standard input".to_owned() } else { file.display().to_string() };
@@ -86,6 +93,10 @@ fn open(
         );
         return Err(Failure::new(Exit::Usage, message));
     }
+    if !options.has_escapes && format != Format::Tsv {
+        let message = format!("--no-escapes is for tsv, and {name} is read as {format}; remove it");
+        return Err(Failure::new(Exit::Usage, message));
+    }
     let looks_like = looks_like(&head, format);
     // Who names a format means it, and is only told.
     if let Some(found) = looks_like.filter(|_| asked.is_none()) {
@@ -98,7 +109,8 @@ fn open(
     }
     let (length, position) = (text.length(), text.position());
     let names_expiry = format == Format::Jsonl && names_expiry(&head);
-    let reader = format.read(text, &head, columns).map_err(|error| unreadable(&name, &error))?;
+    let reader =
+        format.read(text, &head, columns, options).map_err(|error| unreadable(&name, &error))?;
     Ok(Input { name, reader, format, looks_like, names_expiry, length, position })
 }
 
@@ -111,7 +123,7 @@ pub(super) fn read(
     tokio::task::spawn_blocking(move || {
         let (mut group, mut bytes) = (Vec::new(), 0);
         loop {
-            let entry = match reader.next() {
+            let mut entry = match reader.next() {
                 Ok(Some(entry)) => entry,
                 end => {
                     let _ = sender.blocking_send(Ok(group));
@@ -124,6 +136,8 @@ pub(super) fn read(
             if entry.line < from_line {
                 continue;
             }
+            entry.pair = entry.pair.map_err(|BadLine(reason)| BadLine(shortened(reason)));
+            entry.note = entry.note.map(shortened);
             bytes += entry.pair.as_ref().map_or(0, Pair::size);
             group.push(entry);
             // Nobody waits for a group to fill while there is nothing else to do.

@@ -89,8 +89,8 @@ impl Report {
         }
     }
 
-    pub(super) fn finish(self, wants_json: bool) -> Result<(), Failure> {
-        let notes = [self.expired_note(), self.lifetime_note()];
+    pub(super) fn finish(self, wants_json: bool, from_line: u64) -> Result<(), Failure> {
+        let notes = [self.empty_note(from_line), self.expired_note(), self.lifetime_note()];
         notes.iter().flatten().for_each(|note| self.progress.complain(&format!("note: {note}")));
         let summary = self.progress.summary();
         print_summary(
@@ -106,6 +106,14 @@ impl Report {
         let message =
             format!("cannot import {lines} of {}; correct and import them again", self.name);
         Err(Failure::new(Exit::Refused, message))
+    }
+
+    fn empty_note(&self, from_line: u64) -> Option<String> {
+        let name = &self.name;
+        (self.progress.pairs + self.bad_lines + self.expired == 0).then(|| match from_line {
+            1 => format!("{name} is empty: it has no pairs"),
+            _ => format!("{name} has no pairs from line {from_line} on"),
+        })
     }
 
     fn expired_note(&self) -> Option<String> {

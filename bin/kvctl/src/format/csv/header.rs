@@ -2,7 +2,11 @@
 //! two columns without a header are key and value. Where none of this helps, nobody can tell, and
 //! the message says what to do.
 
+use std::collections::HashSet;
+
 use ::csv::ByteRecord;
+
+use crate::format::limits::MAX_HEADER;
 
 /// The columns that were asked for.
 #[derive(Debug, Clone, Default)]
@@ -58,9 +62,13 @@ impl Header {
             return Ok((Header::pairs(), 0));
         };
         let there = names(row).join(", ");
+        // A spreadsheet may add empty columns.
+        let is_pair = |(_, row): &(u64, ByteRecord)| row.iter().skip(2).all(<[u8]>::is_empty);
+        let has_pairs = first[0].1.len() == 2
+            || (first[0].1.len() > 2 && titles == 0 && first.iter().all(is_pair));
         match &columns.key {
             Some(key) => Err(format!("no column is called `{key}`; line {line} has: {there}")),
-            None if columns.value.is_none() && first[0].1.len() == 2 => Ok((Header::pairs(), 0)),
+            None if columns.value.is_none() && has_pairs => Ok((Header::pairs(), 0)),
             None => Err(format!(
                 "it does not say which column is the key; name one of line {line} with --key: \
                  {there}"
@@ -75,6 +83,9 @@ impl Header {
     }
 
     fn written(names: &[String], key: usize, columns: &Columns) -> Result<Header, String> {
+        if names.iter().map(String::len).sum::<usize>() > MAX_HEADER {
+            return Err(format!("its header is longer than {} MiB", MAX_HEADER >> 20));
+        }
         let width = names.len();
         let others: Vec<(usize, String)> = names
             .iter()
@@ -83,12 +94,11 @@ impl Header {
             .filter(|(column, name)| *column != key && !name.is_empty())
             .collect();
         let (end, value) = (position(names, "expires_at"), position(names, "value"));
-        let is_pair = |(column, _): &(usize, String)| [end, value].contains(&Some(*column));
         let value = match &columns.value {
             Some(name) => Some(position(names, name).ok_or_else(|| {
                 format!("no column is called `{name}`; the header has: {}", names.join(", "))
             })?),
-            None => value.filter(|_| columns.key.is_none() && others.iter().all(is_pair)),
+            None => value.filter(|_| columns.key.is_none()),
         };
         let mut unused = Vec::new();
         let layout = match value {
@@ -100,10 +110,8 @@ impl Header {
                 Layout::Value { value, end }
             }
             None => {
-                let is_twice = |(at, (_, name)): &(usize, &(usize, String))| {
-                    others[..*at].iter().any(|(_, one)| one == name)
-                };
-                if let Some((_, (_, name))) = others.iter().enumerate().find(is_twice) {
+                let mut seen = HashSet::new();
+                if let Some((_, name)) = others.iter().find(|(_, name)| !seen.insert(name)) {
                     return Err(format!(
                         "two columns are called `{name}`; --value names the one to take"
                     ));
@@ -131,14 +139,15 @@ impl Header {
             );
             return Some(told);
         }
+        let mut notes = Vec::new();
         if above > 1 {
-            return Some(format!(
-                "what stands above the header in line {} is passed over",
-                first[above - 1].0
-            ));
+            let line = first[above - 1].0;
+            notes.push(format!("what stands above the header in line {line} is passed over"));
         }
-        let unused = self.unused.join(", ");
-        (!unused.is_empty()).then(|| format!("of these columns nothing is imported: {unused}"))
+        if !self.unused.is_empty() {
+            notes.push(format!("of these columns nothing is imported: {}", self.unused.join(", ")));
+        }
+        (!notes.is_empty()).then(|| notes.join("; "))
     }
 }
 

@@ -4,6 +4,7 @@
 
 use std::io::{self, BufRead, Read};
 
+use crate::format::limits::MAX_COLUMNS;
 use crate::lines::LONGEST;
 
 const SEPARATORS: &[u8] = b",;\t|";
@@ -73,7 +74,7 @@ impl<R: BufRead> Rows<R> {
     fn advance(&mut self) -> io::Result<()> {
         (self.at, self.line) = (0, self.next_line);
         self.row.clear();
-        let mut place = Place::CellStart;
+        let (mut place, mut cells) = (Place::CellStart, 1);
         loop {
             let begin = self.row.len();
             let left = (LONGEST - begin) as u64 + 1;
@@ -92,7 +93,17 @@ impl<R: BufRead> Rows<R> {
                 return unclosed("is too long for any pair");
             }
             self.next_line += 1;
-            place = self.row[begin..].iter().fold(place, |place, byte| self.after(place, *byte));
+            for &byte in &self.row[begin..] {
+                place = self.after(place, byte);
+                cells += usize::from(place == Place::CellStart && byte == self.separator);
+                if cells > MAX_COLUMNS {
+                    let line = self.line;
+                    let message = format!(
+                        "line {line} has more than {MAX_COLUMNS} cells; is it the right file?"
+                    );
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+                }
+            }
             if place == Place::Quoted {
                 continue;
             }
@@ -105,7 +116,7 @@ impl<R: BufRead> Rows<R> {
                 self.row.push(b'\n');
                 return Ok(());
             }
-            (self.line, place) = (self.next_line, Place::CellStart);
+            (self.line, place, cells) = (self.next_line, Place::CellStart, 1);
             self.row.clear();
         }
     }
@@ -115,7 +126,8 @@ impl<R: BufRead> Rows<R> {
             (Place::CellStart | Place::Quote, b'"') => Place::Quoted,
             (Place::Quoted, b'"') => Place::Quote,
             (Place::Quoted, _) => Place::Quoted,
-            _ if byte == self.separator => Place::CellStart,
+            // The parser begins a new row after a carriage return.
+            _ if byte == self.separator || byte == b'\r' => Place::CellStart,
             _ => Place::Bare,
         }
     }

@@ -72,7 +72,7 @@ fn other_columns_become_one_object_of_texts() {
     assert_eq!(shown(Format::Csv, file.as_bytes(), by("id", Some("zip"))), [pair(2, "1", "01234")]);
     let entries = read(Format::Csv, file.as_bytes(), by("id", Some("zip"))).unwrap();
     assert_eq!(entries[0].note.as_deref(), Some("of these columns nothing is imported: name"));
-    assert_eq!(csv("key,value,more\na,b,c"), [pair(2, "a", r#"{"value":"b","more":"c"}"#)]);
+    assert_eq!(csv("key,value,more\na,b,c"), [pair(2, "a", "b")]);
 }
 
 #[test]

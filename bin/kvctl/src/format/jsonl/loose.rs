@@ -10,19 +10,13 @@ use crate::format::Expiry;
 const SHAPE: &str = "such as {\"key\":\"a\",\"value\":\"b\"}";
 
 /// The pair, and a note of fields that are ignored. `error` is why the line is not exactly right.
-pub(super) fn parse(
-    text: &[u8],
-    error: &serde_json::Error,
-) -> Result<(Pair, Option<String>), BadLine> {
+pub(super) fn parse(text: &[u8], error: &str) -> Result<(Pair, Option<String>), BadLine> {
     if str::from_utf8(text).is_err() {
         let told = "it is no UTF-8 text; --encoding windows-1252 would convert an old code page";
         return Err(BadLine(told.into()));
     }
-    let twice = error
-        .to_string()
-        .split("duplicate field `")
-        .nth(1)
-        .and_then(|rest| rest.split('`').next().map(quote));
+    let twice =
+        error.split("duplicate field `").nth(1).and_then(|rest| rest.split('`').next().map(quote));
     if let Some(name) = twice {
         return Err(BadLine(format!("{name} is there twice")));
     }

@@ -1,0 +1,46 @@
+//! Files beyond a limit are refused with a short message that names the limit.
+
+use super::{Desk, ONE, assert_words, said, zstd};
+
+#[test]
+fn deep_and_wide_files_are_refused() {
+    let desk = Desk::new();
+    desk.refuses("deep.json", &b"[".repeat(100_000), &[], &["127 levels"]);
+    let commas = format!("key,value\n{}\n", ",".repeat(100_000));
+    desk.refuses("commas.csv", commas.as_bytes(), &[], &["line 2", "16384 cells"]);
+    let header = format!("key,{}\na,b\n", "n".repeat(1_100_000));
+    desk.refuses("header.csv", header.as_bytes(), &[], &["header is longer than 1 MiB"]);
+    let widest = format!("key,value\na,b{}\n", ",".repeat(16_382));
+    desk.gives("widest.csv", widest.as_bytes(), &[], ONE);
+}
+
+#[test]
+fn a_json_line_beyond_a_limit_is_one_bad_line_with_a_short_message() {
+    let desk = Desk::new();
+    for (fields, words) in [
+        (format!(r#""value":"v","x":[{}0]"#, "0,".repeat(70_000)), "65536 fields"),
+        (format!(r#""value":"v","x":{}{}"#, "[".repeat(200), "]".repeat(200)), "127 levels"),
+        (format!(r#""values":[{}]"#, vec![r#"{"value":""}"#; 1001].join(",")), "more than 1000"),
+        (format!(r#""value":"v","encoding":"{}""#, "\u{e9}".repeat(50_000)), "use \"base64\""),
+    ] {
+        let file = format!("{ONE}\n{{\"key\":\"k\",{fields}}}\n");
+        let (found, output) = desk.import("wide.jsonl", file.as_bytes(), &[]);
+        assert_eq!((output.status.code(), found.as_str()), (Some(4), ONE));
+        assert!(output.stderr.len() < 2000, "{words}");
+        assert_words(&output, &["line 2", words]);
+    }
+}
+
+#[test]
+fn a_large_zstd_window_is_read_or_refused_but_not_called_damaged() {
+    let desk = Desk::new();
+    let packed = |window_log: u8| {
+        let mut packed = zstd(b"a\tb\n");
+        packed[5] = (window_log - 10) << 3;
+        packed
+    };
+    desk.gives("long.tsv.zst", &packed(28), &[], ONE);
+    let (_, output) = desk.import("longer.tsv.zst", &packed(31), &[]);
+    assert_words(&output, &["limit is 256 MiB", "zstd -d --long=31"]);
+    assert!(!said(&output).contains("damaged"));
+}

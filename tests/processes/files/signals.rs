@@ -1,0 +1,69 @@
+//! SIGTERM and SIGHUP stop an import or an export as Ctrl-C does.
+
+use std::io::{Read, Write};
+use std::process::{Child, Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use super::{Desk, ONE, TWO, assert_success, assert_words, said};
+use crate::harness::{binaries, binary, wait_for};
+
+fn start(desk: &Desk, mut command: Command, arguments: &[&str]) -> Child {
+    command.args(["-e", &desk.cluster.node("n1").client]).args(arguments);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+}
+
+/// An import from a pipe that has stored its first line, and its keyspace.
+fn importing(desk: &Desk, command: Command) -> (Child, String) {
+    let keyspace = desk.keyspace(&[]);
+    let mut child = start(desk, command, &["-k", &keyspace, "import", "-"]);
+    child.stdin.as_mut().unwrap().write_all(b"a\tb\n").unwrap();
+    wait_for("the first pair is stored", || (desk.export(&keyspace) == ONE).then_some(()));
+    (child, keyspace)
+}
+
+fn assert_stops(mut child: Child, signal: Signal, words: &str) {
+    kill_process(Pid::from_child(&child), signal).unwrap();
+    wait_for("kvctl ends", || child.try_wait().unwrap());
+    let output = child.wait_with_output().unwrap();
+    assert_eq!(output.status.code(), Some(5), "{}", said(&output));
+    assert_words(&output, &[words]);
+}
+
+/// Whether this test runs under `nohup`, which its children inherit.
+fn is_hangup_ignored() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
+    u128::from_str_radix(mask.trim(), 16).unwrap() & 1 == 1
+}
+
+#[test]
+fn a_stopped_import_prints_how_to_resume() {
+    let desk = Desk::new();
+    for signal in [Signal::TERM].into_iter().chain((!is_hangup_ignored()).then_some(Signal::HUP)) {
+        assert_stops(importing(&desk, binary("kvctl")).0, signal, "--from-line 2");
+    }
+}
+
+#[test]
+fn an_import_that_was_started_to_ignore_hangups_continues() {
+    let desk = Desk::new();
+    let mut shell = Command::new("/bin/sh");
+    shell.env_clear().args(["-c", "trap '' HUP; exec \"$0\" \"$@\""]).arg(binaries().join("kvctl"));
+    let (mut child, keyspace) = importing(&desk, shell);
+    kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
+    child.stdin.take().unwrap().write_all(b"c\td\n").unwrap();
+    assert_success(&child.wait_with_output().unwrap(), "import");
+    assert_eq!(desk.export(&keyspace), TWO);
+}
+
+#[test]
+fn an_export_into_a_full_pipe_can_be_stopped() {
+    let desk = Desk::new();
+    let keyspace = desk.keyspace(&[]);
+    let file: String = (0..200).map(|n| format!("k{n}\t{}\n", "v".repeat(8000))).collect();
+    assert_success(&desk.import_into(&keyspace, "large.tsv", file.as_bytes(), &[]), "import");
+    let mut child = start(&desk, binary("kvctl"), &["-k", &keyspace, "export"]);
+    child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    assert_stops(child, Signal::TERM, "is not whole");
+}
