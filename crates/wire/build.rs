@@ -1,5 +1,8 @@
 //! Compiles the .proto files, in Rust alone: no `protoc` is needed.
 
+#[path = "build/limits.rs"]
+mod limits;
+
 use std::path::PathBuf;
 
 use prost::Message;
@@ -11,7 +14,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(files, ["proto"])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    let mut client = descriptors.clone();
+    client.file.retain(|file| file.name() != "kvorum/v1/peer.proto");
+    std::fs::write(out.join("client_descriptors.bin"), client.encode_to_vec())?;
+    std::fs::write(out.join("limits.rs"), limits::generate(&descriptors))?;
     tonic_prost_build::configure()
+        .codec_path("crate::limits::codec::LimitedCodec")
         .bytes(".") // Decoded bytes are slices of the receive buffer, not copies.
         .compile_fds(descriptors)?;
     Ok(())

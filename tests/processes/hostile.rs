@@ -522,6 +522,10 @@ fn introduced<T>(message: T, changes: &[(&'static str, &str)]) -> Request<T> {
         ("kvorum-node", "deadbeef"),
         ("kvorum-shard", "0"),
     ];
+    // Like a real node, offer every version: a new cluster does not begin with the newest.
+    if changes.iter().all(|(key, _)| *key != "kvorum-protocol") {
+        metadata.insert("kvorum-protocol-least", (*kvorum_wire::PEER_PROTOCOLS.start()).into());
+    }
     for (key, value) in usual.iter().chain(changes) {
         if value.is_empty() {
             metadata.remove(*key);

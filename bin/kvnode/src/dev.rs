@@ -6,7 +6,7 @@
 
 mod added;
 
-use std::io::Write;
+use std::io::{Read, Seek, SeekFrom, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -352,7 +352,14 @@ fn start(node: &Node) -> Result<Child> {
 }
 
 fn last_line(log: &Path) -> String {
-    let text = std::fs::read_to_string(log).unwrap_or_default();
+    const TAIL_BYTES: u64 = 64 << 10;
+    let mut tail = Vec::new();
+    // If the log cannot be read, the result names it instead.
+    let _ = std::fs::File::open(log).and_then(|mut file| {
+        file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(TAIL_BYTES)))?;
+        file.take(TAIL_BYTES).read_to_end(&mut tail)
+    });
+    let text = String::from_utf8_lossy(&tail);
     text.lines().last().map_or_else(|| format!("see {}", log.display()), ToOwned::to_owned)
 }
 

@@ -19,6 +19,8 @@ use crate::error_text;
 
 /// How long a request that names no timeout is tried.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest prefix or cursor of a scan, which is well above the longest key.
+const MAX_SCAN_BOUND: usize = 4 << 10;
 
 /// Since when a client waits for an operation, by the time of its session, if it says so.
 pub(crate) fn asked_ms(operation: &v1::request::Operation) -> Option<i64> {
@@ -45,6 +47,13 @@ pub(crate) fn request_from_wire(
         }
         Wire::Scan(scan) => {
             let cursor = scan.cursor.unwrap_or_default();
+            let longest = scan.prefix.len().max(cursor.after.as_ref().map_or(0, Bytes::len));
+            if longest > MAX_SCAN_BOUND {
+                return Err(invalid(format!(
+                    "the prefix and the cursor of a scan may have at most {MAX_SCAN_BOUND} bytes \
+                     each, not {longest}"
+                )));
+            }
             let partition = u16::try_from(cursor.partition).map_err(|_| {
                 invalid(format!("the cursor's partition {} does not exist", cursor.partition))
             })?;

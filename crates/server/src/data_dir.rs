@@ -36,6 +36,8 @@ pub(crate) use run::Run;
 use crate::doubt::Lossy;
 use crate::peer::cluster_codec::{saved_state_from_wire, saved_state_to_wire};
 
+/// The largest file that is read: several times the largest cluster state that nodes can exchange.
+const MAX_FILE_BYTES: u64 = 64 << 20;
 const IDENTITY: &str = "identity.toml";
 const STATE: &str = "cluster.state";
 const DUPLICATE_OF: &str = "duplicate-of";
@@ -241,7 +243,7 @@ impl DataDir {
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, DataDirError> {
         let path = self.path.join(name);
-        match fs::read(&path) {
+        match crate::bounded_file::read(&path, MAX_FILE_BYTES) {
             Ok(bytes) => Ok(Some(bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(source) => Err(DataDirError::Io { what: "read", path, source }),

@@ -134,7 +134,8 @@ fn may_lack_writes(event: &str) -> String {
 }
 
 fn marker(store: &Path) -> Option<String> {
-    fs::read_to_string(store.join(MARKER)).ok().map(|id| id.trim().to_owned())
+    let id = crate::bounded_file::read(&store.join(MARKER), 4 << 10).ok()?;
+    Some(str::from_utf8(&id).ok()?.trim().to_owned())
 }
 
 /// Puts the marker of the identity into the store's directory.

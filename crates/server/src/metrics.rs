@@ -378,7 +378,7 @@ impl Sources {
         for phase in RequestPhase::ALL {
             let spread = phases.of(phase);
             let buckets = spread.buckets().map(|(reach, count)| {
-                (if reach == Duration::MAX { f64::MAX } else { reach.as_secs_f64() }, count)
+                (if reach == Duration::MAX { f64::INFINITY } else { reach.as_secs_f64() }, count)
             });
             let (total, count) = (spread.total().as_secs_f64(), spread.count());
             let buckets: Vec<_> = buckets.collect();

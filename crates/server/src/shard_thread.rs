@@ -28,6 +28,7 @@ use crate::cluster_guard::ClusterGuard;
 use crate::control_loop::{ControlEvent, Snapshot};
 use crate::health;
 use crate::kv_service::KvService;
+use crate::outcome;
 use crate::peer::inbound::PeerService;
 use crate::peer::lane::MAX_MESSAGE;
 use crate::peer::seal::Seal;
@@ -46,6 +47,8 @@ const CONNECTION_WINDOW: u32 = 4 << 20;
 /// The largest that leaves: a record merged from siblings of several replicas may be larger than
 /// any that was written.
 const MAX_CLIENT_ANSWER: usize = 16 << 20;
+/// The longest health or reflection request, which holds only a name.
+const MAX_LOOKUP: usize = 16 << 10;
 const STREAMS_PER_CONNECTION: u32 = 256;
 
 /// So many tasks run before sockets are looked at again. A shard that is loaded always has some
@@ -146,7 +149,7 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
     health::begin(&reporter).await;
     let reflection = || {
         tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(kvorum_wire::DESCRIPTORS)
+            .register_encoded_file_descriptor_set(kvorum_wire::CLIENT_DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
     let admin = AdminService {
@@ -169,8 +172,8 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         let guard = plain_guard.clone();
         let is_open = is_open.clone();
         async move {
-            let open = |metadata: &_, requests| {
-                let requests = Arrivals::plain(requests, backlog);
+            let open = |metadata: &_, requests: plain::Incoming<_>| {
+                let requests = Arrivals::plain(requests.limited(), backlog);
                 guard.open_plain(metadata, || SessionStream::open(requests, process))
             };
             plain::serve(socket, plain::SESSION, MAX_REQUEST_BYTES, open).await;
@@ -182,14 +185,17 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         .layer(MapResponseLayer::new(move |response| guard.stamp(response)))
         .layer(interceptor)
         .layer(MapResponseLayer::new(keep_until_read))
+        .layer(MapResponseLayer::new(outcome::mark_refusal))
         .add_service(InterceptedService::new(kv, call_time::note))
         .add_service(AdminServer::new(admin.clone()))
         .add_service(ClusterServer::new(admin.clone()))
         .add_service(MaintenanceServer::with_interceptor(admin, call_time::note))
-        .add_service(health_service)
-        .add_service(reflection().build_v1().expect(COMPILED))
+        .add_service(health_service.max_decoding_message_size(MAX_LOOKUP))
+        .add_service(reflection().build_v1().expect(COMPILED).max_decoding_message_size(MAX_LOOKUP))
         // What grpc_cli, Postman and others still speak.
-        .add_service(reflection().build_v1alpha().expect(COMPILED))
+        .add_service(
+            reflection().build_v1alpha().expect(COMPILED).max_decoding_message_size(MAX_LOOKUP),
+        )
         .serve_with_incoming_shutdown(clients, until(stopped.clone()));
     let peer_service = PeerService {
         protocols,
@@ -203,8 +209,9 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
     let lanes = Arc::clone(&peer_service);
     let peers = for_grpc(peers, stalls, move |socket, backlog| {
         let lanes = Arc::clone(&lanes);
-        let open =
-            move |metadata: &_, frames| lanes.open_lane(metadata, Arrivals::plain(frames, backlog));
+        let open = move |metadata: &_, frames: plain::Incoming<_>| {
+            lanes.open_lane(metadata, Arrivals::plain(frames.limited(), backlog))
+        };
         plain::serve(socket, plain::LANE, MAX_MESSAGE, open)
     });
     let peer_service = PeerServer::from_arc(peer_service)

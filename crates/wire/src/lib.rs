@@ -4,6 +4,7 @@
     reason = "generated from the .proto files, whose comments are the documentation"
 )]
 
+pub mod limits;
 pub mod plain;
 
 /// Protocol version 1, package `kvorum.v1`.
@@ -14,6 +15,14 @@ pub mod v1 {
 
 /// The compiled descriptors of all files, for gRPC server reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+
+/// The compiled descriptors of the services on the client port: all but `Peer`.
+pub const CLIENT_DESCRIPTORS: &[u8] =
+    include_bytes!(concat!(env!("OUT_DIR"), "/client_descriptors.bin"));
+
+/// The metadata of an error that says whether the request may have been applied: `rejected`
+/// (certainly not) or `indeterminate`.
+pub const OUTCOME_HEADER: &str = "kvorum-outcome";
 
 /// The longest message that a node takes from a client, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;

@@ -19,6 +19,9 @@
 //! with anything else, such as an older node or a proxy for gRPC, is to be called by gRPC.
 
 mod frame;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzz;
 mod incoming;
 mod outgoing;
 #[cfg(test)]

@@ -7,6 +7,7 @@
 use std::fmt::Write;
 
 use kvorum_node::{ClusterId, NodeId, ShardIndex};
+use kvorum_wire::limits::Limited;
 use kvorum_wire::v1;
 use prost::Message;
 
@@ -91,7 +92,7 @@ impl Seal {
 
     pub(crate) fn open(&self, sealed: v1::SealedFrame) -> Result<v1::ControlFrame, Refusal> {
         self.check(|keys| &keys.frames, &sealed.frame, &sealed.seal)?;
-        v1::ControlFrame::decode(sealed.frame).map_err(|_| Refusal::Malformed)
+        v1::ControlFrame::decode_limited(sealed.frame).map_err(|_| Refusal::Malformed)
     }
 
     /// What the metadata of a lane carries, if there is a key.

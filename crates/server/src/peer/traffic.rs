@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use kvorum_wire::limits::Limited;
 use kvorum_wire::v1;
-use prost::Message;
 
 use crate::peer::seal::Refusal;
 
@@ -78,13 +78,15 @@ impl Traffic {
 
 /// What can be told of a frame that was refused: where its sender says it is, and its cluster.
 pub(crate) fn told_of(sealed: &v1::SealedFrame) -> (String, Option<u64>) {
-    v1::ControlFrame::decode(&sealed.frame[..])
+    v1::ControlFrame::decode_limited(sealed.frame.clone())
         .map(|frame| (frame.reply_to, frame.cluster))
         .unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
+    use prost::Message as _;
+
     use super::*;
 
     #[test]

@@ -15,6 +15,7 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
 use super::{HEARTBEAT, Preface, broken, frame, heartbeats};
+use crate::limits::{Limited, Limits};
 
 /// When the buffer has less room than the first, it gets at least the second. It grows with the
 /// bytes that come, and not with the length that a frame claims.
@@ -29,6 +30,7 @@ pub struct Incoming<M> {
     socket: OwnedReadHalf,
     buffer: BytesMut,
     limit_bytes: usize,
+    limits: Limits,
     /// What was read since the last wait.
     turn_bytes: usize,
     ticks: Interval,
@@ -45,6 +47,7 @@ impl<M> Incoming<M> {
             socket,
             buffer: BytesMut::new(),
             limit_bytes,
+            limits: Limits::NONE,
             turn_bytes: 0,
             ticks: heartbeats(),
             silence: 0,
@@ -52,6 +55,15 @@ impl<M> Incoming<M> {
             is_over: false,
             message: PhantomData,
         }
+    }
+
+    /// Checks each message against the limits of its fields before it is decoded.
+    #[must_use]
+    pub fn limited(self) -> Self
+    where
+        M: Limited,
+    {
+        Self { limits: M::LIMITS, ..self }
     }
 
     /// The connection, to inspect it. Reading from it would corrupt the stream.
@@ -134,9 +146,9 @@ impl<M: Message + Default> Stream for Incoming<M> {
             return Poll::Ready(None);
         }
         let end = match ready!(self.poll_frame(cx)) {
-            Ok((frame::MESSAGE, content)) => match M::decode(content) {
+            Ok((frame::MESSAGE, content)) => match self.limits.decode(content) {
                 Ok(message) => return Poll::Ready(Some(Ok(message))),
-                Err(error) => Status::internal(error.to_string()),
+                Err(status) => status,
             },
             Ok((frame::END, content)) => frame::status(&content),
             Ok(_) => frame::malformed(),

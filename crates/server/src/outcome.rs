@@ -1,0 +1,43 @@
+//! Adds `kvorum-outcome: rejected` to refusals on the client port that lack it, including those
+//! that the gRPC library makes before a handler runs.
+
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use kvorum_wire::OUTCOME_HEADER;
+use tonic::body::Body;
+use tonic::codegen::http::{HeaderMap, HeaderValue, Response};
+use tonic::{Code, Status};
+
+/// Marks the status of a response, whether it is in the headers or in the trailers.
+pub(crate) fn mark_refusal(mut response: Response<Body>) -> Response<Body> {
+    if response.headers().contains_key(Status::GRPC_STATUS) {
+        mark(response.headers_mut(), true);
+        return response;
+    }
+    response.map(|body| {
+        Body::new(body.map_frame::<_, Bytes>(|mut frame| {
+            if let Some(trailers) = frame.trailers_mut() {
+                mark(trailers, false);
+            }
+            frame
+        }))
+    })
+}
+
+fn mark(headers: &mut HeaderMap, is_before_response: bool) {
+    let Some(code) = headers.get(Status::GRPC_STATUS) else { return };
+    let is_refusal = match Code::from_bytes(code.as_bytes()) {
+        Code::InvalidArgument
+        | Code::FailedPrecondition
+        | Code::ResourceExhausted
+        | Code::Unimplemented => true,
+        Code::Unavailable => is_before_response,
+        // The library also uses this code for a response that is too large, after the work is done.
+        Code::OutOfRange => Status::from_header_map(headers)
+            .is_some_and(|status| status.message().contains("decoded message")),
+        _ => false,
+    };
+    if is_refusal {
+        headers.entry(OUTCOME_HEADER).or_insert(HeaderValue::from_static("rejected"));
+    }
+}

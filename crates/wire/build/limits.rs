@@ -1,0 +1,134 @@
+//! The limits of the fields of requests, and the tables for `src/limits.rs` that follow from them.
+//! The build fails if a request has a repeated field without a limit. `docs/limits.md` lists them.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use prost_types::field_descriptor_proto::{Label, Type};
+use prost_types::{DescriptorProto, FileDescriptorSet};
+
+/// The most elements of each repeated field, summed over one whole message.
+const ELEMENTS: &[(&str, usize)] = &[
+    ("BatchGetRequest.gets", 1000),
+    ("BatchPutRequest.puts", 1000),
+    ("SessionRequest.requests", 1 << 14),
+    ("AlterKeyspaceRequest.fields", 64),
+    ("LeaveNodes.names", 1 << 12),
+    ("Frames.frames", 1 << 14),
+    ("Write.relay", 1 << 20),
+    ("HintsReply.hints", 1 << 16),
+    ("KeptHint.versions", 1 << 18),
+    ("ScanReply.rows", 1 << 18),
+    ("FetchReply.rows", 1 << 18),
+    ("Compare.questions", 1 << 17),
+    ("CompareReply.answers", 1 << 20),
+    ("Fetch.parts", 1 << 20),
+    ("ControlFrames.frames", 1 << 16),
+    ("Greeted.seeds", 1 << 12),
+    ("ClusterState.voters", 1 << 12),
+    ("ClusterState.changes", 1 << 12),
+    ("Catalog.keyspaces", 1 << 12),
+    ("Layout.exclusions", 1 << 12),
+    ("Layout.members", 1 << 16),
+    ("Layout.rows", 1 << 16),
+    ("LayoutRow.replicas", 1 << 22),
+    ("LayoutRow.fallbacks", 1 << 22),
+    ("LayoutRow.wanted", 1 << 22),
+    ("Exclusion.partitions", 1 << 22),
+];
+
+/// The longest string or bytes field of an operator's request.
+const ADMIN_BYTES: usize = 4 << 10;
+/// The longest string between nodes. Their bytes fields are not copied when they are decoded, and
+/// have parsers of their own.
+const PEER_TEXT_BYTES: usize = 128 << 10;
+/// Fields whose handlers enforce a tighter limit, with a more helpful error. So do all of kv.proto,
+/// where one bad operation must not fail the others in its message.
+const CHECKED_BY_HANDLER: &[&str] = &[
+    "Keyspace.name",
+    "DropKeyspaceRequest.name",
+    "WhyRequest.keyspace",
+    "WhyRequest.key",
+    "TraceRequest.keyspace",
+    "TraceRequest.key",
+    "TraceRequest.value",
+];
+
+/// Travels inside a bytes field, so no method names it.
+const SEALED: &str = "ControlFrame";
+
+/// Messages by name, with the name of their file.
+type Messages<'a> = BTreeMap<&'a str, (&'a str, &'a DescriptorProto)>;
+
+/// An `impl Limited` for every message. Responses have no limits.
+pub(crate) fn generate(descriptors: &FileDescriptorSet) -> String {
+    let files = &descriptors.file;
+    let messages: Messages<'_> = files
+        .iter()
+        .flat_map(|file| file.message_type.iter().map(|it| (it.name(), (file.name(), it))))
+        .collect();
+    let methods = files.iter().flat_map(|file| &file.service).flat_map(|service| &service.method);
+    let requests: Vec<_> = methods.map(|it| short(it.input_type())).chain([SEALED]).collect();
+    let mut code = format!("const COUNTERS: usize = {};\n", ELEMENTS.len());
+    for name in messages.keys() {
+        let fields = if requests.contains(name) { fields(&messages, name) } else { String::new() };
+        writeln!(
+            code,
+            "impl Limited for crate::v1::{name} {{ \
+             const LIMITS: Limits = Limits::new(&[{fields}]); }}"
+        )
+        .expect("writing to a string succeeds");
+    }
+    code
+}
+
+/// The fields of a message that have a limit or contain one that has.
+fn fields(messages: &Messages<'_>, message: &str) -> String {
+    let (file, descriptor) = messages[message];
+    let mut code = String::new();
+    for field in &descriptor.field {
+        let name = format!("{message}.{}", field.name());
+        let elements = (field.label() == Label::Repeated).then(|| {
+            let counter = ELEMENTS.iter().position(|(limited, _)| *limited == name);
+            let counter = counter.unwrap_or_else(|| panic!("give {name} a limit in {}", file!()));
+            (counter, ELEMENTS[counter].1)
+        });
+        let content = match field.r#type() {
+            Type::Message => format!("Message(&[{}])", fields(messages, short(field.type_name()))),
+            Type::String | Type::Bytes => {
+                let longest = longest(file, &name, field.r#type());
+                longest.map_or(OPAQUE.to_owned(), |bytes| format!("Bytes({bytes})"))
+            }
+            _ if elements.is_none() => continue,
+            Type::Fixed64 | Type::Sfixed64 | Type::Double => "Fixed(8)".to_owned(),
+            Type::Fixed32 | Type::Sfixed32 | Type::Float => "Fixed(4)".to_owned(),
+            _ => "Varint".to_owned(),
+        };
+        if elements.is_some() || content != OPAQUE {
+            let number = field.number();
+            write!(
+                code,
+                "Field {{ number: {number}, name: {name:?}, elements: {elements:?}, \
+                 content: Content::{content} }},"
+            )
+            .expect("writing to a string succeeds");
+        }
+    }
+    code
+}
+
+/// Content with nothing to check in it.
+const OPAQUE: &str = "Message(&[])";
+
+fn longest(file: &str, field: &str, kind: Type) -> Option<usize> {
+    match file {
+        _ if CHECKED_BY_HANDLER.contains(&field) => None,
+        "kvorum/v1/admin.proto" => Some(ADMIN_BYTES),
+        "kvorum/v1/peer.proto" if kind == Type::String => Some(PEER_TEXT_BYTES),
+        _ => None,
+    }
+}
+
+fn short(name: &str) -> &str {
+    name.trim_start_matches(".kvorum.v1.")
+}

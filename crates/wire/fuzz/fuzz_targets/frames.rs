@@ -1,0 +1,5 @@
+//! Any bytes as the frames of a plain stream.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| kvorum_wire::plain::fuzz::frames(input));
