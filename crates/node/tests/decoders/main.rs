@@ -1,5 +1,7 @@
 //! Feeds the decoders of records and contexts with damaged encodings, from a fixed seed.
 
+#![expect(clippy::unwrap_used, reason = "a failure here fails the test")]
+
 mod properties;
 
 use kvorum_node::{ActorId, Record};
