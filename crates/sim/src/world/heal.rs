@@ -68,6 +68,10 @@ impl World {
         }
         if self.config.has_mistakes() {
             self.judge_mistakes();
+            // The last reads and writes rely on the configured number of replicas.
+            if self.violations.iter().any(|it| matches!(it, Violation::Thinned { .. })) {
+                return moment(self.env.now);
+            }
         }
         if rests_on_hints {
             self.deliver_hints();
