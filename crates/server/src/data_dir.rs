@@ -212,7 +212,7 @@ impl DataDir {
             let path = path.to_owned();
             move |source| DataDirError::Io { what, path, source }
         };
-        fs::create_dir_all(path).map_err(io("create", path))?;
+        create_durably(path).map_err(io("create", path))?;
         if let Some(foreign) = foreign_entry(path).map_err(io("read", path))? {
             let is_a_node = path.join(STATE).is_file();
             return Err(match is_a_node {
@@ -418,6 +418,28 @@ pub(crate) fn replace_in(directory: &Path, name: &str, bytes: &[u8]) -> io::Resu
     file.sync_all()?;
     fs::rename(&beside, &path)?;
     File::open(directory)?.sync_all()
+}
+
+/// Creates a directory and its parents so that a power failure cannot undo it.
+pub(crate) fn create_durably(directory: &Path) -> std::io::Result<()> {
+    create_and_sync(directory, |parent| File::open(parent)?.sync_all())
+}
+
+/// Syncs every ancestor, since another program may have created some a moment ago. One that cannot
+/// be opened or synced, such as a read-only root, was not changed for this directory either.
+fn create_and_sync(
+    directory: &Path,
+    mut sync: impl FnMut(&Path) -> std::io::Result<()>,
+) -> std::io::Result<()> {
+    use std::io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
+    fs::create_dir_all(directory)?;
+    for parent in directory.canonicalize()?.ancestors().skip(1) {
+        sync(parent).or_else(|error| match error.kind() {
+            InvalidInput | PermissionDenied | ReadOnlyFilesystem | Unsupported => Ok(()),
+            _ => Err(error),
+        })?;
+    }
+    Ok(())
 }
 
 /// Creates or empties a file that nobody but the node's own user may read: `cluster.state` holds

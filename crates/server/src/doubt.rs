@@ -147,7 +147,7 @@ pub(crate) fn mark_store(identity: &Identity, store: &Path) -> Result<(), DataDi
         return Ok(());
     };
     let io = |what| move |source| DataDirError::Io { what, path: store.to_owned(), source };
-    fs::create_dir_all(store).map_err(io("create"))?;
+    crate::data_dir::create_durably(store).map_err(io("create"))?;
     replace_in(store, MARKER, format!("{id}\n").as_bytes()).map_err(io("write"))
 }
 

@@ -128,3 +128,17 @@ fn any_flipped_or_missing_byte_is_noticed() {
         assert!(matches!(dir.ceiling(), Err(DataDirError::Damaged { .. })));
     }
 }
+
+#[test]
+fn the_parents_of_a_new_directory_are_synced_and_a_failure_is_reported() {
+    let place = tempfile::tempdir().unwrap();
+    let top = place.path().canonicalize().unwrap();
+    let mut synced = Vec::new();
+    let record = |parent: &Path| {
+        synced.push(parent.to_owned());
+        Ok(())
+    };
+    create_and_sync(&top.join("a/b"), record).unwrap();
+    assert_eq!(synced[..2], [top.join("a"), top.clone()]);
+    assert!(create_and_sync(&top.join("c"), |_| Err(std::io::Error::other("bad disk"))).is_err());
+}
