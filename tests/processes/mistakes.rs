@@ -134,7 +134,7 @@ fn kvctl_refuses_bad_flags_and_levels_before_it_asks_anybody() {
     ] {
         assert_kvctl_fails(&kvctl("127.0.0.1:1", arguments, b""), USAGE, &[word]);
     }
-    for endpoint in ["nowhere", "", "a b:1", "127.0.0.1:70000"] {
+    for endpoint in ["7400", "", "a b:1", "127.0.0.1:70000"] {
         assert_kvctl_fails(&kvctl(endpoint, &["status"], b""), USAGE, &["HOST:PORT"]);
     }
 }

@@ -20,9 +20,11 @@ pub fn normalise(text: &str, default_port: u16) -> Result<String, String> {
         return Err(format!("{scheme}:// is not supported; use HOST:PORT or http://HOST:PORT"));
     }
     let address = address.strip_suffix('/').unwrap_or(address);
+    // A bare number is a port without a host, although resolvers read it as an address.
+    let is_host = !address.contains(':') && address.contains(|c: char| !c.is_ascii_digit());
     Ok(if address.parse::<Ipv6Addr>().is_ok() {
         format!("{cluster}[{address}]:{default_port}")
-    } else if address.ends_with(']') || !address.is_empty() && !address.contains(':') {
+    } else if address.ends_with(']') || is_host {
         format!("{cluster}{address}:{default_port}")
     } else {
         format!("{cluster}{address}")
@@ -45,6 +47,7 @@ mod tests {
             ("4f2a@http://db1", "4f2a@db1:7400"),
             ("http://4f2a@db1:1", "4f2a@db1:1"),
             ("", ""),
+            ("7400", "7400"),
         ] {
             assert_eq!(normalise(typed, 7400).as_deref(), Ok(endpoint));
         }

@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 const COMMANDS: &[(&[&str], &str)] = &[
     (&["set", "mset", "write", "insert", "update"], "kvctl put KEY VALUE"),
     (&["setex", "psetex", "expire", "lease"], "kvctl put KEY VALUE --ttl DURATION"),
-    (&["mget", "exists", "read", "select"], "kvctl get KEY"),
+    (&["mget", "exists", "fetch", "read", "select"], "kvctl get KEY"),
     (&["ttl", "pttl"], "kvctl get KEY -o json"),
     (&["delete", "unlink", "rm"], "kvctl del KEY"),
     (&["keys", "ls", "list", "range"], "kvctl scan --keys-only"),
