@@ -204,9 +204,8 @@ as the keyspace says; but in a jsonl file that says it of others, for ever.
 Bad lines are reported with their number, the first ten, the rest goes on, and
 the exit code is 4. The last line of a key wins. A write in doubt is tried again
 within the timeout. When a pair cannot be stored, or after Ctrl-C or SIGTERM,
-the import
-stops and says how to go on. In a causal keyspace it adds the values that are
-not there yet.")]
+the import stops and prints how to resume. In a causal keyspace it adds the
+values that are not there yet.")]
     Import(ImportArgs),
     /// Read all pairs into a file or to standard output
     #[command(after_help = "Examples:
