@@ -343,7 +343,7 @@ impl SimConfig {
         (self.replication..=self.most_replicas()).map(|replication| self.replicas(replication))
     }
 
-    /// Whether the operator also makes mistakes: in a quarter of the runs in which nodes come and go.
+    /// Whether the operator also makes mistakes, as in a quarter of the growth runs.
     pub(crate) fn has_mistakes(&self) -> bool {
         self.scenario == Some(Scenario::Growth) && self.seed % 4 == 2
     }

@@ -88,7 +88,7 @@ impl Layout {
         })
     }
 
-    /// Whether the replication setting names this data centre, or a member that takes data is in it.
+    /// Whether the replication setting names this data centre, or an active member is in it.
     pub(crate) fn has_centre(&self, dc: &str) -> bool {
         matches!(&self.replication, Replication::Centres(factors) if factors.contains_key(dc))
             || self.active_in(dc).next().is_some()
