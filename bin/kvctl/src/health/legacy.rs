@@ -22,7 +22,7 @@ pub(super) fn problems(status: &Status, ring: Option<&Ring>) -> Vec<String> {
                 problems.push(format!("{} takes no writes: its clock is wrong", member.name));
             }
             "up" => {}
-            // Who said goodbye and holds nothing is missed by nobody.
+            // A decommissioned node without replicas is not a problem.
             "left" if member.partitions == 0 => {}
             state => problems.push(format!("{} is {state}", member.name)),
         }
@@ -155,6 +155,6 @@ mod tests {
         assert_eq!(thin(&ring("2", &shares)), ["partitions have 1 of 2 replicas in dc2"]);
         let mut left = ring("2", &[("dc1", 256), ("dc1", 256), ("dc2", 0)]);
         left.shares[2].weight = 0;
-        assert!(thin(&left).is_empty(), "nobody is left there who should hold any");
+        assert!(thin(&left).is_empty(), "the data centre has no node that takes data");
     }
 }
