@@ -14,10 +14,10 @@ use tokio::task::JoinHandle;
 use tonic::Request;
 use tonic::metadata::MetadataMap;
 
-use crate::clock::Clock;
-use crate::outbox::Outbox;
-use crate::peer::control_codec;
-use crate::peer::inbound::PROCESS;
+use crate::codec;
+use crate::frontend::peer::PROCESS;
+use crate::host::clock::Clock;
+use crate::net::outbox::Outbox;
 use crate::peer::lane::{Backoff, connect, describe, peer_metadata};
 use crate::peer::seal::Seal;
 use crate::peer::seeds::{Met, Seeds};
@@ -99,7 +99,7 @@ impl Lanes {
                 ControlLane::start(to, metadata, self.watch.clone(), self.own.clone()),
             );
         }
-        let frame = control_codec::control_frame(message);
+        let frame = codec::control::control_frame(message);
         let sealed = self.seal.seal(&frame);
         let weight = prost::Message::encoded_len(&sealed);
         self.traffic.sent.count(&frame, weight);

@@ -17,11 +17,11 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 use v1::peer_client::PeerClient;
 
-use crate::clock::Clock;
-use crate::outbox::Outbox;
-use crate::peer::codec;
+use crate::codec;
+use crate::host::clock::Clock;
+use crate::net::outbox::Outbox;
 use crate::peer::seal::Seal;
-use crate::shard_loop;
+use crate::runtime::shard_loop;
 
 /// What may wait for a peer, in bytes, on the lane of reads and writes and on the one of scans.
 const REQUESTS_LIMIT: usize = 16 << 20;
@@ -136,7 +136,7 @@ pub(crate) struct Outgoing {
 
 impl Outgoing {
     pub(crate) fn is_request(&self) -> bool {
-        codec::is_request(&self.frame)
+        codec::data::is_request(&self.frame)
     }
 
     /// The frame as it leaves now; none if that is too late.
@@ -281,7 +281,7 @@ fn messages(
     outbox.stream(move |waiting| {
         let now = clock.elapsed();
         let mut frames = Vec::with_capacity(1 + waiting.len());
-        frames.push(codec::leaving(now - asked));
+        frames.push(codec::data::leaving(now - asked));
         frames.extend(waiting.filter_map(|it| it.leave(now)));
         v1::Frames { frames }
     })
@@ -293,7 +293,7 @@ mod tests {
     use tonic::{Response, Streaming};
 
     use super::*;
-    use crate::outbox::ResponseStream;
+    use crate::net::outbox::ResponseStream;
 
     /// A peer that speaks only gRPC, and ends a lane by naming its first operation.
     struct OnlyGrpc;

@@ -11,7 +11,7 @@ use kvorum_wire::limits::Limited;
 use kvorum_wire::v1;
 use prost::Message;
 
-use crate::cluster_key::ClusterKey;
+use crate::peer::cluster_key::ClusterKey;
 
 const SEAL_BYTES: usize = 16;
 

@@ -1,0 +1,8 @@
+//! Conversions between the types of `kvorum-node` and protobuf messages.
+
+pub(crate) mod catalog;
+pub(crate) mod client;
+pub(crate) mod cluster;
+pub(crate) mod control;
+pub(crate) mod data;
+pub(crate) mod error_text;

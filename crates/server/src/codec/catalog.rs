@@ -1,0 +1,211 @@
+//! Between keyspaces, catalogs and changes of them, and their protobuf forms: for peers, for the
+//! saved state, and for the `Admin` service, which has the same messages.
+
+use kvorum_node::{
+    Alteration, Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceId, Mode, Secret, Settings,
+};
+use kvorum_wire::v1;
+
+use crate::codec::client::{
+    consistency_from_wire, consistency_to_wire, level_from_wire, level_to_wire,
+};
+
+/// What makes a message no keyspace, no catalog, or no change of one.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BadCatalog {
+    /// A level or a consistency that does not exist.
+    #[error("{0}")]
+    Level(String),
+    /// A minimum that no number of replicas reaches.
+    #[error("min_{kind} {minimum} is more than the replicas there can be; ask for less")]
+    Minimum { kind: &'static str, minimum: u32 },
+    /// An alteration names a field that cannot be altered.
+    #[error(
+        "`{0}` cannot be altered; `read`, `write`, `min_read`, `min_write`, `ttl_ms` and \
+         `consistency` can"
+    )]
+    Field(String),
+    /// The secret has another length.
+    #[error("its secret has {0} bytes, not 32")]
+    Secret(usize),
+    /// The parts do not fit together.
+    #[error(transparent)]
+    Catalog(#[from] CatalogError),
+}
+
+/// A keyspace without its replication, which is the layout's.
+pub(crate) fn keyspace_to_wire(keyspace: &Keyspace) -> v1::Keyspace {
+    let Keyspace { id, name, mode, settings } = keyspace;
+    v1::Keyspace { id: id.0, mode: mode.to_string(), ..settings_to_wire(name, settings) }
+}
+
+fn keyspace_from_wire(keyspace: v1::Keyspace) -> Result<Keyspace, BadCatalog> {
+    Ok(Keyspace {
+        id: KeyspaceId(keyspace.id),
+        mode: keyspace.mode.parse()?,
+        settings: settings_from_wire(&keyspace)?,
+        name: keyspace.name.into(),
+    })
+}
+
+fn settings_to_wire(name: &str, settings: &Settings) -> v1::Keyspace {
+    v1::Keyspace {
+        name: name.to_owned(),
+        read: settings.read.map(level_to_wire),
+        write: settings.write.map(level_to_wire),
+        min_read: settings.min_read.into(),
+        min_write: settings.min_write.into(),
+        ttl_ms: settings.ttl_ms,
+        consistency: consistency_to_wire(Some(settings.consistency)),
+        ..v1::Keyspace::default()
+    }
+}
+
+fn settings_from_wire(keyspace: &v1::Keyspace) -> Result<Settings, BadCatalog> {
+    let level =
+        |level| level_from_wire(level).map_err(|failure| BadCatalog::Level(failure.message));
+    let consistency = consistency_from_wire(keyspace.consistency);
+    let consistency =
+        consistency.map_err(|failure| BadCatalog::Level(failure.message))?.unwrap_or_default();
+    let minimum = |kind, minimum: u32| {
+        u8::try_from(minimum).map_err(|_| BadCatalog::Minimum { kind, minimum })
+    };
+    Ok(Settings {
+        read: level(keyspace.read)?,
+        write: level(keyspace.write)?,
+        min_read: minimum("r", keyspace.min_read)?,
+        min_write: minimum("w", keyspace.min_write)?,
+        ttl_ms: keyspace.ttl_ms,
+        consistency,
+    })
+}
+
+/// The creation of a keyspace; without a mode it is the default one.
+pub(crate) fn creation_from_wire(keyspace: v1::Keyspace) -> Result<CatalogChange, BadCatalog> {
+    let mode = if keyspace.mode.is_empty() { Mode::default() } else { keyspace.mode.parse()? };
+    let settings = settings_from_wire(&keyspace)?;
+    Ok(CatalogChange::Create { name: keyspace.name.into(), mode, settings })
+}
+
+/// The alteration of a keyspace in these fields.
+pub(crate) fn alteration_from_wire(
+    keyspace: v1::Keyspace,
+    fields: &[String],
+) -> Result<CatalogChange, BadCatalog> {
+    let settings = settings_from_wire(&keyspace)?;
+    let mut alteration = Alteration::default();
+    for field in fields {
+        match field.as_str() {
+            "read" => alteration.read = Some(settings.read),
+            "write" => alteration.write = Some(settings.write),
+            "min_read" => alteration.min_read = Some(settings.min_read),
+            "min_write" => alteration.min_write = Some(settings.min_write),
+            "ttl_ms" => alteration.ttl_ms = Some(settings.ttl_ms),
+            "consistency" => alteration.consistency = Some(settings.consistency),
+            _ => return Err(BadCatalog::Field(field.chars().take(64).collect())),
+        }
+    }
+    Ok(CatalogChange::Alter { name: keyspace.name.into(), alteration })
+}
+
+pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
+    v1::Catalog {
+        version: catalog.version(),
+        charter: None,
+        secret: catalog.secret().map(|secret| secret.0.to_vec().into()).unwrap_or_default(),
+        next_id: catalog.next_id(),
+        keyspaces: catalog.keyspaces().iter().map(keyspace_to_wire).collect(),
+    }
+}
+
+pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCatalog> {
+    let secret = catalog.charter.map_or(catalog.secret, |charter| charter.secret);
+    // Clusters that are older than keyspaces have none.
+    let secret = match secret.len() {
+        0 => None,
+        length => {
+            let secret = <[u8; 32]>::try_from(&secret[..]);
+            Some(Secret(secret.map_err(|_| BadCatalog::Secret(length))?))
+        }
+    };
+    let keyspaces =
+        catalog.keyspaces.into_iter().map(keyspace_from_wire).collect::<Result<_, _>>()?;
+    Ok(Catalog::from_parts(catalog.version, secret, catalog.next_id, keyspaces)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_quorum::Level;
+    use prost::Message;
+
+    use kvorum_node::Consistency;
+
+    use super::*;
+
+    fn settings() -> Settings {
+        Settings {
+            read: Some(Level::One),
+            write: Some(Level::EachQuorum),
+            min_read: 1,
+            min_write: 2,
+            ttl_ms: Some(9),
+            consistency: Consistency::Strict,
+        }
+    }
+
+    fn catalog() -> Catalog {
+        let founded = Catalog::found(Secret([8; 32]));
+        let create = |name: &str, mode, settings| CatalogChange::Create {
+            name: name.into(),
+            mode,
+            settings,
+        };
+        let (catalog, _) =
+            founded.changed(&create("plain", Mode::Lww, Settings::default())).unwrap();
+        let (catalog, _) = catalog.changed(&create("carts", Mode::Causal, settings())).unwrap();
+        catalog.changed(&CatalogChange::Drop { name: "plain".into() }).unwrap().0
+    }
+
+    #[test]
+    fn a_catalog_survives_its_way() {
+        let bytes = catalog_to_wire(&catalog()).encode_to_vec();
+        assert_eq!(catalog_from_wire(v1::Catalog::decode(&bytes[..]).unwrap()).unwrap(), catalog());
+    }
+
+    #[test]
+    fn hostile_catalogs_are_refused() {
+        let broken = |spoil: fn(&mut v1::Catalog)| {
+            let mut wire = catalog_to_wire(&catalog());
+            spoil(&mut wire);
+            catalog_from_wire(wire).unwrap_err()
+        };
+        let short = |wire: &mut v1::Catalog| wire.secret = vec![1; 31].into();
+        assert!(matches!(broken(short), BadCatalog::Secret(31)));
+        for spoil in [
+            |wire: &mut v1::Catalog| wire.next_id = 3,
+            |wire: &mut v1::Catalog| wire.keyspaces.reverse(),
+            |wire: &mut v1::Catalog| wire.keyspaces.clear(),
+            |wire: &mut v1::Catalog| wire.keyspaces[1].name = "default".to_owned(),
+            |wire: &mut v1::Catalog| wire.keyspaces[1].name = "a/b".to_owned(),
+            |wire: &mut v1::Catalog| wire.keyspaces[1].mode = "strong".to_owned(),
+            |wire: &mut v1::Catalog| wire.keyspaces = vec![wire.keyspaces[0].clone(); 1001],
+        ] {
+            assert!(matches!(broken(spoil), BadCatalog::Catalog(_)));
+        }
+        let too_many = |wire: &mut v1::Catalog| wire.keyspaces[1].min_read = 256;
+        assert!(matches!(broken(too_many), BadCatalog::Minimum { kind: "r", minimum: 256 }));
+        let level = v1::Level { level: Some(v1::level::Level::Name(99)) };
+        let mut wire = catalog_to_wire(&catalog());
+        wire.keyspaces[1].read = Some(level);
+        assert!(matches!(catalog_from_wire(wire), Err(BadCatalog::Level(_))));
+    }
+
+    #[test]
+    fn hostile_changes_are_refused() {
+        let keyspace = v1::Keyspace { name: "carts".to_owned(), ..v1::Keyspace::default() };
+        let mode = alteration_from_wire(keyspace.clone(), &["mode".to_owned()]);
+        assert!(matches!(mode, Err(BadCatalog::Field(field)) if field == "mode"));
+        let strong = v1::Keyspace { mode: "strong".to_owned(), ..keyspace };
+        assert!(matches!(creation_from_wire(strong), Err(BadCatalog::Catalog(_))));
+    }
+}

@@ -1,0 +1,196 @@
+//! What a change of the cluster's state costs in a large cluster: 100 members and 4096 partitions,
+//! in virtual time, in bytes as they leave.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kvorum_node::control::{Founding, Load};
+use kvorum_node::{
+    Address, CatalogChange, Control, ControlConfig, ControlEffect, ControlInput, MemberMeta, Mode,
+    Now, Secret, Settings,
+};
+use kvorum_vclock::Timestamp;
+use prost::Message;
+
+use super::super::*;
+use crate::codec::control::{control_frame, gossip_config};
+
+const MEMBERS: u64 = 100;
+const LATENCY: Duration = Duration::from_millis(1);
+/// How often it is looked whether something has come about.
+const LOOK_EVERY: Duration = Duration::from_millis(10);
+
+struct Net {
+    nodes: Vec<Control>,
+    addresses: BTreeMap<Address, usize>,
+    /// What is under way, by when it arrives and the order it was sent in.
+    arriving: BTreeMap<Reverse<(Duration, u64)>, (usize, ControlInput)>,
+    now: Duration,
+    sent: u64,
+    bytes: u64,
+    answered: bool,
+}
+
+fn address(n: u64) -> Address {
+    format!("10.0.0.{n}:7401").into()
+}
+
+impl Net {
+    fn now(&self) -> Now {
+        Now { elapsed: self.now, unix_ms: 1_700_000_000_000 + self.now.as_millis() as u64 }
+    }
+
+    fn start(&mut self, n: u64) {
+        let text = |text: String| text.as_str().into();
+        let meta = MemberMeta {
+            name: text(format!("n{n}")),
+            client: text(format!("10.0.0.{n}:7400")),
+            dc: "dc1".into(),
+            rack: text(format!("rack{}", n % 10)),
+            weight: 1,
+            joins: true,
+            actor: ActorId(n << 40),
+            since_ms: 1,
+            began_ms: 1,
+            ceiling: Timestamp::MIN,
+            in_doubt: None,
+            version: ClusterVersion::default(),
+            directory: DirectoryId(0),
+            protocol: 0,
+            pulled: 0,
+            to_pull: 0,
+            bytes: 0,
+            disk_low: false,
+            store_failed: false,
+            clock_wrong: false,
+            owes_hints: false,
+            load: Load::default(),
+        };
+        let plan = Plan {
+            nodes: MEMBERS as u32,
+            partitions: Partitions::new(4096).unwrap(),
+            replication: Replication::PerCentre(3),
+            pair_bytes: 10_240,
+        };
+        let config = ControlConfig {
+            me: NodeId(n),
+            boot: 1,
+            shards: 1,
+            peer: address(n),
+            meta,
+            in_doubt: None,
+            seeds: if n == 1 { Vec::new() } else { vec![address(1)] },
+            saved: SavedState::default(),
+            directory: DirectoryId(n),
+            protocols: 7..=7,
+            clock_floor: Timestamp::MIN,
+            founding: Some(Founding { cluster: ClusterId(1), secret: Secret([1; 32]), plan }),
+            gossip: gossip_config(14),
+            seed: n,
+        };
+        let mut effects = Vec::new();
+        let node = Control::new(config, self.now(), &mut effects);
+        self.addresses.insert(address(n), self.nodes.len());
+        self.nodes.push(node);
+        self.perform(self.nodes.len() - 1, effects);
+    }
+
+    fn perform(&mut self, at: usize, effects: Vec<ControlEffect>) {
+        for effect in effects {
+            let (to, delay, input) = match effect {
+                ControlEffect::Send { to, message } => {
+                    self.bytes += control_frame(message.clone()).encoded_len() as u64;
+                    let to = self.addresses.get(&to).copied();
+                    (to, LATENCY, ControlInput::Message(message))
+                }
+                ControlEffect::Save { version, .. } => {
+                    (Some(at), LATENCY, ControlInput::Saved { version })
+                }
+                ControlEffect::Changed { outcome, .. } => {
+                    self.answered = outcome.is_ok();
+                    continue;
+                }
+                _ => continue,
+            };
+            self.sent += 1;
+            let place = Reverse((self.now + delay, self.sent));
+            to.into_iter().for_each(|to| drop(self.arriving.insert(place, (to, input.clone()))));
+        }
+    }
+
+    /// Lives on until that is so; gives how long that took.
+    fn run_until(&mut self, done: impl Fn(&Self) -> bool) -> Duration {
+        let (begin, mut look_at) = (self.now, self.now);
+        loop {
+            if self.now >= look_at {
+                if done(self) {
+                    return self.now - begin;
+                }
+                look_at = self.now + LOOK_EVERY;
+            }
+            assert!(self.now - begin < Duration::from_secs(60), "it takes too long");
+            let timers = self.nodes.iter().enumerate();
+            let timer = timers.filter_map(|(at, node)| Some((node.next_timeout()?, at))).min();
+            let arrival = self.arriving.last_key_value().map(|(Reverse((at, _)), _)| *at);
+            let mut effects = Vec::new();
+            let at = match (timer, arrival) {
+                (Some((due, at)), arrival) if arrival.is_none_or(|arrival| due < arrival) => {
+                    self.now = self.now.max(due);
+                    let now = self.now();
+                    self.nodes[at].handle_timeout(now, &mut effects);
+                    at
+                }
+                (_, Some(arrival)) => {
+                    self.now = self.now.max(arrival);
+                    let now = self.now();
+                    let (_, (at, input)) = self.arriving.pop_last().unwrap();
+                    self.nodes[at].handle(now, input, &mut effects);
+                    at
+                }
+                _ => unreachable!("gossip never ends"),
+            };
+            self.perform(at, effects);
+        }
+    }
+
+    fn versions(&self) -> BTreeSet<Option<u64>> {
+        let version = |node: &Control| Some(node.cluster_status().cluster?.version.number);
+        self.nodes.iter().map(version).collect()
+    }
+}
+
+#[test]
+#[ignore = "prints what a change costs in a large cluster"]
+#[expect(clippy::print_stdout, reason = "that is what it is for")]
+fn a_change_reaches_a_hundred_members() {
+    let (nodes, addresses, arriving) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+    let now = Duration::ZERO;
+    let mut net = Net { nodes, addresses, arriving, now, sent: 0, bytes: 0, answered: false };
+    (1..=MEMBERS).for_each(|n| net.start(n));
+    let founded = net.run_until(|net| net.nodes.iter().all(Control::is_ready));
+    println!("{MEMBERS} nodes found a cluster in {founded:?}, with {} bytes", net.bytes);
+    let state = net.nodes[7].cluster_status().cluster.unwrap();
+    println!("its state has {} bytes", cluster_to_wire(&state).encoded_len());
+    // What gossip takes anyhow.
+    net.bytes = 0;
+    let until = net.now + Duration::from_secs(10);
+    net.run_until(|net| net.now >= until);
+    let each_second = net.bytes / 10;
+    let (mode, settings) = (Mode::Lww, Settings::default());
+    let change = CatalogChange::Create { name: "carts".into(), mode, settings };
+    let timeout = Duration::from_secs(5);
+    let (begin, mut effects) = (net.now(), Vec::new());
+    net.bytes = 0;
+    let input = ControlInput::ChangeCatalog { ticket: 1, change, timeout };
+    net.nodes[50].handle(begin, input, &mut effects);
+    net.perform(50, effects);
+    let decided = net.run_until(|net| net.answered);
+    let known = decided + net.run_until(|net| net.versions().len() == 1);
+    let gossip = each_second as f64 * known.as_secs_f64();
+    println!(
+        "a change is made in {decided:?} and known to all in {known:?}, with {} bytes for each \
+         member besides {each_second} bytes of gossip a second for all",
+        (net.bytes as f64 - gossip) as u64 / MEMBERS
+    );
+}

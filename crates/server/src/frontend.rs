@@ -1,0 +1,6 @@
+//! The protocols that a node serves. A front end decodes requests, calls `api` and encodes the
+//! responses.
+
+pub(crate) mod grpc;
+pub(crate) mod http;
+pub(crate) mod peer;

@@ -1,0 +1,177 @@
+//! Batch calls: many operations in one call, answered in one message. A client takes messages of
+//! 4 MiB unless it is told otherwise, and one answer too many would cost it all others; so
+//! operations are begun only as far as their answers have room, and the rest is refused one by
+//! one.
+
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+
+use kvorum_wire::v1;
+use prost::Message as _;
+use tokio::sync::Mutex;
+use tonic::Status;
+use v1::error::Kind;
+use v1::request::Operation;
+use v1::response::Result as Answer;
+
+use crate::frontend::grpc::call_time::CallTime;
+use crate::frontend::grpc::session::PART;
+use crate::runtime::shard_loop::{self, Answered, SESSION_BYTES, Unread};
+
+/// The most operations in one call.
+const MAX_BATCH: usize = 1000;
+/// What the answers may hold together. The rest of 4 MiB is room for refusals.
+const ANSWERS_BYTES: usize = (4 << 20) - (256 << 10);
+/// What the answer to a write holds at most: an error with its text.
+const WRITTEN_BYTES: usize = (2 << 10) + 64;
+
+/// So few operations are begun without waiting for a turn.
+const FEW: usize = 16;
+
+/// Lets one batch of a thread begin a part, then everybody else run, then the next batch. So a
+/// hundred batches hold others up no longer than one does.
+#[derive(Debug, Default)]
+pub(crate) struct Turnstile(Mutex<()>);
+
+impl Turnstile {
+    async fn pass(&self) {
+        let _alone = self.0.lock().await;
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Carries out the operations of a call; each has a result of its own, in order. What they weigh
+/// until their caller has read them comes with them.
+pub(crate) async fn batch(
+    operations: Vec<Operation>,
+    time: CallTime,
+    caller: Option<SocketAddr>,
+    turnstile: &Turnstile,
+) -> Result<(Vec<v1::Response>, Unread), Status> {
+    let count = operations.len();
+    if count > MAX_BATCH {
+        return Err(Status::invalid_argument(format!(
+            "a batch has at most {MAX_BATCH} operations, not {count}"
+        )));
+    }
+    let pair_bytes = shard_loop::with(|shard_loop| shard_loop.pair_bytes());
+    let expected = |operation: &Operation| match operation {
+        Operation::Get(_) => pair_bytes,
+        _ => WRITTEN_BYTES,
+    };
+    // As many are under way as a session may have, for each may hold the largest pair.
+    let at_once = (SESSION_BYTES / pair_bytes).max(1);
+    let (mut answers, mut unread) = (Answers::default(), Unread::default());
+    let mut begun = VecDeque::new();
+    let mut waiting = operations.into_iter().peekable();
+    // How many more may be begun in this turn.
+    let mut part = if count <= FEW { FEW } else { 0 };
+    loop {
+        while begun.len() < at_once
+            && let Some(operation) = waiting.next_if(|next| answers.begin(expected(next)))
+        {
+            if part == 0 {
+                turnstile.pass().await;
+                part = PART;
+            }
+            part -= 1;
+            let bytes = expected(&operation);
+            begun.push_back((
+                bytes,
+                shard_loop::with(|shard_loop| shard_loop.call(operation, time, caller)),
+            ));
+        }
+        let Some((bytes, reply)) = begun.pop_front() else { break };
+        // Without a reply the node is stopping, and whether the operation was applied is unknown.
+        let stopping = |_| Answered {
+            response: refusal(Kind::Indeterminate, "the node is stopping"),
+            unread: Unread::default(),
+        };
+        let answered = reply.await.unwrap_or_else(stopping);
+        unread.add(answered.unread);
+        answers.add(bytes, answered.response);
+    }
+    waiting.for_each(|_| answers.results.push(full()));
+    let results = (0..).zip(answers.results);
+    Ok((results.map(|(id, response)| v1::Response { id, ..response }).collect(), unread))
+}
+
+/// The answers to a call, and the room that they take.
+#[derive(Default)]
+struct Answers {
+    results: Vec<v1::Response>,
+    bytes: usize,
+    /// What the answers to operations under way may take.
+    expected: usize,
+}
+
+impl Answers {
+    /// Whether an operation may begin whose answer may take so much. One always may.
+    fn begin(&mut self, bytes: usize) -> bool {
+        let begins =
+            self.bytes + self.expected == 0 || self.bytes + self.expected + bytes <= ANSWERS_BYTES;
+        self.expected += if begins { bytes } else { 0 };
+        begins
+    }
+
+    /// Adds an answer that was expected to take at most so much. A key with siblings may take more.
+    fn add(&mut self, expected: usize, response: v1::Response) {
+        self.expected -= expected;
+        let bytes = response.encoded_len();
+        let has_room = self.bytes == 0 || self.bytes + bytes <= ANSWERS_BYTES;
+        if has_room || !matches!(response.result, Some(Answer::Get(_))) {
+            self.bytes += bytes;
+            self.results.push(response);
+        } else {
+            self.results.push(full());
+        }
+    }
+}
+
+fn full() -> v1::Response {
+    refusal(Kind::Overloaded, "the answer to this batch is full; ask for this key in another one")
+}
+
+fn refusal(kind: Kind, message: &str) -> v1::Response {
+    v1::Response {
+        id: 0,
+        result: Some(Answer::Error(v1::Error { kind: kind.into(), message: message.to_owned() })),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn value(bytes: usize) -> v1::Response {
+        let versions = vec![v1::Version { value: vec![0; bytes].into(), ..Default::default() }];
+        v1::Response {
+            id: 0,
+            result: Some(Answer::Get(v1::GetResponse { versions, ..Default::default() })),
+        }
+    }
+
+    #[test]
+    fn as_many_begin_as_have_room_and_small_answers_make_room() {
+        let mut answers = Answers::default();
+        let pair = 1 << 20;
+        assert_eq!((0..10).filter(|_| answers.begin(pair)).count(), 3);
+        answers.add(pair, value(10));
+        assert!(answers.begin(pair) && !answers.begin(pair));
+        assert!(Answers::default().begin(ANSWERS_BYTES + 1), "one always may");
+    }
+
+    #[test]
+    fn the_answers_together_fit_into_what_a_client_takes() {
+        let mut answers = Answers::default();
+        for _ in 0..MAX_BATCH {
+            // More than was expected.
+            answers.expected += 10;
+            answers.add(10, value(100_000));
+        }
+        let message = v1::BatchGetResponse { results: answers.results };
+        assert!((3 << 20..4 << 20).contains(&message.encoded_len()), "{}", message.encoded_len());
+        let is_value = |response: &&v1::Response| matches!(response.result, Some(Answer::Get(_)));
+        assert_eq!(message.results.iter().filter(is_value).count(), ANSWERS_BYTES / 100_010);
+    }
+}

@@ -1,0 +1,149 @@
+//! How long the caller of a unary call waits for it, as gRPC says it: the header `grpc-timeout`, up
+//! to eight digits and a unit. It counts from when the header came; a large value may take a while
+//! to follow.
+//!
+//! For a write, that is the earliest time at which the header may have arrived (`arrival.rs`). A
+//! read counts from when the header was read: a late one does no harm.
+
+use std::time::{Duration, Instant};
+
+use kvorum_wire::v1::request::Operation;
+use tonic::metadata::MetadataMap;
+use tonic::{Request, Status};
+
+use crate::net::accept::ConnectionInfo;
+
+/// The time that a unary call has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CallTime {
+    /// The earliest time at which its request may have been complete.
+    arrived: Instant,
+    /// When it ends: so much before its caller gives up that the outcome still reaches it.
+    pub(crate) ends: Option<Instant>,
+}
+
+/// What is noted with the header of a call.
+#[derive(Clone, Copy, Debug)]
+struct Header {
+    read: Instant,
+    delayed_since: Option<Instant>,
+    timeout: Option<Duration>,
+}
+
+/// Notes when the header of a call has come.
+///
+/// # Errors
+/// None.
+pub(crate) fn note(mut request: Request<()>) -> Result<Request<()>, Status> {
+    let (read, timeout) = (Instant::now(), at_most(request.metadata()));
+    let delayed_since = ConnectionInfo::of(&request).backlog.lock().delayed_since();
+    request.extensions_mut().insert(Header { read, delayed_since, timeout });
+    Ok(request)
+}
+
+impl Header {
+    fn of<T>(request: &Request<T>) -> Self {
+        *request.extensions().get().expect("the service notes the header of each call")
+    }
+
+    fn ends(self, start: Instant) -> Option<Instant> {
+        start.checked_add(self.timeout?)
+    }
+}
+
+impl CallTime {
+    pub(crate) fn unlimited() -> Self {
+        Self { arrived: Instant::now(), ends: None }
+    }
+
+    pub(crate) fn of_read<T>(request: &Request<T>) -> Self {
+        let header = Header::of(request);
+        Self { arrived: header.read, ends: header.ends(header.read) }
+    }
+
+    /// After a stall this first lets the connection read its backlog. If the caller's cancellation
+    /// is in there, the transport drops the call while it waits here.
+    pub(crate) async fn of_write<T>(request: &Request<T>) -> Self {
+        let (header, backlog) = (Header::of(request), &ConnectionInfo::of(request).backlog);
+        let now = Instant::now();
+        let delayed_since = header.delayed_since.or_else(|| backlog.lock().delayed_since());
+        if delayed_since.is_some() {
+            loop {
+                let is_catching_up = backlog.lock().is_catching_up();
+                // Once more after the last read: the transport looks only when the call waits.
+                tokio::task::yield_now().await;
+                if !is_catching_up {
+                    break;
+                }
+            }
+        }
+        let ends = header.ends(header.delayed_since.unwrap_or(header.read));
+        Self { arrived: delayed_since.unwrap_or(now), ends }
+    }
+
+    /// From when the `timeout_ms` of an operation of this call counts. The default timeout is not
+    /// the caller's, so a stall does not use it up if the caller has named a deadline.
+    pub(crate) fn timeout_starts(self, operation: &Operation) -> Instant {
+        let timeout_ms = match operation {
+            Operation::Put(put) => put.timeout_ms,
+            Operation::Delete(delete) => delete.timeout_ms,
+            Operation::Get(_) | Operation::Scan(_) => 0,
+        };
+        if timeout_ms == 0 && self.ends.is_some() { Instant::now() } else { self.arrived }
+    }
+
+    /// What is left of a timeout.
+    pub(crate) fn remaining(self, timeout: Duration) -> Duration {
+        let left = timeout.saturating_sub(self.arrived.elapsed());
+        self.ends.map_or(left, |ends| left.min(ends.saturating_duration_since(Instant::now())))
+    }
+}
+
+fn at_most(metadata: &MetadataMap) -> Option<Duration> {
+    let timeout = parse(metadata.get("grpc-timeout")?.to_str().ok()?)?;
+    Some(timeout - (timeout / 16).min(Duration::from_millis(250)))
+}
+
+fn parse(text: &str) -> Option<Duration> {
+    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let number: u64 = digits.parse().ok().filter(|_| digits.len() <= 8)?;
+    Some(match unit {
+        "H" => Duration::from_secs(number * 3600),
+        "M" => Duration::from_secs(number * 60),
+        "S" => Duration::from_secs(number),
+        "m" => Duration::from_millis(number),
+        "u" => Duration::from_micros(number),
+        "n" => Duration::from_nanos(number),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_unit_is_understood_and_nonsense_is_no_end() {
+        let parsed = ["2H", "3M", "99999999S", "1500m", "7u", "8n"]
+            .map(|text| parse(text).unwrap().as_nanos());
+        assert_eq!(
+            parsed,
+            [7_200_000_000_000, 180_000_000_000, 99_999_999_000_000_000, 1_500_000_000, 7_000, 8]
+        );
+        for nonsense in ["", "S", "5", "5s", "-5S", "123456789S", "1.5S", "5é"] {
+            assert_eq!(parse(nonsense), None, "{nonsense}");
+        }
+    }
+
+    #[test]
+    fn the_operation_ends_a_little_before_its_caller_gives_up() {
+        let timeout = |text: &str| {
+            let mut metadata = MetadataMap::new();
+            metadata.insert("grpc-timeout", text.parse().unwrap());
+            at_most(&metadata)
+        };
+        assert_eq!(timeout("160m"), Some(Duration::from_millis(150)));
+        assert_eq!(timeout("60S"), Some(Duration::from_millis(59_750)));
+        assert_eq!(at_most(&MetadataMap::new()), None);
+    }
+}

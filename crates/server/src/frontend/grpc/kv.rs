@@ -1,0 +1,189 @@
+//! The `Kv` service. Unary calls are batches of one through the same function as sessions.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_node::ActorId;
+use kvorum_wire::{plain, v1};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming};
+use v1::request::Operation;
+use v1::response::Result as Answer;
+
+use crate::codec::client::status;
+use crate::frontend::grpc::batch::{Turnstile, batch};
+use crate::frontend::grpc::call_time::CallTime;
+use crate::frontend::grpc::session::SessionStream;
+use crate::net::accept::ConnectionInfo;
+use crate::net::arrival::Arrivals;
+use crate::net::outbox::ResponseStream;
+use crate::runtime::shard_loop::{self, Answered, Unread};
+
+/// Streamed scans at a time on a shard thread: each holds a few pages that may not be read.
+const MAX_SCANS: usize = 32;
+/// A streamed scan whose pages nobody reads for so long ends.
+const SCAN_PATIENCE: Duration = Duration::from_secs(30);
+
+pub(crate) struct KvService {
+    scans: Arc<Semaphore>,
+    batches: Turnstile,
+    process: ActorId,
+}
+
+impl KvService {
+    pub(crate) fn new(process: ActorId) -> Self {
+        Self { scans: Arc::new(Semaphore::new(MAX_SCANS)), batches: Turnstile::default(), process }
+    }
+
+    fn begin_scan(&self) -> Result<OwnedSemaphorePermit, Status> {
+        let busy = "this node streams as many scans as it can; read those that you have opened, or \
+                    try again later";
+        Arc::clone(&self.scans).try_acquire_owned().map_err(|_| Status::resource_exhausted(busy))
+    }
+}
+
+/// One operation, answered as a session would, and no later than its caller waits for it. Its error
+/// is a status.
+async fn call(
+    operation: Operation,
+    time: CallTime,
+    caller: Option<SocketAddr>,
+) -> Result<(Answer, Unread), Status> {
+    let reply = shard_loop::with(|shard_loop| shard_loop.call(operation, time, caller));
+    // Without a reply the node is stopping, and whether the operation was applied is unknown.
+    let Answered { response, unread } = reply.await.map_err(|_| {
+        status(v1::Error {
+            kind: v1::error::Kind::Indeterminate.into(),
+            message: "the node is stopping".to_owned(),
+        })
+    })?;
+    match response.result {
+        Some(Answer::Error(error)) => Err(status(error)),
+        Some(result) => Ok((result, unread)),
+        None => Err(Status::internal("the answer is empty")),
+    }
+}
+
+fn unexpected() -> Status {
+    Status::internal("the answer does not fit the call")
+}
+
+#[tonic::async_trait]
+impl v1::kv_server::Kv for KvService {
+    type ScanStream = ResponseStream<v1::ScanResponse>;
+    type SessionStream = ResponseStream<v1::SessionResponse>;
+
+    async fn get(
+        &self,
+        request: Request<v1::GetRequest>,
+    ) -> Result<Response<v1::GetResponse>, Status> {
+        let (time, caller) = (CallTime::of_read(&request), ConnectionInfo::of(&request).caller);
+        match call(Operation::Get(request.into_inner()), time, caller).await? {
+            (Answer::Get(get), unread) => Ok(unread.until_read(get)),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn put(
+        &self,
+        request: Request<v1::PutRequest>,
+    ) -> Result<Response<v1::PutResponse>, Status> {
+        let (time, caller) =
+            (CallTime::of_write(&request).await, ConnectionInfo::of(&request).caller);
+        match call(Operation::Put(request.into_inner()), time, caller).await? {
+            (Answer::Put(put), _) => Ok(Response::new(put)),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn delete(
+        &self,
+        request: Request<v1::DeleteRequest>,
+    ) -> Result<Response<v1::DeleteResponse>, Status> {
+        let (time, caller) =
+            (CallTime::of_write(&request).await, ConnectionInfo::of(&request).caller);
+        match call(Operation::Delete(request.into_inner()), time, caller).await? {
+            (Answer::Delete(delete), _) => Ok(Response::new(delete)),
+            _ => Err(unexpected()),
+        }
+    }
+
+    async fn batch_get(
+        &self,
+        request: Request<v1::BatchGetRequest>,
+    ) -> Result<Response<v1::BatchGetResponse>, Status> {
+        let (time, caller) = (CallTime::of_read(&request), ConnectionInfo::of(&request).caller);
+        let gets = request.into_inner().gets.into_iter().map(Operation::Get).collect();
+        let (results, unread) = batch(gets, time, caller, &self.batches).await?;
+        Ok(unread.until_read(v1::BatchGetResponse { results }))
+    }
+
+    async fn batch_put(
+        &self,
+        request: Request<v1::BatchPutRequest>,
+    ) -> Result<Response<v1::BatchPutResponse>, Status> {
+        let (time, caller) =
+            (CallTime::of_write(&request).await, ConnectionInfo::of(&request).caller);
+        let puts = request.into_inner().puts.into_iter().map(Operation::Put).collect();
+        let (results, _) = batch(puts, time, caller, &self.batches).await?;
+        Ok(Response::new(v1::BatchPutResponse { results }))
+    }
+
+    async fn scan(
+        &self,
+        request: Request<v1::ScanRequest>,
+    ) -> Result<Response<Self::ScanStream>, Status> {
+        let permit = self.begin_scan()?;
+        let (pages, stream) = tokio::sync::mpsc::channel(1);
+        // Behind the pages, so that a scan that was given up does not look complete.
+        let (given_up, end) = tokio::sync::mpsc::channel(1);
+        let mut scan = request.into_inner();
+        tokio::spawn(async move {
+            let _permit = permit;
+            loop {
+                // The caller's end is that of the whole stream.
+                let page = match call(Operation::Scan(scan.clone()), CallTime::unlimited(), None)
+                    .await
+                {
+                    Ok((Answer::Scan(page), _)) => page,
+                    Ok(_) => {
+                        return drop(pages.send_timeout(Err(unexpected()), SCAN_PATIENCE).await);
+                    }
+                    Err(status) => {
+                        return drop(pages.send_timeout(Err(status), SCAN_PATIENCE).await);
+                    }
+                };
+                let (found, next) = (page.rows.len() as u64, page.next.clone());
+                if pages.send_timeout(Ok(page), SCAN_PATIENCE).await.is_err() {
+                    // Or the caller has gone away.
+                    let _ = given_up
+                        .try_send(Err(Status::aborted("nobody has read this scan for a while")));
+                    return;
+                }
+                let limit_reached = scan.limit > 0 && found >= scan.limit;
+                match next {
+                    Some(next) if !limit_reached => {
+                        scan.limit = scan.limit.saturating_sub(found);
+                        scan.cursor = Some(next);
+                    }
+                    _ => return,
+                }
+            }
+        });
+        Ok(Response::new(Box::pin(ReceiverStream::new(stream).chain(ReceiverStream::new(end)))))
+    }
+
+    async fn session(
+        &self,
+        request: Request<Streaming<v1::SessionRequest>>,
+    ) -> Result<Response<Self::SessionStream>, Status> {
+        let connection = ConnectionInfo::of(&request).backlog.clone();
+        let requests = Arrivals::grpc(request.into_inner(), connection);
+        let mut session = SessionStream::open(requests, self.process);
+        session.metadata_mut().insert(plain::OFFER_HEADER, 1.into());
+        Ok(session.map(|answers| Box::pin(answers) as Self::SessionStream))
+    }
+}

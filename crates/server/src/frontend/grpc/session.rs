@@ -1,0 +1,195 @@
+//! A session: one client's requests, many to a message, on one stream. The response stream does
+//! both halves when it is polled: it hands the requests that have come to the shard, and hands out
+//! the replies that are due. So there is no task or channel per session, and a client that does not
+//! read its replies is not read from either: the transport stops polling, and memory stays bounded.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use futures_core::Stream;
+use kvorum_node::ActorId;
+use kvorum_wire::v1;
+use tonic::{Code, Response, Status};
+
+use crate::net::arrival::Arrivals;
+use crate::net::outbox::Outbox;
+use crate::net::transit::Transit;
+use crate::runtime::shard_loop;
+
+/// So many requests of a session, or of a batch, are begun before others have their turn: answers
+/// that are due do not wait for the whole of a large message.
+pub(crate) const PART: usize = 128;
+/// For so many polls in a row it waits until answers have left.
+const PUT_OFF: u8 = 2;
+
+/// When the next part of what was taken on is begun: answers leave first, for which others need a
+/// turn; but there may always be more of them.
+#[derive(Debug, Default)]
+struct Turns {
+    /// Answers were handed out at the last poll.
+    has_answered: bool,
+    /// How many polls in a row what was taken on has waited for that.
+    put_off: u8,
+}
+
+impl Turns {
+    /// Whether it is begun at this poll, if something `waits` for that. To be asked at every poll.
+    fn begins(&mut self, waits: bool, answers_wait: bool) -> bool {
+        let has_answered = std::mem::take(&mut self.has_answered);
+        let is_put_off = waits && (has_answered || answers_wait) && self.put_off < PUT_OFF;
+        self.put_off = if is_put_off { self.put_off + 1 } else { 0 };
+        waits && !is_put_off
+    }
+}
+
+/// The header by which a session tells which process it is with, in decimal: see `Attempt` in
+/// `kv.proto`.
+const PROCESS_HEADER: &str = "kvorum-process";
+
+/// The answers to the requests that come by gRPC or by a plain stream.
+pub(crate) struct SessionStream {
+    id: u64,
+    incoming: Arrivals<v1::SessionRequest>,
+    outbox: Arc<Outbox<v1::Response>>,
+    /// The weight of the message that the transport took last. It takes the next when that one is
+    /// on its way.
+    leaving: usize,
+    turns: Turns,
+    /// The client will send no more.
+    ended: bool,
+    /// It has sent a message that is too long. With this the stream ends, once what came before is
+    /// answered.
+    too_long: Option<Status>,
+}
+
+impl SessionStream {
+    pub(crate) fn open(incoming: Arrivals<v1::SessionRequest>, process: ActorId) -> Response<Self> {
+        // Bounded by the requests in flight rather than by bytes: a reply is never refused.
+        let outbox = Outbox::new(usize::MAX);
+        let id = shard_loop::with(|shard_loop| {
+            let transit = Transit::accepted(shard_loop.elapsed(), incoming.is_delayed());
+            shard_loop.sessions.open(Arc::clone(&outbox), transit)
+        });
+        let mut response = Response::new(Self {
+            id,
+            incoming,
+            outbox,
+            leaving: 0,
+            turns: Turns::default(),
+            ended: false,
+            too_long: None,
+        });
+        response.metadata_mut().insert(PROCESS_HEADER, process.0.into());
+        response
+    }
+
+    /// Hands over the requests that have come, a message at a time: what is refused is answered
+    /// before more is taken in.
+    ///
+    /// # Errors
+    /// How the stream broke. Nobody waits for an answer then, so nothing more is begun.
+    fn take_in(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
+        self.ended |= shard_loop::with(|shard_loop| shard_loop.sessions.is_late(self.id));
+        // So who does not read answers is asked nothing more either.
+        while !self.ended && self.outbox.bytes() == 0 {
+            match Pin::new(&mut self.incoming).poll_next(cx) {
+                Poll::Ready(Some(Ok((message, arrived)))) => {
+                    shard_loop::with(|shard_loop| {
+                        shard_loop.session_requests(self.id, message.requests, arrived);
+                    });
+                }
+                Poll::Ready(Some(Err(status))) if status.code() == Code::OutOfRange => {
+                    (self.ended, self.too_long) = (true, Some(status));
+                }
+                Poll::Ready(Some(Err(status))) => return Err(status),
+                Poll::Ready(None) => self.ended = true,
+                Poll::Pending => break,
+            }
+        }
+        Ok(())
+    }
+
+    fn is_over(&self) -> bool {
+        shard_loop::with(|shard_loop| {
+            (self.ended || shard_loop.is_draining()) && shard_loop.sessions.load(self.id) == 0
+        })
+    }
+}
+
+impl Stream for SessionStream {
+    type Item = Result<v1::SessionResponse, Status>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let left = std::mem::take(&mut self.leaving);
+        if left > 0 {
+            shard_loop::with(|shard_loop| shard_loop.sessions.has_read(self.id, left));
+        }
+        if let Err(status) = self.take_in(cx) {
+            return Poll::Ready(Some(Err(status)));
+        }
+        let mut waits = shard_loop::with(|shard_loop| shard_loop.sessions.waits(self.id));
+        let answers_wait = self.outbox.bytes() > 0;
+        // After a stall, the client's cancellation may be right behind its requests.
+        let is_ready = waits && !self.incoming.is_catching_up();
+        if self.turns.begins(is_ready, answers_wait) {
+            waits = shard_loop::with(|shard_loop| {
+                shard_loop.session_proceed(self.id, PART);
+                shard_loop.sessions.waits(self.id)
+            });
+        }
+        if waits {
+            // The rest comes after what others have to do.
+            cx.waker().wake_by_ref();
+        }
+        let waiting = self.outbox.bytes();
+        match self.outbox.poll_take(cx) {
+            Poll::Ready(responses) => {
+                self.leaving = waiting - self.outbox.bytes();
+                self.turns.has_answered = true;
+                Poll::Ready(Some(Ok(v1::SessionResponse { responses })))
+            }
+            Poll::Pending if self.is_over() => Poll::Ready(self.too_long.take().map(Err)),
+            Poll::Pending => Poll::Pending,
+        }
+    }
+}
+
+impl Drop for SessionStream {
+    fn drop(&mut self) {
+        shard_loop::with(|shard_loop| shard_loop.sessions.close(self.id));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_was_taken_on_is_begun_at_once_if_there_is_nothing_to_answer() {
+        let mut turns = Turns::default();
+        assert!((0..10).all(|_| turns.begins(true, false)));
+        turns.has_answered = true;
+        assert!(!turns.begins(false, false), "there is nothing to begin");
+        assert!(turns.begins(true, false), "what was answered then has left");
+    }
+
+    #[test]
+    fn answers_leave_first_and_others_have_a_turn_in_between() {
+        let mut turns = Turns::default();
+        assert!(!turns.begins(true, true), "the answers are handed out");
+        turns.has_answered = true;
+        assert!(!turns.begins(true, false), "they leave");
+        assert!(turns.begins(true, false));
+    }
+
+    #[test]
+    fn answers_without_end_keep_nothing_from_being_begun() {
+        let mut turns = Turns::default();
+        let begun = (0..30).filter(|_| {
+            turns.has_answered = true;
+            turns.begins(true, true)
+        });
+        assert_eq!(begun.count(), 10);
+    }
+}

@@ -1,0 +1,422 @@
+//! What the node counts, as Prometheus reads it. Figures are gathered when somebody asks.
+
+mod exposition;
+
+use std::collections::HashMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_node::RequestPhase;
+use kvorum_node::control::{EVENT_KINDS, Figures, STATES};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::exemplar::Exemplar;
+use prometheus_client::registry::{Registry, Unit};
+use tokio::sync::watch;
+
+use crate::engine::{Engine, Figure, FigureKind, Number, Unit as FigureUnit};
+use crate::host::clock::Clock;
+use crate::host::descriptors;
+use crate::memory::{Shares, limit};
+use crate::net::accept::Refusals;
+use crate::peer::traffic::Traffic;
+use crate::runtime::control_loop::Snapshot;
+use crate::runtime::load::Shards;
+use crate::storage::corruption::Damages;
+use crate::storage::disk_space::Room;
+use crate::storage::store_failure::StoreFailure;
+
+pub(crate) use exposition::Format;
+
+/// With more partitions than this no figure is told of each.
+const MOST_SERIES: usize = 1024;
+
+/// Everything there is to tell.
+pub(crate) struct Metrics {
+    registry: Registry,
+}
+
+/// What tells of itself when it is asked.
+pub(crate) struct Sources {
+    pub(crate) node: [(&'static str, String); 4],
+    pub(crate) engine: Arc<dyn Engine>,
+    pub(crate) store_failure: Arc<StoreFailure>,
+    pub(crate) damages: Arc<Damages>,
+    pub(crate) room: Arc<Room>,
+    pub(crate) memory: Shares,
+    pub(crate) snapshot: watch::Receiver<Snapshot>,
+    pub(crate) clock: Clock,
+    pub(crate) traffic: Arc<Traffic>,
+    pub(crate) refusals: [Arc<Refusals>; 2],
+    pub(crate) shards: Shards,
+}
+
+impl Metrics {
+    pub(crate) fn new(sources: Sources) -> Self {
+        let mut registry = Registry::default();
+        registry.register_collector(Box::new(sources));
+        Self { registry }
+    }
+
+    /// All of it, as text.
+    pub(crate) fn text(&self, format: Format) -> String {
+        let mut text = String::with_capacity(16 << 10);
+        prometheus_client::encoding::text::encode(&mut text, &self.registry)
+            .expect("a string takes whatever is written to it");
+        match format {
+            Format::Prometheus => exposition::prometheus(&text),
+            Format::OpenMetrics => text,
+        }
+    }
+}
+
+impl Sources {
+    fn figures(&self) -> Vec<Figure> {
+        let Shares { process, memtables, blocks, records } = self.memory;
+        let budget = [
+            ("process", process),
+            ("memtables", memtables),
+            ("blocks", blocks),
+            ("records", records),
+        ];
+        let budget = budget.map(|(name, bytes)| (name.to_owned(), bytes));
+        let mut figures = vec![
+            Figure::gauge(
+                "kvorum_store_failed",
+                "Whether the store has failed, so that this node serves no data",
+                self.store_failure.has_failed().into(),
+            ),
+            Figure::counter(
+                "kvorum_damaged_tables",
+                "Tables of the store that were found damaged since the process started",
+                self.damages.count(),
+            ),
+            Figure::gauge("kvorum_store", "Size of the stored data", self.engine.size_bytes())
+                .of(FigureUnit::Bytes),
+            Figure::gauge("kvorum_memory_budget", "How --memory is divided", 0)
+                .of(FigureUnit::Bytes)
+                .by("use", budget),
+            Figure::gauge(
+                "kvorum_memory_available",
+                "What this process may use: the machine's memory, or the limit of its container",
+                limit::available(),
+            )
+            .of(FigureUnit::Bytes),
+        ];
+        if let Some(bytes) = resident_bytes() {
+            figures.push(
+                Figure::gauge("kvorum_memory_resident", "Memory of this process", bytes)
+                    .of(FigureUnit::Bytes),
+            );
+        }
+        let told = self.snapshot.borrow().figures;
+        let Figures {
+            clock_refusals,
+            clock_drifts,
+            clock_offset_ms,
+            in_doubt,
+            pulled,
+            to_pull,
+            hints,
+            hint_bytes,
+            owed_hints,
+            dropped_hints,
+            ..
+        } = told;
+        figures.extend([
+            Figure::counter(
+                "kvorum_clock_refusals",
+                "Writes that this node did not coordinate because its clock is too far from its \
+                 peers'",
+                clock_refusals,
+            ),
+            Figure::counter(
+                "kvorum_clock_drift_refusals",
+                "Writes of other coordinators that this node refused because their timestamps lay \
+                 too far ahead",
+                clock_drifts,
+            ),
+            Figure::gauge(
+                "kvorum_in_doubt",
+                "Whether this node may have lost acknowledged writes, and has not yet fetched all",
+                in_doubt.into(),
+            ),
+            Figure::gauge(
+                "kvorum_pulled_partitions",
+                "Of how many partitions this node has pulled what it may have lost, while it is in \
+                 doubt",
+                pulled.into(),
+            ),
+            Figure::gauge(
+                "kvorum_partitions_to_pull",
+                "Of how many partitions it must",
+                to_pull.into(),
+            ),
+            Figure::gauge("kvorum_hints", "Writes kept for nodes that are away", hints),
+            Figure::gauge(
+                "kvorum_hint",
+                "Size of the writes kept for nodes that are away",
+                hint_bytes,
+            )
+            .of(FigureUnit::Bytes),
+            Figure::gauge(
+                "kvorum_hints_owed",
+                "Writes kept in the place of a replica, which are never dropped",
+                owed_hints,
+            ),
+            Figure::counter(
+                "kvorum_hints_dropped",
+                "Writes for nodes that are away that were not kept, or not for so long: only \
+                 comparing replicas finds them",
+                dropped_hints,
+            ),
+        ]);
+        figures.extend(self.repair(&told));
+        figures.extend(self.membership(&told));
+        figures.extend(self.connections());
+        figures.extend(self.disk());
+        if let Some(offset_ms) = clock_offset_ms {
+            figures.push(
+                Figure::gauge(
+                    "kvorum_clock_offset_ms",
+                    "How far the clock is ahead of its peers' median, in milliseconds",
+                    0,
+                )
+                .measured(offset_ms as f64),
+            );
+        }
+        figures.extend(self.engine.figures());
+        figures
+    }
+}
+
+impl Sources {
+    /// What was compared with other replicas, and since when each partition has been in step.
+    fn repair(&self, Figures { repair, .. }: &Figures) -> Vec<Figure> {
+        let (in_step, now_ms) = (self.snapshot.borrow().in_step.clone(), self.clock.now().unix_ms);
+        let agreeing = in_step.iter().filter(|(_, since)| since.is_some()).count();
+        let mut figures = vec![
+            Figure::gauge(
+                "kvorum_partitions_shared",
+                "Partitions that this node holds together with others",
+                in_step.len() as u64,
+            ),
+            Figure::gauge(
+                "kvorum_partitions_in_step",
+                "In how many of them it lacks nothing of what any other replica holds",
+                agreeing as u64,
+            ),
+            Figure::gauge(
+                "kvorum_repair_waiting",
+                "Comparisons of a partition with another node that are to be made now",
+                repair.waiting,
+            ),
+            Figure::counter(
+                "kvorum_repair_compared",
+                "Comparisons of a partition with another node",
+                repair.compared,
+            ),
+            Figure::counter(
+                "kvorum_repair_keys",
+                "Keys that this node lacked, or had older, and fetched from other replicas",
+                repair.rows,
+            ),
+            Figure::counter(
+                "kvorum_repair",
+                "What was read, exchanged and fetched to repair this node's replicas",
+                repair.bytes,
+            )
+            .of(FigureUnit::Bytes),
+            Figure::gauge(
+                "kvorum_trees",
+                "The memory that the trees take by which replicas are compared",
+                repair.tree_bytes,
+            )
+            .of(FigureUnit::Bytes),
+        ];
+        if agreeing > 0 && in_step.len() <= MOST_SERIES {
+            let seconds = in_step.iter().filter_map(|(partition, since)| {
+                Some((partition.to_string(), now_ms.saturating_sub((*since)?) / 1000))
+            });
+            figures.push(
+                Figure::gauge(
+                    "kvorum_partition_in_step_seconds",
+                    "For how long this node has lacked nothing of a partition that any other \
+                     replica holds; absent while it does",
+                    0,
+                )
+                .by("partition", seconds),
+            );
+        }
+        figures
+    }
+
+    /// Who is there, what became of them, and what that costs.
+    fn membership(&self, figures: &Figures) -> Vec<Figure> {
+        let Traffic { sent, received, .. } = &*self.traffic;
+        let members =
+            STATES.iter().zip(figures.members).map(|(state, count)| (state.to_string(), count));
+        let events =
+            EVENT_KINDS.iter().zip(figures.events).map(|(kind, count)| ((*kind).to_owned(), count));
+        let refused = self.traffic.refused().chain([("other_cluster", figures.foreign_messages)]);
+        let refused = refused.map(|(reason, count)| (reason.to_owned(), count));
+        let ways = |sent, received| [("sent".to_owned(), sent), ("received".to_owned(), received)];
+        vec![
+            Figure::gauge("kvorum_members", "Members as this node sees them, itself included", 0)
+                .by("state", members),
+            Figure::counter(
+                "kvorum_member_events",
+                "What has become of members, as this node saw it",
+                0,
+            )
+            .by("kind", events),
+            Figure::gauge(
+                "kvorum_isolated",
+                "Whether this node hears nobody, and takes all others for unreachable",
+                figures.isolated.into(),
+            ),
+            Figure::counter("kvorum_gossip_messages", "Messages of gossip", 0)
+                .by("way", ways(sent.messages(), received.messages())),
+            Figure::counter("kvorum_gossip", "Size of the messages of gossip with their seals", 0)
+                .of(FigureUnit::Bytes)
+                .by("way", ways(sent.bytes(), received.bytes())),
+            Figure::counter("kvorum_peer_refusals", "What was not listened to on the peer port", 0)
+                .by("reason", refused),
+        ]
+    }
+}
+
+impl Sources {
+    /// The room on the store's disk; nothing if it has none.
+    fn disk(&self) -> Vec<Figure> {
+        let Some((free, reserved)) = self.room.free_and_reserved() else { return Vec::new() };
+        vec![
+            Figure::gauge(
+                "kvorum_disk_low",
+                "Whether the disk is almost full, so that this node takes no writes",
+                self.room.is_low().into(),
+            ),
+            Figure::gauge("kvorum_disk_free", "Room on the store's disk", free)
+                .of(FigureUnit::Bytes),
+            Figure::gauge(
+                "kvorum_disk_reserved",
+                "Room that must be left for this node to take writes",
+                reserved,
+            )
+            .of(FigureUnit::Bytes),
+        ]
+    }
+
+    /// Who found no room, and how much of it there is.
+    fn connections(&self) -> Vec<Figure> {
+        let refused =
+            self.refusals.iter().map(|refusals| (refusals.port().to_owned(), refusals.count()));
+        let mut figures = vec![
+            Figure::counter(
+                "kvorum_connections_refused",
+                "Connections for which there was no room",
+                0,
+            )
+            .by("port", refused),
+            Figure::gauge(
+                "kvorum_files_limit",
+                "How many files and connections may be open",
+                descriptors::limit(),
+            ),
+        ];
+        if let Some(open) = descriptors::open() {
+            figures.push(Figure::gauge(
+                "kvorum_files_open",
+                "How many files and connections are open",
+                open,
+            ));
+        }
+        figures
+    }
+}
+
+impl Collector for Sources {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut info = encoder.encode_descriptor(
+            "kvorum_node",
+            "Which node this is",
+            None,
+            MetricType::Info,
+        )?;
+        info.encode_info(&self.node)?;
+        for Figure { name, help, unit, kind, numbers } in self.figures() {
+            let unit = unit.map(|unit| match unit {
+                FigureUnit::Bytes => Unit::Bytes,
+                FigureUnit::Seconds => Unit::Seconds,
+            });
+            let metric_type = match kind {
+                FigureKind::Counter => MetricType::Counter,
+                FigureKind::Gauge => MetricType::Gauge,
+            };
+            let mut figure = encoder.encode_descriptor(name, help, unit.as_ref(), metric_type)?;
+            for (part, number) in numbers {
+                match part {
+                    None => encode(&mut figure, kind, number)?,
+                    Some(part) => encode(&mut figure.encode_family(&[part])?, kind, number)?,
+                }
+            }
+        }
+        self.encode_phases(&mut encoder)
+    }
+}
+
+impl Sources {
+    /// How long the parts of requests have taken, up to a few seconds ago.
+    fn encode_phases(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let mut phases = self.engine.phases();
+        self.shards.iter().for_each(|shard| phases.merge(&shard.phases()));
+        let help = "How long the parts of requests take";
+        let (unit, kind) = (Some(&Unit::Seconds), MetricType::Histogram);
+        let mut figure = encoder.encode_descriptor("kvorum_phase", help, unit, kind)?;
+        for phase in RequestPhase::ALL {
+            let spread = phases.of(phase);
+            let buckets = spread.buckets().map(|(reach, count)| {
+                (if reach == Duration::MAX { f64::INFINITY } else { reach.as_secs_f64() }, count)
+            });
+            let (total, count) = (spread.total().as_secs_f64(), spread.count());
+            let buckets: Vec<_> = buckets.collect();
+            figure.encode_family(&[("phase", phase.name())])?.encode_histogram(
+                total,
+                count,
+                &buckets,
+                NO_EXEMPLARS,
+            )?;
+        }
+        Ok(())
+    }
+}
+
+const NO_EXEMPLARS: Option<&HashMap<usize, Exemplar<NoLabelSet, f64>>> = None;
+
+fn encode(figure: &mut MetricEncoder<'_>, kind: FigureKind, number: Number) -> fmt::Result {
+    const NO_EXEMPLAR: Option<&Exemplar<NoLabelSet, f64>> = None;
+    match (kind, number) {
+        (FigureKind::Counter, Number::Whole(number)) => figure.encode_counter(&number, NO_EXEMPLAR),
+        (FigureKind::Counter, Number::Real(number)) => figure.encode_counter(&number, NO_EXEMPLAR),
+        // Whole gauges are signed in the library.
+        (FigureKind::Gauge, Number::Whole(number)) => {
+            figure.encode_gauge(&i64::try_from(number).unwrap_or(i64::MAX))
+        }
+        (FigureKind::Gauge, Number::Real(number)) => figure.encode_gauge(&number),
+    }
+}
+
+/// What the system counts for this process; none where it does not tell.
+pub(crate) fn resident_bytes() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let kibibytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    kibibytes.trim().trim_end_matches(" kB").parse::<u64>().ok().map(|kibibytes| kibibytes * 1024)
+}
+
+impl fmt::Debug for Sources {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Sources").field("node", &self.node).finish_non_exhaustive()
+    }
+}

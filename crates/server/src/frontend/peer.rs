@@ -1,0 +1,218 @@
+//! The peer port: the streams that other nodes' lanes arrive on. Like a session, a stream is its
+//! own task: polled by the transport, it hands on what has come, and never has anything to say.
+
+use std::ops::RangeInclusive;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Instant;
+
+use futures_core::Stream;
+use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIndex};
+use kvorum_wire::v1;
+use tokio::sync::{mpsc, watch};
+use tokio_stream::StreamExt as _;
+use tonic::metadata::MetadataMap;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::codec;
+use crate::net::accept::ConnectionInfo;
+use crate::net::arrival::Arrivals;
+use crate::net::outbox::ResponseStream;
+use crate::net::transit::Transit;
+use crate::peer::lane::{NEWEST, OLDEST};
+use crate::peer::protocols::Protocols;
+use crate::peer::seal::{Refusal, Seal};
+use crate::peer::traffic::{Traffic, told_of};
+use crate::runtime::control_loop::Snapshot;
+use crate::runtime::shard_loop;
+
+/// Which process answers a control stream: whoever asks may find that it is itself.
+pub(crate) const PROCESS: &str = "kvorum-process";
+
+/// The `Peer` service.
+pub(crate) struct PeerService {
+    /// The versions of the peer protocol that this node speaks.
+    pub(crate) protocols: RangeInclusive<u32>,
+    pub(crate) process: ActorId,
+    pub(crate) control: mpsc::Sender<ControlMessage>,
+    pub(crate) snapshot: watch::Receiver<Snapshot>,
+    pub(crate) seal: Seal,
+    pub(crate) traffic: Arc<Traffic>,
+}
+
+impl PeerService {
+    fn protocols(&self) -> Protocols {
+        let in_use = self.snapshot.borrow().protocol;
+        Protocols { known: self.protocols.clone(), in_use }
+    }
+}
+
+/// The peer that opened the lane.
+struct Caller {
+    from: PeerShard,
+    cluster: Option<ClusterId>,
+}
+
+fn caller(metadata: &MetadataMap, protocols: &Protocols) -> Result<Caller, Status> {
+    let text = |key: &str| metadata.get(key).and_then(|value| value.to_str().ok());
+    let number =
+        |key: &str, radix| text(key).and_then(|text| u64::from_str_radix(text, radix).ok());
+    let newest = number(NEWEST, 10).ok_or_else(|| {
+        Status::invalid_argument("this port is for Kvorum nodes; clients use the client port")
+    })?;
+    // Versions that spoke one protocol only named no other.
+    let theirs = number(OLDEST, 10).unwrap_or(newest)..=newest;
+    protocols.check(&theirs).map_err(Status::failed_precondition)?;
+    let node = number("kvorum-node", 16)
+        .ok_or_else(|| Status::invalid_argument("the metadata kvorum-node is missing"))?;
+    let shard = number("kvorum-shard", 10).and_then(|shard| u16::try_from(shard).ok());
+    let shard =
+        shard.ok_or_else(|| Status::invalid_argument("the metadata kvorum-shard is missing"))?;
+    let cluster = number("kvorum-cluster", 16).map(ClusterId);
+    Ok(Caller { from: PeerShard { node: NodeId(node), shard: ShardIndex(shard) }, cluster })
+}
+
+#[tonic::async_trait]
+impl v1::peer_server::Peer for PeerService {
+    type ControlStream = ResponseStream<v1::Nothing>;
+    type LaneStream = ResponseStream<v1::Nothing>;
+
+    async fn control(
+        &self,
+        request: Request<Streaming<v1::ControlFrames>>,
+    ) -> Result<Response<Self::ControlStream>, Status> {
+        caller(request.metadata(), &self.protocols())?;
+        let (control, seal, traffic) =
+            (self.control.clone(), self.seal.clone(), Arc::clone(&self.traffic));
+        let delivered = tokio_stream::once(request.into_inner()).then(move |incoming| {
+            deliver_control(incoming, control.clone(), seal.clone(), Arc::clone(&traffic))
+        });
+        let failure = delivered.filter_map(|ended| ended.err().map(Err));
+        let mut response: Response<Self::ControlStream> = Response::new(Box::pin(failure));
+        let process = self.process.to_string().parse().expect("hexadecimal digits are metadata");
+        response.metadata_mut().insert(PROCESS, process);
+        Ok(response)
+    }
+
+    async fn lane(
+        &self,
+        request: Request<Streaming<v1::Frames>>,
+    ) -> Result<Response<Self::LaneStream>, Status> {
+        let connection = ConnectionInfo::of(&request).backlog.clone();
+        let (metadata, _, incoming) = request.into_parts();
+        self.open_lane(&metadata, Arrivals::grpc(incoming, connection))
+    }
+}
+
+/// Passes the messages of one control stream to the control thread. While its queue is full the
+/// stream is not read, so that a sender that floods this node loses only its own messages.
+async fn deliver_control(
+    mut incoming: Streaming<v1::ControlFrames>,
+    control: mpsc::Sender<ControlMessage>,
+    seal: Seal,
+    traffic: Arc<Traffic>,
+) -> Result<(), Status> {
+    const WHAT: &str = "a control message";
+    while let Some(v1::ControlFrames { frames }) = incoming.message().await? {
+        for sealed in frames {
+            let (bytes, told) = (prost::Message::encoded_len(&sealed), sealed.clone());
+            let frame = seal.open(sealed).map_err(|refusal| {
+                let (address, cluster) = told_of(&told);
+                traffic.refuse(refusal, WHAT, &address, cluster);
+                // The sender ought to know why nobody listens to it.
+                Status::failed_precondition(refusal.to_string())
+            })?;
+            traffic.received.count(&frame, bytes);
+            let reply_to = frame.reply_to.clone();
+            match codec::control::control_message(frame) {
+                // Sending fails only when the node has stopped.
+                Ok(message) => drop(control.send(message).await),
+                Err(bad) => {
+                    tracing::debug!("a control frame cannot be understood: {bad}");
+                    traffic.refuse(Refusal::Malformed, WHAT, &reply_to, told_of(&told).1);
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+impl PeerService {
+    /// Takes on a lane, which comes by gRPC or by a plain stream.
+    pub(crate) fn open_lane(
+        &self,
+        metadata: &MetadataMap,
+        incoming: Arrivals<v1::Frames>,
+    ) -> Result<Response<ResponseStream<v1::Nothing>>, Status> {
+        let Caller { from, cluster } = caller(metadata, &self.protocols())?;
+        let seal = metadata.get("kvorum-seal").and_then(|seal| seal.to_str().ok());
+        self.seal.check_lane(cluster, from.node, from.shard, seal).map_err(|refusal| {
+            let view = self.snapshot.borrow().view.clone();
+            let address = view.members.get(&from.node).map_or("", |member| &*member.peer);
+            self.traffic.refuse(refusal, "a lane", address, cluster.map(|cluster| cluster.0));
+            Status::failed_precondition(refusal.to_string())
+        })?;
+        let view = Arc::clone(&self.snapshot.borrow().view);
+        // Members hear of a node that joins before it has adopted their cluster: they try again
+        // soon.
+        let Some(mine) = view.cluster else {
+            return Err(Status::unavailable("this node does not belong to a cluster yet"));
+        };
+        if cluster != Some(mine) {
+            let theirs = cluster.map_or_else(|| "none".to_owned(), |cluster| cluster.to_string());
+            return Err(Status::failed_precondition(format!(
+                "this node belongs to cluster {mine}, the caller to {theirs}"
+            )));
+        }
+        // Whom the shards have not heard of they cannot answer; it asks another until gossip has
+        // introduced it.
+        if !view.members.contains_key(&from.node) {
+            return Err(Status::unavailable("this node has not heard of the caller yet"));
+        }
+        let mut transit = shard_loop::with(|shard_loop| {
+            Transit::accepted(shard_loop.elapsed(), incoming.is_delayed())
+        });
+        let deliver = move |(message, arrived): (v1::Frames, Instant)| {
+            shard_loop::with(|shard_loop| {
+                shard_loop.peer_frames(from, &mut transit, message.frames, arrived);
+                if transit.is_always_late() {
+                    return Err(Status::unavailable(
+                        "nothing comes in time on this lane; open another",
+                    ));
+                }
+                Ok(())
+            })
+        };
+        Ok(Response::new(Box::pin(Inbound { incoming, deliver })))
+    }
+}
+
+struct Inbound<S, D> {
+    incoming: S,
+    deliver: D,
+}
+
+impl<M, S, D> Stream for Inbound<S, D>
+where
+    S: Stream<Item = Result<M, Status>> + Unpin,
+    D: FnMut(M) -> Result<(), Status> + Unpin,
+{
+    type Item = Result<v1::Nothing, Status>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let this = self.get_mut();
+        loop {
+            match Pin::new(&mut this.incoming).poll_next(cx) {
+                Poll::Ready(Some(Ok(message))) => {
+                    if let Err(status) = (this.deliver)(message) {
+                        return Poll::Ready(Some(Err(status)));
+                    }
+                }
+                Poll::Ready(Some(Err(status))) => return Poll::Ready(Some(Err(status))),
+                Poll::Ready(None) => return Poll::Ready(None),
+                Poll::Pending => return Poll::Pending,
+            }
+        }
+    }
+}

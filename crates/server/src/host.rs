@@ -1,0 +1,4 @@
+//! The machine and the process: clock, file descriptors, memory and randomness.
+
+pub(crate) mod clock;
+pub mod descriptors;

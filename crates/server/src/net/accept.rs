@@ -1,0 +1,294 @@
+//! Taking connections in: a bounded number of them, and only those that begin as HTTP/2
+//! connections or the port's plain streams do, soon. Whoever connects and says nothing, or
+//! something else, costs a socket for a few seconds and nothing more. What is said to those who
+//! find no room is in `accept/refusals.rs`.
+
+mod refusals;
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use kvorum_wire::plain::Preface;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::JoinHandle;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_stream::{Stream, StreamExt};
+use tonic::transport::server::Connected;
+
+use crate::host::descriptors::Bound;
+use crate::net::arrival::{Backlog, STALL, SharedBacklog, StallWatch, has_unread_bytes};
+
+pub(crate) use refusals::Refusals;
+
+/// What an HTTP/2 client sends first (RFC 9113, section 3.4).
+const PREFACE: &Preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// How long it may take to send it.
+const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
+/// What somebody gets who speaks HTTP/1 to a gRPC port: an answer that a browser or `curl` shows.
+const WRONG_PROTOCOL: &[u8] =
+    b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
+      this port speaks gRPC; use kvctl, or the HTTP port for /readyz\n";
+
+/// A connection on its way to a shard thread.
+pub(crate) struct Accepted {
+    stream: std::net::TcpStream,
+    permit: OwnedSemaphorePermit,
+    /// What it has begun with.
+    preface: &'static Preface,
+    /// The start of a stall of the accepting thread that it may have waited through.
+    delayed_since: Option<Instant>,
+    handed_over: Instant,
+}
+
+/// How many connections are let in at a time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    pub(crate) connections: usize,
+    pub(crate) descriptors: Bound,
+}
+
+/// Accepts connections and hands them to the shard threads in turn, within the limits; further
+/// ones are refused. As many may be about to greet: one more ends the oldest of them, so that
+/// those who say nothing cannot keep others out.
+pub(crate) async fn accept(
+    listener: TcpListener,
+    plain: &'static Preface,
+    threads: Vec<mpsc::Sender<Accepted>>,
+    limits: Limits,
+    refusals: Arc<Refusals>,
+    stalls: Arc<StallWatch>,
+) {
+    let permits = Arc::new(Semaphore::new(limits.connections));
+    let mut arriving: VecDeque<JoinHandle<()>> = VecDeque::new();
+    let threads: Arc<[_]> = threads.into();
+    // A client opens one of each kind. With one turn for both, the busy ones would meet.
+    let turns = Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]);
+    let mut delayed_since = None;
+    loop {
+        match next_connection(&listener, &stalls, &mut delayed_since).await {
+            Ok(stream) => {
+                let is_short = !limits.descriptors.allows(&stream);
+                if is_short || arriving.len() >= limits.connections {
+                    arriving.retain(|arrival| !arrival.is_finished());
+                }
+                if (is_short || arriving.len() >= limits.connections)
+                    && let Some(oldest) = arriving.pop_front()
+                {
+                    oldest.abort();
+                    // Its descriptor is free when it has ended.
+                    let _ = oldest.await;
+                }
+                let stream = match limits.descriptors.fit(stream) {
+                    Ok(stream) => stream,
+                    Err(stream) => {
+                        refusals.refuse(&stream);
+                        continue;
+                    }
+                };
+                let (threads, turns) = (Arc::clone(&threads), Arc::clone(&turns));
+                let (permits, refusals) = (Arc::clone(&permits), Arc::clone(&refusals));
+                let stalls = Arc::clone(&stalls);
+                arriving.push_back(tokio::spawn(async move {
+                    let Ok(Some((stream, preface))) =
+                        tokio::time::timeout(PREFACE_TIMEOUT, greet(stream, plain)).await
+                    else {
+                        return;
+                    };
+                    let Ok(permit) = permits.try_acquire_owned() else {
+                        return refusals.refuse(&stream);
+                    };
+                    let Ok(stream) = stream.into_std() else { return };
+                    let turn = turns[usize::from(preface == plain)].fetch_add(1, Ordering::Relaxed);
+                    let thread = &threads[turn % threads.len()];
+                    let handed_over = Instant::now();
+                    let delayed_since = delayed_since.or(stalls.moment().stalled_since);
+                    let accepted = Accepted { stream, permit, preface, delayed_since, handed_over };
+                    // The thread has gone when the node is stopping.
+                    let _ = thread.send(accepted).await;
+                }));
+            }
+            Err(error) => {
+                refusals.cannot_accept(&error);
+                // Out of memory or of descriptors, most likely: some will be free before long.
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        }
+    }
+}
+
+/// Accepts a connection. After a stall, `delayed_since` holds its start until the listen backlog is
+/// empty.
+async fn next_connection(
+    listener: &TcpListener,
+    stalls: &StallWatch,
+    delayed_since: &mut Option<Instant>,
+) -> io::Result<TcpStream> {
+    poll_fn(|cx| {
+        let has_budget = tokio::task::coop::has_budget_remaining();
+        let accepted = listener.poll_accept(cx);
+        *delayed_since = match accepted {
+            Poll::Pending if has_budget => None,
+            _ => delayed_since.or(stalls.moment().stalled_since),
+        };
+        accepted.map_ok(|(stream, _)| stream)
+    })
+    .await
+}
+
+/// Takes the preface from the stream; none when something else comes.
+async fn greet(
+    mut stream: TcpStream,
+    plain: &'static Preface,
+) -> Option<(TcpStream, &'static Preface)> {
+    let mut first = Preface::default();
+    let mut seen = 0;
+    loop {
+        let more = stream.read(&mut first[seen..]).await.ok()?;
+        seen += more;
+        let fits = |preface: &&Preface| more > 0 && preface.starts_with(&first[..seen]);
+        let Some(preface) = [PREFACE, plain].into_iter().find(fits) else {
+            // Best effort, for people: a program that speaks something else will not read it.
+            let _ = stream.try_write(WRONG_PROTOCOL);
+            return None;
+        };
+        if seen == preface.len() {
+            stream.set_nodelay(true).ok()?;
+            return Some((stream, preface));
+        }
+    }
+}
+
+/// A connection at its shard thread. While it lives it counts against the limit.
+pub(crate) struct Connection {
+    stream: TcpStream,
+    /// What is left of the preface, which was taken from the stream and is read first.
+    preface: &'static [u8],
+    backlog: SharedBacklog,
+    _permit: OwnedSemaphorePermit,
+}
+
+/// What a gRPC call knows of its connection.
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectionInfo {
+    pub(crate) caller: Option<SocketAddr>,
+    pub(crate) backlog: SharedBacklog,
+}
+
+impl ConnectionInfo {
+    pub(crate) fn of<T>(request: &tonic::Request<T>) -> &Self {
+        request.extensions().get().expect("every call arrives on a `Connection`")
+    }
+}
+
+/// The connections that speak HTTP/2. Each of the others is served by a task of its own.
+pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
+    connections: mpsc::Receiver<Accepted>,
+    stalls: Arc<StallWatch>,
+    serve_plain: impl Fn(TcpStream, Backlog) -> F,
+) -> impl Stream<Item = io::Result<Connection>> {
+    ReceiverStream::new(connections).filter_map(move |accepted| {
+        if accepted.preface == PREFACE {
+            return Some(Connection::open(accepted, &stalls));
+        }
+        let backlog = accepted.backlog(&stalls);
+        let serving = match TcpStream::from_std(accepted.stream) {
+            Ok(stream) => serve_plain(stream, backlog),
+            Err(error) => return Some(Err(error)),
+        };
+        tokio::spawn(async move {
+            serving.await;
+            drop(accepted.permit);
+        });
+        None
+    })
+}
+
+impl Accepted {
+    /// What may have piled up on the way to the shard thread that `stalls` watches.
+    fn backlog(&self, stalls: &Arc<StallWatch>) -> Backlog {
+        let queued_since = Some(self.handed_over).filter(|since| since.elapsed() >= STALL);
+        Backlog::new(Arc::clone(stalls), self.delayed_since.or(queued_since))
+    }
+}
+
+impl Connection {
+    fn open(accepted: Accepted, stalls: &Arc<StallWatch>) -> io::Result<Self> {
+        Ok(Self {
+            backlog: SharedBacklog::new(accepted.backlog(stalls)),
+            stream: TcpStream::from_std(accepted.stream)?,
+            preface: accepted.preface,
+            _permit: accepted.permit,
+        })
+    }
+}
+
+impl Connected for Connection {
+    type ConnectInfo = ConnectionInfo;
+
+    fn connect_info(&self) -> ConnectionInfo {
+        ConnectionInfo { caller: self.stream.peer_addr().ok(), backlog: self.backlog.clone() }
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if !self.preface.is_empty() {
+            let (now, later) = self.preface.split_at(self.preface.len().min(buf.remaining()));
+            buf.put_slice(now);
+            self.preface = later;
+            return Poll::Ready(Ok(()));
+        }
+        let before = buf.filled().len();
+        let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
+        let mut backlog = self.backlog.lock();
+        backlog.record_read(None, || buf.filled().len() - before);
+        backlog.check_drained(|| !has_unread_bytes(&self.stream));
+        polled
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, buf)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,12 @@
+//! The event loops around the state machines of `kvorum-node`: one for each shard, and one for the
+//! control plane. They deliver inputs and execute effects.
+
+pub(crate) mod control_inbox;
+pub(crate) mod control_loop;
+pub(crate) mod disk_pool;
+pub(crate) mod duplicate;
+pub(crate) mod load;
+pub(crate) mod mailbox;
+pub(crate) mod seed_names;
+pub(crate) mod shard_loop;
+pub(crate) mod transfer_rate;

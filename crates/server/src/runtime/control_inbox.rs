@@ -1,0 +1,156 @@
+//! The inputs of the control thread. Each kind of source has a queue of its own, so that none can
+//! crowd out another, and nothing is dropped: shard reports are merged, and all other senders wait
+//! for room, in order of arrival.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use kvorum_node::control::MergedReports;
+use kvorum_node::{ControlInput, ControlMessage, Report};
+use tokio::sync::{Notify, mpsc};
+use tokio::time::Instant;
+
+use crate::runtime::control_loop::ControlEvent;
+
+/// The length of each queue. Short, because a new entry waits behind all of a flood's.
+const QUEUE: usize = 64;
+/// Reports are collected at most this often, which bounds their share of the control thread.
+const REPORT_INTERVAL: Duration = Duration::from_millis(10);
+
+/// One input of the control thread.
+pub(crate) enum Received {
+    Operator(ControlEvent),
+    Input(ControlInput),
+    Reports(Box<MergedReports>),
+}
+
+/// The sending ends of a [`ControlInbox`].
+pub(crate) struct ControlSenders {
+    pub(crate) operators: mpsc::Sender<ControlEvent>,
+    /// Gossip and votes. Each connection waits with one message at a time, so a peer or a foreign
+    /// node that floods this one gets no more than its share.
+    pub(crate) peers: mpsc::Sender<ControlMessage>,
+    /// The node's own background work: completed saves, connection states, disk measurements.
+    pub(crate) local: mpsc::Sender<ControlInput>,
+    pub(crate) reports: Arc<ReportSlots>,
+}
+
+pub(crate) struct ControlInbox {
+    operators: mpsc::Receiver<ControlEvent>,
+    peers: mpsc::Receiver<ControlMessage>,
+    local: mpsc::Receiver<ControlInput>,
+    reports: Arc<ReportSlots>,
+    /// Reports that were collected and not yet received, at most one entry for each shard.
+    collected: Vec<MergedReports>,
+    next_collection: Instant,
+}
+
+/// The reports that the control thread has not collected yet, with one slot for each shard.
+#[derive(Debug)]
+pub(crate) struct ReportSlots {
+    slots: Box<[Mutex<Option<MergedReports>>]>,
+    filled: Notify,
+}
+
+impl ReportSlots {
+    pub(crate) fn add(&self, shard: usize, report: Report) {
+        let mut slot = self.slots[shard].lock().unwrap_or_else(PoisonError::into_inner);
+        if slot.is_none() {
+            self.filled.notify_one();
+        }
+        slot.get_or_insert_default().add(report);
+    }
+
+    /// Empties the slots once one is filled, but not before `earliest`. Cancel-safe.
+    async fn collect(&self, earliest: Instant) -> Vec<MergedReports> {
+        tokio::time::sleep_until(earliest).await;
+        self.filled.notified().await;
+        let slots = self.slots.iter();
+        slots
+            .filter_map(|slot| slot.lock().unwrap_or_else(PoisonError::into_inner).take())
+            .collect()
+    }
+}
+
+impl ControlInbox {
+    pub(crate) fn new(shards: usize) -> (ControlSenders, Self) {
+        let (operators, peers, local) =
+            (mpsc::channel(QUEUE), mpsc::channel(QUEUE), mpsc::channel(QUEUE));
+        let slots = (0..shards).map(|_| Mutex::default()).collect();
+        let reports = Arc::new(ReportSlots { slots, filled: Notify::new() });
+        let inbox = Self {
+            operators: operators.1,
+            peers: peers.1,
+            local: local.1,
+            reports: Arc::clone(&reports),
+            collected: Vec::new(),
+            next_collection: Instant::now(),
+        };
+        (ControlSenders { operators: operators.0, peers: peers.0, local: local.0, reports }, inbox)
+    }
+
+    /// The next input, from a source chosen at random among those that have one. Cancel-safe.
+    pub(crate) async fn receive(&mut self) -> Received {
+        loop {
+            if let Some(reports) = self.collected.pop() {
+                return Received::Reports(Box::new(reports));
+            }
+            tokio::select! {
+                Some(event) = self.operators.recv() => return Received::Operator(event),
+                Some(message) = self.peers.recv() => {
+                    return Received::Input(ControlInput::Message(message));
+                }
+                Some(input) = self.local.recv() => return Received::Input(input),
+                collected = self.reports.collect(self.next_collection) => {
+                    self.collected = collected;
+                    self.next_collection = Instant::now() + REPORT_INTERVAL;
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_node::{ClusterVersion, ControlBody, NodeId};
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    fn message(from: u64) -> ControlMessage {
+        let body = ControlBody::FetchCluster { have: ClusterVersion::default() };
+        ControlMessage { cluster: None, from: NodeId(from), reply_to: "".into(), clock_ms: 0, body }
+    }
+
+    #[tokio::test]
+    async fn a_member_and_a_save_get_through_floods_from_all_other_sources() {
+        let (senders, mut inbox) = ControlInbox::new(1);
+        let ControlSenders { operators, peers, local, reports } = senders;
+        let foreign = peers.clone();
+        tokio::spawn(async move { while foreign.send(message(9)).await.is_ok() {} });
+        tokio::spawn(async move {
+            while operators.send(ControlEvent::Status(oneshot::channel().0)).await.is_ok() {}
+        });
+        while peers.capacity() > 0 {
+            tokio::task::yield_now().await;
+        }
+        tokio::spawn(async move { peers.send(message(2)).await });
+        local.send(ControlInput::Saved { version: 1 }).await.unwrap();
+        let (mut is_heard, mut is_saved, mut is_reported) = (false, false, false);
+        let mut foreign_ahead = 0;
+        while !(is_heard && is_saved && is_reported) {
+            reports.add(0, Report::WriteRefused);
+            match inbox.receive().await {
+                Received::Input(ControlInput::Message(message)) => {
+                    is_heard |= message.from == NodeId(2);
+                    foreign_ahead += usize::from(!is_heard);
+                }
+                Received::Input(_) => is_saved = true,
+                Received::Reports(_) => is_reported = true,
+                Received::Operator(_) => {}
+            }
+            tokio::task::yield_now().await;
+        }
+        assert!(foreign_ahead <= QUEUE + 2, "{foreign_ahead}");
+    }
+}

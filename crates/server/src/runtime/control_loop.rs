@@ -1,0 +1,523 @@
+//! The control thread's loop: the whole shell of a node's control part. Gossip, layout and the
+//! clock's ceiling live on a runtime of their own, so that a busy shard never makes a node look
+//! dead.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kvorum_gossip::State;
+use kvorum_node::control::{
+    ChangeError, ChangeOutcome, ClusterStatus, DoubtEnd, Figures, Health, LayoutRequest,
+    MemberEvent, Note, Problem, Status,
+};
+use kvorum_node::{
+    Address, CatalogChange, Cluster, Control, ControlEffect, ControlInput, HintQueue, Input,
+    Layout, NodeId, Secret, View,
+};
+use kvorum_ring::PartitionId;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::engine::Engine;
+use crate::frontend::grpc::admin::keyspaces::Changes;
+use crate::frontend::grpc::admin::repair::Repairs;
+use crate::frontend::grpc::admin::verify::{Progress, Verifier};
+use crate::host::clock::{Clock, JudgedClock};
+use crate::peer::control_lane::{Lanes, SeedWatch};
+use crate::peer::seal::Seal;
+use crate::peer::traffic::Traffic;
+use crate::runtime::control_inbox::{ControlInbox, Received};
+use crate::runtime::load::LoadMeter;
+use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::transfer_rate::TransferLimit;
+use crate::storage::data_dir::{DataDirError, Run};
+use crate::storage::data_loss;
+use crate::storage::dropped_data::DroppedData;
+use crate::storage::split_brain;
+
+const STORE_SIZE_INTERVAL: Duration = Duration::from_secs(2);
+/// Saving is tried many times a second; that it fails is said this often.
+const SAVE_FAILURE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A request to the control thread, from an operator or from the seed resolver.
+#[derive(Debug)]
+pub(crate) enum ControlEvent {
+    /// The current addresses of a seed's host name.
+    SeedResolved { seed: Address, addresses: Vec<Address> },
+    /// An operator asks for the status.
+    Status(oneshot::Sender<Status>),
+    /// An operator asks for the cluster's problems.
+    Health(oneshot::Sender<Health>),
+    /// An operator asks what blocks the moves of a current or planned layout.
+    Stalls { layout: Arc<Layout>, reply: oneshot::Sender<Vec<Problem>> },
+    /// An operator asks what has become of the members after the event with this number.
+    Events { after: u64, reply: oneshot::Sender<Result<Vec<MemberEvent>, u64>> },
+    /// An operator asks how replicas are repaired, and may have everything compared now, or change
+    /// the pace.
+    Repair {
+        begin: bool,
+        bytes_per_second: Option<u64>,
+        /// The same for partitions that come here.
+        transfer: Option<u64>,
+        reply: oneshot::Sender<Repairs>,
+    },
+    /// An operator asks what is kept for others.
+    Hints(oneshot::Sender<Vec<HintQueue>>),
+    /// An operator asks to check the store; none if that is being done.
+    Verify(oneshot::Sender<Option<watch::Receiver<Progress>>>),
+    /// An operator asks what the nodes have agreed on.
+    ClusterStatus(oneshot::Sender<ClusterStatus>),
+    /// Most of the voters are lost.
+    Recover { is_forced: bool, secret: Secret, reply: oneshot::Sender<Result<(), String>> },
+    /// An operator asks for a change of the keyspaces.
+    ChangeCatalog {
+        change: CatalogChange,
+        timeout: Duration,
+        reply: oneshot::Sender<ChangeOutcome>,
+    },
+    /// An operator asks for a change of who holds data.
+    ChangeNodes { change: LayoutRequest, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
+    /// An operator asks what would follow on that.
+    PlanNodes { change: LayoutRequest, reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>> },
+}
+
+/// What the rest of the node may know of the control part at any time.
+#[derive(Clone, Debug)]
+pub(crate) struct Snapshot {
+    pub(crate) view: Arc<View>,
+    /// Requests are answered, if only by saying what is missing.
+    pub(crate) serving: bool,
+    /// Data is served.
+    pub(crate) ready: bool,
+    /// Why not, if it is not.
+    pub(crate) not_ready_because: Option<Arc<str>>,
+    /// The peer protocol that the cluster uses, once it is known.
+    pub(crate) protocol: Option<u32>,
+    pub(crate) figures: Figures,
+    /// The cluster state, once this node has one.
+    pub(crate) cluster: Option<Arc<Cluster>>,
+    /// See [`Control::duplicate_of`].
+    pub(crate) duplicate_of: Option<NodeId>,
+    /// Since when partitions have been in step, see [`Control::in_step`].
+    pub(crate) in_step: Arc<[(PartitionId, Option<u64>)]>,
+}
+
+impl Snapshot {
+    /// Before the control part has told anything.
+    pub(crate) fn of_nothing(view: &Arc<View>) -> Self {
+        let (serving, ready, not_ready_because) = (false, false, None);
+        let (view, figures) = (Arc::clone(view), Figures::default());
+        let in_step = Arc::default();
+        let protocol = None;
+        Self {
+            view,
+            serving,
+            ready,
+            not_ready_because,
+            protocol,
+            figures,
+            in_step,
+            cluster: None,
+            duplicate_of: None,
+        }
+    }
+}
+
+pub(crate) struct ControlLoop {
+    pub(crate) me: NodeId,
+    pub(crate) clock: Clock,
+    pub(crate) saves: Run,
+    pub(crate) engine: Arc<dyn Engine>,
+    pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
+    pub(crate) inbox: ControlInbox,
+    /// To itself: completed saves.
+    pub(crate) own: mpsc::Sender<ControlInput>,
+    pub(crate) snapshot: watch::Sender<Snapshot>,
+    /// The number of the last event of a member.
+    pub(crate) last_event: watch::Sender<u64>,
+    pub(crate) seal: Seal,
+    pub(crate) protocols: RangeInclusive<u32>,
+    pub(crate) traffic: Arc<Traffic>,
+    pub(crate) seeds: SeedWatch,
+    pub(crate) took_over: watch::Sender<bool>,
+    pub(crate) changes: Changes,
+    pub(crate) dropped_data: DroppedData,
+    pub(crate) judged_clock: Arc<JudgedClock>,
+    /// How often operators had everything compared, and the bytes a second that they want.
+    pub(crate) repair: (u64, Option<u64>),
+    pub(crate) transfer: TransferLimit,
+    /// The reason that was last logged for why this node does not join.
+    pub(crate) admission_logged: Option<String>,
+    pub(crate) verifier: Verifier,
+    pub(crate) load: LoadMeter,
+    /// When it was last said that saving fails.
+    pub(crate) save_failure_told: Option<Instant>,
+}
+
+impl ControlLoop {
+    /// Runs until it is aborted, when the node has stopped.
+    pub(crate) async fn run(mut self, mut control: Control, first: Vec<ControlEffect>) {
+        let (own, seal, traffic) = (self.own.clone(), self.seal.clone(), Arc::clone(&self.traffic));
+        let (seeds, protocols) = (self.seeds.clone(), self.protocols.clone());
+        let mut lanes = Lanes::new(self.me, seeds, own, seal, protocols, traffic);
+        self.perform(first, &mut lanes);
+        self.tell(&control);
+        let mut store_size = tokio::time::interval(STORE_SIZE_INTERVAL);
+        let mut effects = Vec::new();
+        loop {
+            tokio::select! {
+                received = self.inbox.receive() => match received {
+                    Received::Input(input) => control.handle(self.clock.now(), input, &mut effects),
+                    Received::Reports(reports) => {
+                        control.handle_reports(self.clock.now(), *reports, &mut effects);
+                    }
+                    Received::Operator(event) => self.answer(event, &mut control, &mut effects),
+                },
+                () = self.clock.sleep_until(control.next_timeout()) => {
+                    control.handle_timeout(self.clock.now(), &mut effects);
+                }
+                _ = store_size.tick() => {
+                    self.measure_store();
+                    let load = self.load.measure(&self.mailboxes);
+                    control.handle(self.clock.now(), ControlInput::Load(load), &mut effects);
+                }
+            }
+            if !effects.is_empty() {
+                self.perform(std::mem::take(&mut effects), &mut lanes);
+            }
+            self.tell(&control);
+            // Gossip leaves through other tasks of this thread, which a full inbox must not delay.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn answer(
+        &mut self,
+        event: ControlEvent,
+        control: &mut Control,
+        effects: &mut Vec<ControlEffect>,
+    ) {
+        match event {
+            // The operator has given up while the request was queued.
+            ControlEvent::ChangeCatalog { reply, .. } | ControlEvent::ChangeNodes { reply, .. }
+                if reply.is_closed() => {}
+            ControlEvent::ChangeCatalog { change, timeout, reply } => {
+                let ticket = self.changes.begin(reply);
+                let input = ControlInput::ChangeCatalog { ticket, change, timeout };
+                control.handle(self.clock.now(), input, effects);
+            }
+            ControlEvent::ChangeNodes { change, timeout, reply } => {
+                let ticket = self.changes.begin(reply);
+                control.change_layout(self.clock.now(), ticket, change, timeout, effects);
+            }
+            ControlEvent::SeedResolved { seed, addresses } => {
+                control.seed_resolved(self.clock.now(), seed, addresses, effects);
+            }
+            ControlEvent::PlanNodes { change, reply } => {
+                drop(reply.send(control.plan_layout(&change)));
+            }
+            ControlEvent::Repair { begin, bytes_per_second, transfer, reply } => {
+                self.change_repair(begin, bytes_per_second);
+                if let Some(rate) = transfer {
+                    self.transfer.bytes_per_second = Some(rate).filter(|rate| *rate > 0);
+                    self.post_transfer_rate();
+                }
+                let (progress, agreements) = control.repairs();
+                let (run, bytes_per_second) = self.repair;
+                let bytes_per_second = bytes_per_second.unwrap_or(0);
+                let transfer = self.transfer.bytes_per_second.unwrap_or(0);
+                let repairs = Repairs { progress, agreements, run, bytes_per_second, transfer };
+                drop(reply.send(repairs));
+            }
+            ControlEvent::Health(reply) => drop(reply.send(control.health())),
+            ControlEvent::Stalls { layout, reply } => {
+                drop(reply.send(control.stalls(&layout)));
+            }
+            ControlEvent::Hints(reply) => drop(reply.send(control.hints().0)),
+            ControlEvent::Verify(reply) => drop(reply.send(self.verifier.begin())),
+            ControlEvent::Events { after, reply } => {
+                drop(reply.send(control.events().after(after)));
+            }
+            ControlEvent::ClusterStatus(reply) => {
+                drop(reply.send(control.cluster_status()));
+            }
+            ControlEvent::Recover { is_forced, secret, reply } => {
+                let now = self.clock.now();
+                let recovered = control.recover(now, is_forced, secret, effects);
+                drop(reply.send(recovered));
+            }
+            ControlEvent::Status(reply) => {
+                drop(reply.send(control.status(self.clock.now().elapsed)));
+            }
+        }
+    }
+
+    fn perform(&mut self, effects: Vec<ControlEffect>, lanes: &mut Lanes) {
+        for effect in effects {
+            match effect {
+                ControlEffect::Send { to, message } => lanes.send(&to, message),
+                ControlEffect::Save { version, state } => {
+                    let saves = self.saves.clone();
+                    self.save(Some(version), move || {
+                        saves.save_state(&state).map(|()| ControlInput::Saved { version })
+                    });
+                }
+                ControlEffect::SaveCeiling(ceiling) => {
+                    let saves = self.saves.clone();
+                    self.save(None, move || {
+                        saves.save_ceiling(ceiling).map(|()| ControlInput::CeilingSaved(ceiling))
+                    });
+                }
+                // The identity is another's by now.
+                ControlEffect::SaveIdentity { .. } if *self.took_over.borrow() => {}
+                ControlEffect::SaveIdentity { boot, in_doubt, directory } => {
+                    let saves = self.saves.clone();
+                    self.save_identity(move || {
+                        saves.change_identity(|identity| {
+                            identity.boot = identity.boot.max(boot);
+                            identity.in_doubt = in_doubt.map(|why| why.to_string());
+                            identity.directory = Some(directory.to_string());
+                        })
+                    });
+                }
+                ControlEffect::TakeOver { id, boot } => self.take_over(id, boot),
+                ControlEffect::Strayed { cluster } => {
+                    let (engine, saves) = (Arc::clone(&self.engine), self.saves.clone());
+                    split_brain::come_back(cluster, engine, saves, self.took_over.clone());
+                }
+                ControlEffect::Publish(view) => {
+                    if view.layout.as_ref().is_some_and(|layout| self.transfer.follow(layout)) {
+                        self.post_transfer_rate();
+                    }
+                    self.post(|| Input::View(Arc::clone(&view)));
+                    self.dropped_data.look(&view.catalog);
+                    self.judged_clock.judge(view.fitness());
+                    self.snapshot.send_modify(|snapshot| snapshot.view = view);
+                }
+                ControlEffect::Changed { ticket, outcome } => {
+                    self.changes.end(ticket, outcome);
+                }
+                ControlEffect::Note(note @ Note::SaveFailed { .. }) => {
+                    if self
+                        .save_failure_told
+                        .is_none_or(|told| told.elapsed() > SAVE_FAILURE_INTERVAL)
+                    {
+                        self.save_failure_told = Some(Instant::now());
+                        log(&note);
+                    }
+                }
+                ControlEffect::Note(note) => log(&note),
+            }
+        }
+    }
+
+    /// Each shard gets its part of the pace.
+    fn change_repair(&mut self, begin: bool, bytes_per_second: Option<u64>) {
+        self.repair.0 += u64::from(begin);
+        let run = self.repair.0;
+        if let Some(rate) = bytes_per_second {
+            self.repair.1 = Some(rate).filter(|rate| *rate > 0);
+            let part = self.repair.1.map(|rate| self.part(rate));
+            self.post(|| Input::RepairRate(part));
+        }
+        if begin {
+            self.post(|| Input::Repair { run });
+        }
+    }
+
+    fn post_transfer_rate(&self) {
+        let part = self.transfer.bytes_per_second.map(|rate| self.part(rate));
+        self.post(|| Input::TransferRate(part));
+    }
+
+    /// The part of one shard.
+    fn part(&self, rate: u64) -> u64 {
+        (rate / self.mailboxes.len().max(1) as u64).max(1)
+    }
+
+    fn post(&self, input: impl Fn() -> Input) {
+        for mailbox in self.mailboxes.iter() {
+            mailbox.post([Mail::Input(input())]);
+        }
+    }
+
+    /// Writes where waiting for a disk disturbs no gossip. `version` is that of a state.
+    fn save(
+        &self,
+        version: Option<u64>,
+        write: impl FnOnce() -> std::io::Result<ControlInput> + Send + 'static,
+    ) {
+        let own = self.own.clone();
+        tokio::task::spawn_blocking(move || {
+            let failed = |error: std::io::Error| ControlInput::SaveFailed {
+                version,
+                error: error.to_string(),
+            };
+            let input = write().unwrap_or_else(failed);
+            // The loop has gone when the node has stopped.
+            let _ = own.blocking_send(input);
+        });
+    }
+
+    fn save_identity(&self, write: impl FnOnce() -> Result<(), DataDirError> + Send + 'static) {
+        let own = self.own.clone();
+        tokio::task::spawn_blocking(move || {
+            let saved = write().map_err(|error| error.to_string());
+            let _ = own.blocking_send(ControlInput::IdentitySaved(saved));
+        });
+    }
+
+    /// Keeps the id of the member whose place is taken; the process then starts anew as that one.
+    fn take_over(&self, id: NodeId, boot: u64) {
+        match self.saves.change_identity(|identity| identity.take_over(id, boot)) {
+            Ok(()) => {
+                tracing::warn!(
+                    %id,
+                    "a member of this name is down and its data directory is lost, or not here: \
+                     this node takes its place, in doubt, and starts anew"
+                );
+                self.took_over.send_replace(true);
+            }
+            Err(error) => {
+                tracing::error!(
+                    "cannot take the place of member {id}: {error}; mend the cause and restart \
+                     this node"
+                );
+            }
+        }
+    }
+
+    fn measure_store(&self) {
+        let (engine, own) = (Arc::clone(&self.engine), self.own.clone());
+        tokio::task::spawn_blocking(move || {
+            let _ = own.blocking_send(ControlInput::StoreSize(engine.size_bytes()));
+        });
+    }
+
+    fn tell(&mut self, control: &Control) {
+        let not_admitted = control.not_admitted_because();
+        if not_admitted != self.admission_logged {
+            not_admitted.iter().for_each(|why| tracing::warn!("{why}"));
+            self.admission_logged = not_admitted;
+        }
+        self.snapshot.send_if_modified(|snapshot| {
+            let (serving, ready) = (control.is_serving(), control.is_ready());
+            let why = control.not_ready_because();
+            let cluster = control.cluster_state();
+            let duplicate_of = control.duplicate_of();
+            let changed = (snapshot.serving, snapshot.ready) != (serving, ready)
+                || snapshot.cluster.is_some() != cluster.is_some()
+                || snapshot.duplicate_of != duplicate_of
+                || snapshot.not_ready_because.as_deref() != why.as_deref();
+            (snapshot.serving, snapshot.ready) = (serving, ready);
+            snapshot.not_ready_because = why.map(Into::into);
+            snapshot.cluster = cluster;
+            snapshot.duplicate_of = duplicate_of;
+            snapshot.protocol = control.protocol();
+            snapshot.figures = control.figures();
+            snapshot.in_step = control.in_step();
+            changed
+        });
+        let last = control.events().last();
+        self.last_event.send_if_modified(|told| std::mem::replace(told, last) != last);
+    }
+}
+
+/// Tells the operator.
+fn log(note: &Note) {
+    match note {
+        Note::MemberJoined { name, id } => tracing::info!(member = name, %id, "member is present"),
+        Note::MemberChanged { name, from, to } => match to {
+            State::Up => tracing::info!(member = name, %from, "member is up"),
+            State::Suspect => {
+                tracing::info!(member = name, "member is suspected: its heartbeat has stalled");
+            }
+            State::Unreachable | State::Down => tracing::warn!(member = name, "member is {to}"),
+            State::Left => tracing::info!(member = name, "member has left"),
+        },
+        Note::StandsOtherwise { differences } => tracing::warn!(
+            "the cluster has this node otherwise than its settings say, and goes by its own ({}): \
+             mend the settings, or see `kvctl node set`, which changes all but the name",
+            differences.join("; ")
+        ),
+        Note::Joined { cluster } => tracing::info!(%cluster, "joined the cluster"),
+        Note::LayoutAdopted { epoch, partitions, share } => {
+            tracing::info!(
+                epoch,
+                partitions,
+                share,
+                "layout adopted: this node holds {share} of {partitions} partitions"
+            );
+        }
+        Note::CatalogAdopted { version, keyspaces } => {
+            tracing::info!(version, keyspaces, "the keyspaces have changed");
+        }
+        Note::ForeignCluster { address, theirs } => {
+            tracing::error!(
+                %address,
+                cluster = %theirs,
+                "a node of another cluster spoke to this one; it is ignored: check the seeds of \
+                 both"
+            );
+        }
+        Note::NameTaken { name, by, address } => {
+            tracing::error!(
+                name,
+                %by,
+                %address,
+                "another member has this node's name and was seen alive, so this node will not \
+                 take its place; give this node another --name. To replace that member, stop both, \
+                 then start this node with an empty data directory"
+            );
+        }
+        Note::Refuted => {
+            tracing::info!("this node was taken for dead by others, and has contradicted");
+        }
+        Note::Contested { address } => {
+            tracing::error!(
+                %address,
+                "a process that was started later speaks with this node's identity, or did; it was \
+                 contradicted: is a copy of this node's data directory in use?"
+            );
+        }
+        Note::Twin { address } => {
+            tracing::error!(
+                %address,
+                "another process that was started earlier runs with this node's identity; this one \
+                 serves nothing more: stop it, and start it with a --data-dir of its own. If the \
+                 other process took this name by mistake, stop that one and restart this one"
+            );
+        }
+        Note::InDoubt { why } => {
+            tracing::error!("{}", data_loss::account(why));
+        }
+        Note::DoubtEnded { how: DoubtEnd::Pulled } => {
+            tracing::info!("no longer in doubt: what may have been lost is here");
+        }
+        Note::DoubtEnded { how: DoubtEnd::Alone } => {
+            tracing::warn!(
+                "acknowledged writes may be lost, and no other node holds what this one holds: \
+                 going on with what is left"
+            );
+        }
+        Note::ClockOff(fault) => tracing::error!("{}", fault.account("this node")),
+        Note::ClockMended => {
+            tracing::info!("this node's clock agrees with its peers'; it coordinates writes again");
+        }
+        Note::SaveFailed { error } => tracing::error!(
+            "cannot save this node's state: {error}; trying again: check the data directory and \
+             the free space"
+        ),
+        Note::ClockDrift { name, ahead_ms } => {
+            tracing::error!(
+                member = name,
+                ahead_ms,
+                "refused a write from the future: the clock of this node or of that member is wrong"
+            );
+        }
+        Note::StoreFailed { error } => {
+            tracing::error!("this node serves no more data: {error}");
+        }
+        Note::BadLayout { error } => tracing::error!("the layout cannot be made: {error}"),
+    }
+}

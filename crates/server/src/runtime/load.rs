@@ -1,0 +1,117 @@
+//! How busy this node is: for those who decide whether there are enough nodes. Every few seconds
+//! each shard is sent a question, and what it answers says how long whatever came with it had to
+//! wait.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use kvorum_node::Phases;
+use kvorum_node::control::Load;
+
+use crate::frontend::http::metrics::resident_bytes;
+use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::storage::disk_space::Room;
+
+/// One shard's answers.
+#[derive(Debug, Default)]
+pub(crate) struct Answers {
+    /// The requests that it has served since it was started.
+    served: AtomicU64,
+    /// How long the last question waited, in microseconds.
+    queue_us: AtomicU64,
+    /// How long the parts of requests took there.
+    phases: Mutex<Phases>,
+}
+
+impl Answers {
+    pub(crate) fn phases(&self) -> MutexGuard<'_, Phases> {
+        self.phases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A question on its way to a shard.
+#[derive(Debug)]
+pub(crate) struct Question {
+    asked: Instant,
+    answers: Arc<Answers>,
+}
+
+impl Question {
+    /// The shard has come to it.
+    pub(crate) fn answer(self, served: u64, phases: &Phases) {
+        *self.answers.phases() = *phases;
+        let waited = u64::try_from(self.asked.elapsed().as_micros()).unwrap_or(u64::MAX);
+        self.answers.queue_us.store(waited, Ordering::Relaxed);
+        self.answers.served.store(served, Ordering::Relaxed);
+    }
+}
+
+/// What all shards have answered.
+pub(crate) type Shards = Arc<[Arc<Answers>]>;
+
+pub(crate) struct LoadMeter {
+    room: Arc<Room>,
+    memory: u64,
+    shards: Shards,
+    /// When it was last measured, and what had been served by then.
+    last: (Instant, u64),
+}
+
+impl LoadMeter {
+    /// `memory` is what the process may use.
+    pub(crate) fn new(room: Arc<Room>, memory: u64, shards: Shards) -> Self {
+        Self { room, memory, shards, last: (Instant::now(), 0) }
+    }
+
+    /// What the shards have answered since the last time; and asks them once more.
+    pub(crate) fn measure(&mut self, mailboxes: &[Arc<Mailbox>]) -> Load {
+        let (now, (then, before)) = (Instant::now(), self.last);
+        let of = |what: fn(&Answers) -> &AtomicU64| {
+            self.shards.iter().map(move |it| what(it).load(Ordering::Relaxed))
+        };
+        let (served, queue_us) = (of(|it| &it.served).sum(), of(|it| &it.queue_us).max());
+        let seconds = (now - then).as_secs_f64().max(0.001);
+        let operations = (u64::saturating_sub(served, before) as f64 / seconds) as u64;
+        self.last = (now, served);
+        for (mailbox, answers) in mailboxes.iter().zip(&*self.shards) {
+            let question = Question { asked: now, answers: Arc::clone(answers) };
+            mailbox.post([Mail::Question(question)]);
+        }
+        let permille =
+            |part: u64, whole: u64| (part.saturating_mul(1000) / whole.max(1)).min(1000) as u32;
+        let (used, disk_bytes) = self.room.used().unwrap_or_default();
+        Load {
+            operations,
+            queue_us: queue_us.unwrap_or(0),
+            disk_permille: permille(used, disk_bytes),
+            memory_permille: permille(resident_bytes().unwrap_or(0), self.memory),
+            disk_bytes,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::memory::Shares;
+
+    #[tokio::test]
+    async fn what_shards_answer_is_what_is_told() {
+        let room = Arc::new(Room::for_store(&Shares::of(64 << 20)));
+        let mailboxes = [Arc::new(Mailbox::default()), Arc::new(Mailbox::default())];
+        let mut meter = LoadMeter::new(room, 1 << 40, [Arc::default(), Arc::default()].into());
+        meter.last.0 -= std::time::Duration::from_secs(1);
+        assert_eq!(meter.measure(&mailboxes).operations, 0);
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        for (mailbox, served) in mailboxes.iter().zip([1000, 500]) {
+            for mail in mailbox.take().await {
+                let Mail::Question(question) = mail else { panic!("{mail:?}") };
+                question.answer(served, &Phases::default());
+            }
+        }
+        let load = meter.measure(&mailboxes);
+        assert!(load.operations > 1500 && load.queue_us >= 20_000, "{load:?}");
+        assert!((load.disk_permille, load.memory_permille) == (0, 0), "{load:?}");
+    }
+}

@@ -1,0 +1,310 @@
+//! A shard thread's loop: the whole shell of a shard. It hands inputs to the shard and performs its
+//! effects; what it performs at once (a memory hit, a batch that is durable on return) becomes the
+//! next input of the same turn. What leaves gathers in outboxes until their streams have a turn,
+//! and what is to be stored a little longer (`next_batch.rs`).
+//!
+//! A shard thread is one current-thread runtime on which the shard, its sessions and its peer
+//! connections live, so the loop is reached through [`with`], thread-locally: no lock, task or hop
+//! lies between a socket and the shard.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kvorum_node::{
+    DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, Now, PeerShard, RequestPhase, Shard,
+    ShardIndex,
+};
+use kvorum_ring::PartitionId;
+use tokio::sync::Notify;
+
+use crate::engine::{Engine, Submitted, TryGet};
+use crate::host::clock::Clock;
+use crate::peer::seal::Seal;
+use crate::runtime::control_inbox::ReportSlots;
+use crate::runtime::disk_pool::{DiskPool, Job, Read};
+use crate::runtime::mailbox::{Mail, Mailbox};
+
+mod next_batch;
+mod peers;
+mod sessions;
+mod unread;
+
+use next_batch::NextBatch;
+use peers::Peers;
+pub(crate) use sessions::SESSION_BYTES;
+use sessions::Sessions;
+pub(crate) use unread::{Answered, Unread, keep_until_read};
+
+thread_local! {
+    static CURRENT: RefCell<Option<ShardLoop>> = const { RefCell::new(None) };
+}
+
+/// What every shard thread shares.
+#[derive(Clone)]
+pub(crate) struct Shared {
+    pub(crate) me: NodeId,
+    pub(crate) clock: Clock,
+    pub(crate) engine: Arc<dyn Engine>,
+    pub(crate) disks: Arc<DiskPool>,
+    /// Of every shard, by its number.
+    pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
+    pub(crate) reports: Arc<ReportSlots>,
+    pub(crate) seal: Seal,
+    pub(crate) protocols: RangeInclusive<u32>,
+}
+
+pub(crate) struct ShardLoop {
+    index: ShardIndex,
+    shard: Shard,
+    shared: Shared,
+    inputs: VecDeque<Input>,
+    effects: Vec<Effect>,
+    next_batch: NextBatch,
+    /// What leaves for other threads when the turn ends.
+    mail: BTreeMap<ShardIndex, Vec<Mail>>,
+    pub(crate) sessions: Sessions,
+    peers: Peers,
+    draining: bool,
+    /// When the timer task wakes next, and how it is told to wake earlier.
+    armed: Option<Duration>,
+    rearm: Arc<Notify>,
+}
+
+/// Runs `f` with this thread's loop.
+///
+/// # Panics
+/// On a thread that is no shard thread: connections live on shard threads only.
+pub(crate) fn with<T>(f: impl FnOnce(&mut ShardLoop) -> T) -> T {
+    CURRENT.with_borrow_mut(|current| {
+        f(current.as_mut().expect("connections live on shard threads only"))
+    })
+}
+
+/// Makes this thread a shard thread: spawns the tasks that read its mail, have its records stored,
+/// and keep its timers.
+pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
+    let (rearm, changed) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
+    let mailbox = Arc::clone(&shared.mailboxes[usize::from(index.0)]);
+    let clock = shared.clock;
+    let me = PeerShard { node: shared.me, shard: index };
+    let peers = Peers::new(me, clock, shared.seal.clone(), shared.protocols.clone());
+    let this = ShardLoop {
+        index,
+        shard,
+        shared,
+        inputs: VecDeque::new(),
+        effects: Vec::new(),
+        next_batch: NextBatch::new(index, Arc::clone(&changed)),
+        mail: BTreeMap::new(),
+        sessions: Sessions::new(index),
+        peers,
+        draining: false,
+        armed: None,
+        rearm: Arc::clone(&rearm),
+    };
+    CURRENT.set(Some(this));
+    with(|this| {
+        this.inputs.push_back(Input::Started);
+        this.run();
+    });
+    tokio::spawn(async move {
+        loop {
+            let mail = mailbox.take().await;
+            with(|this| this.read(mail));
+        }
+    });
+    tokio::spawn(submit_batches(changed));
+    tokio::spawn(async move {
+        loop {
+            let at = with(|this| this.armed);
+            tokio::select! {
+                () = clock.sleep_until(at) => with(ShardLoop::timeout),
+                () = rearm.notified() => {}
+            }
+        }
+    });
+}
+
+/// Hands the engine each batch when it is due.
+async fn submit_batches(changed: Arc<Notify>) {
+    loop {
+        match with(|this| this.next_batch.wait(Instant::now())) {
+            None => changed.notified().await,
+            Some(Duration::ZERO) => {
+                // Copies for peers have the longer way, and leave first. What has come meanwhile
+                // shares the sync.
+                tokio::task::yield_now().await;
+                with(ShardLoop::submit);
+            }
+            Some(wait) => drop(tokio::time::timeout(wait, changed.notified()).await),
+        }
+    }
+}
+
+/// Takes the loop off its thread, so that what it shares is let go.
+pub(crate) fn uninstall() {
+    CURRENT.set(None);
+}
+
+impl ShardLoop {
+    pub(crate) fn is_draining(&self) -> bool {
+        self.draining
+    }
+
+    /// The largest key and value together.
+    pub(crate) fn pair_bytes(&self) -> usize {
+        let layout = self.shard.view().layout.as_ref();
+        layout.map_or(DEFAULT_PAIR_BYTES, |layout| layout.pair_bytes()) as usize
+    }
+
+    /// The time of requests' deadlines.
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.shared.clock.elapsed()
+    }
+
+    fn owner(&self, partition: Option<PartitionId>) -> ShardIndex {
+        let shards = self.shared.mailboxes.len();
+        partition
+            .map_or(self.index, |partition| ShardIndex((usize::from(partition.0) % shards) as u16))
+    }
+
+    fn route(&mut self, owner: ShardIndex, input: Input) {
+        if owner == self.index {
+            self.inputs.push_back(input);
+        } else if usize::from(owner.0) < self.shared.mailboxes.len() {
+            self.mail.entry(owner).or_default().push(Mail::Input(input));
+        }
+    }
+
+    fn read(&mut self, mail: Vec<Mail>) {
+        let now = self.shared.clock.now();
+        for mail in mail {
+            match mail {
+                Mail::Input(Input::View(view)) => {
+                    self.peers.connect(&view);
+                    self.inputs.push_back(Input::View(view));
+                }
+                Mail::Input(input) => self.inputs.push_back(input),
+                Mail::Durable(seq, since) => {
+                    self.shard.phases().add(RequestPhase::LogReport, since.elapsed());
+                    self.durable(seq);
+                }
+                Mail::Request(from, request, until) => {
+                    self.begin_request(from, request, until, now.elapsed);
+                }
+                Mail::Reply(to, response) => self.reply(to, response),
+                Mail::Followed(request, until, reply) => self.begin_followed(request, until, reply),
+                Mail::Question(question) => {
+                    question.answer(self.shard.served(), self.shard.phases());
+                }
+                Mail::Drain => {
+                    self.draining = true;
+                    self.sessions.wake();
+                }
+            }
+            self.work(now);
+        }
+        self.leave();
+    }
+
+    /// A whole turn.
+    fn run(&mut self) {
+        self.work(self.shared.clock.now());
+        self.leave();
+    }
+
+    /// Hands the shard what has come, until nothing is left to do at once. Who has many inputs
+    /// calls this after each: the next one finds the same memory free, and in the cache.
+    fn work(&mut self, now: Now) {
+        while let Some(input) = self.inputs.pop_front() {
+            self.shard.handle(now, input, &mut self.effects);
+            self.perform();
+        }
+        // Back to its start: a ring that goes round and round is never in the processor's cache.
+        self.inputs.clear();
+    }
+
+    fn timeout(&mut self) {
+        let now = self.shared.clock.now();
+        self.armed = None;
+        self.shard.handle_timeout(now, &mut self.effects);
+        self.perform();
+        self.run();
+    }
+
+    fn perform(&mut self) {
+        let mut effects = std::mem::take(&mut self.effects);
+        for effect in effects.drain(..) {
+            match effect {
+                Effect::Reply { to, response } => self.reply(to, response),
+                Effect::Send { to, lane, row, until, message } => {
+                    let (op, is_request) = (message.op(), message.is_request());
+                    let is_sent = self.peers.send(to, lane, row, until, message);
+                    if is_request && !is_sent {
+                        self.inputs.push_back(Input::Unsent { to: to.node, op });
+                    }
+                }
+                Effect::Append { seq, key, record } => self.next_batch.push(seq, key, Some(record)),
+                Effect::Erase { seq, key } => self.next_batch.push(seq, key, None),
+                Effect::Load { op, key, until } => match self.shared.engine.try_get(&key) {
+                    TryGet::Hit(record) => {
+                        self.inputs.push_back(Input::Loaded { op, result: Ok(Some(record)) });
+                    }
+                    TryGet::Absent => self.inputs.push_back(Input::Loaded { op, result: Ok(None) }),
+                    TryGet::Failed(error) => {
+                        self.inputs.push_back(Input::Loaded { op, result: Err(error) });
+                    }
+                    TryGet::WouldBlock => {
+                        self.inputs.push_back(Input::Loading { op });
+                        self.read_disk(op, Read::Get(key), until);
+                    }
+                },
+                Effect::Scan { op, range, limit_bytes, until } => {
+                    self.read_disk(op, Read::Scan(range, limit_bytes), until);
+                }
+                Effect::Report(report) => self.shared.reports.add(self.index.0.into(), report),
+            }
+        }
+        self.effects = effects;
+    }
+
+    fn read_disk(&self, op: kvorum_node::Op, read: Read, until: Duration) {
+        let to = Arc::clone(&self.shared.mailboxes[usize::from(self.index.0)]);
+        self.shared.disks.submit(Job { op, read, until, to });
+    }
+
+    /// Hands the engine what is to be stored.
+    pub(crate) fn submit(&mut self) {
+        let Some((batch, waited)) = self.next_batch.take() else { return };
+        self.shard.phases().add(RequestPhase::LogBatch, waited);
+        let seq = batch.seq;
+        if self.shared.engine.submit(batch) == Submitted::Durable {
+            self.durable(seq);
+            self.run();
+        }
+    }
+
+    fn durable(&mut self, seq: LogSeq) {
+        self.next_batch.durable(seq);
+        self.inputs.push_back(Input::Durable(seq));
+    }
+
+    /// Ends a turn: what it has for other threads leaves, in one post for each.
+    fn leave(&mut self) {
+        for (shard, mail) in std::mem::take(&mut self.mail) {
+            self.shared.mailboxes[usize::from(shard.0)].post(mail);
+        }
+        self.arm();
+    }
+
+    fn arm(&mut self) {
+        let next = self.shard.next_timeout();
+        if next.is_some_and(|next| self.armed.is_none_or(|armed| next < armed)) {
+            self.armed = next;
+            self.rearm.notify_one();
+        }
+    }
+}

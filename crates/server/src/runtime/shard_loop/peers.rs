@@ -1,0 +1,118 @@
+//! The connections of a shard thread to the other nodes, and what comes on theirs.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kvorum_node::{
+    Input, Lane, Message, NodeId, Op, PeerShard, RowVersion, ShardIndex, View, partition_of_message,
+};
+use kvorum_wire::v1;
+
+use super::ShardLoop;
+use crate::codec;
+use crate::codec::data::Unpacked;
+use crate::host::clock::Clock;
+use crate::net::transit::Transit;
+use crate::peer::lane::{Outgoing, PeerLanes, peer_metadata};
+use crate::peer::seal::Seal;
+
+pub(super) struct Peers {
+    me: PeerShard,
+    clock: Clock,
+    seal: Seal,
+    protocols: RangeInclusive<u32>,
+    members: BTreeMap<NodeId, PeerLanes>,
+}
+
+impl Peers {
+    pub(super) fn new(
+        me: PeerShard,
+        clock: Clock,
+        seal: Seal,
+        protocols: RangeInclusive<u32>,
+    ) -> Self {
+        Self { me, clock, seal, protocols, members: BTreeMap::new() }
+    }
+
+    /// Connects to the members of a new view, at their present addresses.
+    pub(super) fn connect(&mut self, view: &View) {
+        self.members.retain(|id, lanes| {
+            view.members.get(id).is_some_and(|member| member.peer == *lanes.address())
+        });
+        let Some(cluster) = view.cluster else { return };
+        let PeerShard { node, shard } = self.me;
+        for (id, member) in &view.members {
+            if *id != node && !member.peer.is_empty() && !self.members.contains_key(id) {
+                let metadata =
+                    peer_metadata(&self.protocols, &self.seal, Some(cluster), node, shard);
+                let lanes = PeerLanes::start(*id, Arc::clone(&member.peer), metadata, self.clock);
+                self.members.insert(*id, lanes);
+            }
+        }
+    }
+
+    /// Queues a message; says whether there is a connection for it, and room.
+    pub(super) fn send(
+        &self,
+        to: PeerShard,
+        lane: Lane,
+        row: RowVersion,
+        until: Duration,
+        message: Message,
+    ) -> bool {
+        let Some(lanes) = self.members.get(&to.node) else { return false };
+        let (weight, frame) = (message.weight(), codec::data::frame(to, row, message));
+        lanes.outbox(lane).push(weight, Outgoing { until, frame })
+    }
+}
+
+impl ShardLoop {
+    /// Frames of a peer, as many as came in one message on a lane.
+    pub(crate) fn peer_frames(
+        &mut self,
+        from: PeerShard,
+        transit: &mut Transit,
+        frames: Vec<v1::Frame>,
+        arrived: Instant,
+    ) {
+        let (view, now) = (Arc::clone(self.shard.view()), self.shared.clock.now());
+        let arrived = self.shared.clock.elapsed_at(arrived);
+        let mut left = arrived;
+        for frame in frames {
+            if let Some(told) = codec::data::left_ms(&frame) {
+                left = transit.moment(told, arrived, now.elapsed);
+                continue;
+            }
+            match codec::data::unpack(frame) {
+                Ok(Unpacked { shard, row, timeout, message }) => {
+                    let partition = partition_of_message(&message, &view);
+                    let by_key = message.is_request() || partition.is_some();
+                    let owner: ShardIndex = if by_key { self.owner(partition) } else { shard };
+                    let until =
+                        timeout.map_or(Duration::MAX, |timeout| left.saturating_add(timeout));
+                    if timeout.is_some() {
+                        transit.note(until, now.elapsed);
+                    }
+                    self.route(owner, Input::Peer { from, row, until, message });
+                    self.work(now);
+                }
+                Err(bad) => tracing::warn!(peer = %view.name_of(from.node), "{bad}; it is ignored"),
+            }
+        }
+        self.leave();
+    }
+
+    /// A lane's connection broke, or could not be made: what was queued is unsent, what was sent
+    /// may be lost.
+    pub(crate) fn lane_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
+        let requests = unsent.iter().filter(|it| it.is_request());
+        let ops = requests.map(|it| Op::from_bits(it.frame.op));
+        self.inputs.extend(ops.map(|op| Input::Unsent { to: node, op }));
+        if lane == Lane::Requests {
+            self.inputs.push_back(Input::PeerLost(node));
+        }
+        self.run();
+    }
+}

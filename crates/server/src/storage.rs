@@ -1,0 +1,10 @@
+//! The data directory and the health of the store: corruption, failures, free space and data loss.
+
+pub(crate) mod bounded_file;
+pub(crate) mod corruption;
+pub mod data_dir;
+pub(crate) mod data_loss;
+pub(crate) mod disk_space;
+pub(crate) mod dropped_data;
+pub(crate) mod split_brain;
+pub(crate) mod store_failure;

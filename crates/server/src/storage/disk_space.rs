@@ -1,0 +1,225 @@
+//! Whether the disk has room for what the store may have to write: it must not fill up, for a
+//! store whose write fails has failed. Below a reserve no more is taken in; what is in memory by
+//! then finds its place, and deletions can be compacted.
+//!
+//! What decides is [`Room::judge`], from a reading of the disk; [`watch`] reads it, and tells the
+//! shards and the others.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use kvorum_node::{ControlInput, Input};
+use tokio::sync::mpsc;
+
+use crate::memory::Shares;
+use crate::runtime::mailbox::{Mail, Mailbox};
+
+/// How often the disk is read. What may be written in that time is part of the reserve.
+const EVERY: Duration = Duration::from_millis(250);
+/// The reserve in memtables: three that wait to be flushed, their logs, what two compactions write
+/// before they can delete what they have read, and what comes in until the disk is read again.
+const RESERVED_MEMTABLES: u64 = 32;
+/// A small disk keeps no more than this part of itself free: the rest is there to be used.
+const MOST_PART: u64 = 4;
+/// So many files must be free, too, where a file system counts them.
+const RESERVED_FILES: u64 = 256;
+/// There is room again when one part in so many is free beyond the reserve, so that it is not low
+/// again at once.
+const MARGIN_PART: u64 = 4;
+
+/// What a file system says of itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Reading {
+    /// Bytes that this process may still write.
+    pub(crate) free: u64,
+    /// Used and free bytes together. As in `df`, blocks reserved for the superuser are neither.
+    pub(crate) total: u64,
+    /// Files that can still be made; none where that is not limited.
+    pub(crate) free_files: Option<u64>,
+}
+
+impl Reading {
+    /// Reads the file system that a directory lies on.
+    ///
+    /// # Errors
+    /// Of the system.
+    pub(crate) fn of(directory: &Path) -> std::io::Result<Self> {
+        Ok(Self::from_statvfs(&rustix::fs::statvfs(directory)?))
+    }
+
+    fn from_statvfs(it: &rustix::fs::StatVfs) -> Self {
+        let bytes = |blocks: u64| blocks.saturating_mul(it.f_frsize);
+        let free = bytes(it.f_bavail);
+        let used = bytes(it.f_blocks.saturating_sub(it.f_bfree));
+        let free_files = (it.f_files > 0).then_some(it.f_favail);
+        Self { free, total: used.saturating_add(free), free_files }
+    }
+}
+
+/// Whether there is room, as it was last judged. Shared by those who tell of it.
+#[derive(Debug)]
+pub(crate) struct Room {
+    reserve: u64,
+    is_low: AtomicBool,
+    free: AtomicU64,
+    total: AtomicU64,
+}
+
+impl Room {
+    /// The room that a store with this memory needs.
+    pub(crate) fn for_store(memory: &Shares) -> Self {
+        let reserve = RESERVED_MEMTABLES * memory.memtable_bytes();
+        Self {
+            reserve,
+            is_low: AtomicBool::new(false),
+            free: AtomicU64::new(0),
+            total: AtomicU64::new(0),
+        }
+    }
+
+    /// Judges a reading; says whether that has changed anything.
+    pub(crate) fn judge(&self, reading: Reading) -> bool {
+        self.free.store(reading.free, Ordering::Relaxed);
+        self.total.store(reading.total, Ordering::Relaxed);
+        let was_low = self.is_low();
+        let margin = |least: u64| if was_low { least + least / MARGIN_PART } else { least };
+        let is_low = reading.free < margin(self.reserve_of(reading.total))
+            || reading.free_files.is_some_and(|files| files < margin(RESERVED_FILES));
+        self.is_low.store(is_low, Ordering::Relaxed);
+        is_low != was_low
+    }
+
+    fn reserve_of(&self, total: u64) -> u64 {
+        self.reserve.min(total / MOST_PART)
+    }
+
+    /// Whether nothing more is to be stored.
+    pub(crate) fn is_low(&self) -> bool {
+        self.is_low.load(Ordering::Relaxed)
+    }
+
+    /// The bytes that are used, and all there are; none before the disk was read.
+    pub(crate) fn used(&self) -> Option<(u64, u64)> {
+        let total = self.total.load(Ordering::Relaxed);
+        let free = self.free.load(Ordering::Relaxed);
+        (total > 0).then(|| (total.saturating_sub(free), total))
+    }
+
+    /// Bytes that are free, and that must be; none before the disk was read.
+    pub(crate) fn free_and_reserved(&self) -> Option<(u64, u64)> {
+        let total = self.total.load(Ordering::Relaxed);
+        (total > 0).then(|| (self.free.load(Ordering::Relaxed), self.reserve_of(total)))
+    }
+}
+
+/// Looks at the disk for as long as the node runs, and tells of it whenever that has changed.
+pub(crate) async fn watch(
+    room: Arc<Room>,
+    directory: PathBuf,
+    mailboxes: Arc<[Arc<Mailbox>]>,
+    control: mpsc::Sender<ControlInput>,
+) {
+    let mut ticks = tokio::time::interval(EVERY);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let place = directory.clone();
+        // A disk that hangs must not hang gossip.
+        let Ok(Ok(reading)) = tokio::task::spawn_blocking(move || Reading::of(&place)).await else {
+            continue;
+        };
+        if !room.judge(reading) {
+            continue;
+        }
+        let is_low = room.is_low();
+        for mailbox in mailboxes.iter() {
+            mailbox.post([Mail::Input(Input::DiskLow(is_low))]);
+        }
+        let (free, reserved) = room.free_and_reserved().unwrap_or_default();
+        let (place, free, reserved) = (directory.display(), free >> 20, reserved >> 20);
+        if is_low {
+            tracing::error!(
+                "the disk of {place} is almost full: {free} MiB are free, and {reserved} are \
+                 needed to write what is in memory; this node takes no writes and serves reads; \
+                 make room, and it goes on by itself"
+            );
+        } else {
+            tracing::info!(
+                "the disk of {place} has room again, {free} MiB: this node takes writes"
+            );
+        }
+        if control.send(ControlInput::DiskLow(is_low)).await.is_err() {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn reserved_blocks_count_neither_as_used_nor_as_free() {
+        let mut disk = rustix::fs::statvfs("/").unwrap();
+        (disk.f_frsize, disk.f_blocks, disk.f_bfree, disk.f_bavail) = (1, 1000, 940, 240);
+        let room = Room::for_store(&Shares::of(64 * MIB));
+        room.judge(Reading::from_statvfs(&disk));
+        assert_eq!(room.used(), Some((60, 300)));
+    }
+
+    fn reading(free: u64) -> Reading {
+        Reading { free, total: 1 << 40, free_files: None }
+    }
+
+    #[test]
+    fn a_disk_is_low_below_the_reserve_and_well_again_with_some_more() {
+        let room = Room::for_store(&Shares::of(64 * MIB));
+        let (reserve, more) = (room.reserve, room.reserve / 8);
+        assert!((32 * MIB..128 * MIB).contains(&reserve), "{reserve}");
+        let steps = [
+            (reserve, false),
+            (reserve - 1, true),
+            (reserve + more, true),
+            (2 * reserve, false),
+            (reserve, false),
+        ];
+        let mut was_low = false;
+        for (free, is_low) in steps {
+            assert_eq!(
+                (room.judge(reading(free)), room.is_low()),
+                (is_low != was_low, is_low),
+                "{free}"
+            );
+            was_low = is_low;
+        }
+    }
+
+    #[test]
+    fn a_small_disk_is_used_for_the_most_part() {
+        let room = Room::for_store(&Shares::of(16 << 30));
+        room.judge(Reading { free: 26 * MIB, total: 100 * MIB, free_files: None });
+        assert_eq!((room.is_low(), room.free_and_reserved()), (false, Some((26 * MIB, 25 * MIB))));
+        room.judge(Reading { free: 24 * MIB, total: 100 * MIB, free_files: None });
+        assert!(room.is_low());
+    }
+
+    #[test]
+    fn a_disk_that_takes_no_more_files_is_full_too() {
+        let room = Room::for_store(&Shares::of(64 * MIB));
+        room.judge(Reading { free_files: Some(3), ..reading(1 << 39) });
+        assert!(room.is_low());
+        room.judge(Reading { free_files: Some(100_000), ..reading(1 << 39) });
+        assert!(!room.is_low());
+    }
+
+    #[test]
+    fn a_real_disk_can_be_read() {
+        let reading = Reading::of(Path::new("/")).unwrap();
+        assert!(reading.total > 0 && reading.free <= reading.total, "{reading:?}");
+        assert!(Reading::of(Path::new("/nowhere/at/all")).is_err());
+    }
+}

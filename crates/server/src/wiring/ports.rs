@@ -1,0 +1,40 @@
+//! The three ports of a node: they are opened together, and found again when the node starts anew.
+
+use std::net::SocketAddr;
+
+use tokio::net::TcpListener;
+
+use crate::config::Config;
+use crate::wiring::server::ServerError;
+
+pub(crate) struct Ports {
+    pub(crate) client: Port,
+    pub(crate) peer: Port,
+    pub(crate) http: Port,
+}
+
+pub(crate) struct Port {
+    pub(crate) listener: TcpListener,
+    pub(crate) address: SocketAddr,
+}
+
+impl Ports {
+    /// Whoever knows a port that was free finds the node there, also when it has started anew: the
+    /// configuration names it from then on.
+    pub(crate) async fn open(config: &mut Config) -> Result<Self, ServerError> {
+        let client = Port::open(&mut config.listen, "listen").await?;
+        let peer = Port::open(&mut config.peer_listen, "peer-listen").await?;
+        let http = Port::open(&mut config.http_listen, "http-listen").await?;
+        Ok(Self { client, peer, http })
+    }
+}
+
+impl Port {
+    async fn open(wanted: &mut SocketAddr, flag: &'static str) -> Result<Self, ServerError> {
+        let address = *wanted;
+        let refused = |source| ServerError::Listen { address, flag, source };
+        let listener = TcpListener::bind(address).await.map_err(refused)?;
+        *wanted = listener.local_addr().map_err(refused)?;
+        Ok(Self { listener, address: *wanted })
+    }
+}

@@ -1,0 +1,131 @@
+//! The process that runs the node: which node it is, since when, and where it is reached; and what
+//! its control part and its shards start from, which follows from that.
+
+use std::time::Duration;
+
+use kvorum_gossip::MAX_ADDRESS_BYTES;
+use kvorum_node::control::{Load, SavedState};
+use kvorum_node::{
+    ActorId, Address, ClusterVersion, ControlConfig, DirectoryId, Limits, MAX_DRIFT, MemberMeta,
+    ShardConfig, ShardIndex,
+};
+use kvorum_vclock::Timestamp;
+
+use crate::codec::control::gossip_config;
+use crate::config::{Config, Tuning};
+use crate::host::clock::Clock;
+use crate::storage::data_dir::{DataDir, Identity};
+use crate::wiring::identity::{self, random};
+use crate::wiring::ports::{Port, Ports};
+use crate::wiring::server::ServerError;
+
+/// How long a read waits for the replicas it asked before it asks one more.
+const HEDGE_AFTER: Duration = Duration::from_millis(50);
+
+pub(crate) struct Process {
+    pub(crate) identity: Identity,
+    pub(crate) actor: ActorId,
+    pub(crate) clock: Clock,
+    /// The clock's ceiling, as the process before left it.
+    pub(crate) clock_floor: Timestamp,
+    pub(crate) peer: String,
+    pub(crate) client: String,
+}
+
+impl Process {
+    pub(crate) fn new(
+        config: &Config,
+        ports: &Ports,
+        data_dir: &DataDir,
+        has_layout: bool,
+    ) -> Result<Self, ServerError> {
+        // Before anything waits for the disk: of two that start together the first is the elder.
+        let clock = Clock::start();
+        let address = |told: &Option<String>, port: &Port| {
+            told.clone().unwrap_or_else(|| port.address.to_string())
+        };
+        let peer = address(&config.peer_advertise, &ports.peer);
+        if peer.len() > MAX_ADDRESS_BYTES {
+            return Err(ServerError::AddressTooLong { address: peer });
+        }
+        Ok(Self {
+            client: address(&config.advertise, &ports.client),
+            peer,
+            identity: identity::take(data_dir, config, has_layout)?,
+            clock_floor: data_dir.ceiling()?,
+            clock,
+            actor: ActorId(random()?),
+        })
+    }
+
+    pub(crate) fn control_config(
+        &self,
+        config: &Config,
+        tuning: &Tuning,
+        seeds: Vec<Address>,
+        saved: SavedState,
+    ) -> Result<ControlConfig, ServerError> {
+        let now = self.clock.now();
+        let elapsed_ms = u64::try_from(now.elapsed.as_millis()).unwrap_or(u64::MAX);
+        let began_ms = now.unix_ms.saturating_sub(elapsed_ms);
+        Ok(ControlConfig {
+            me: self.identity.node(),
+            boot: self.identity.boot,
+            shards: config.shards,
+            gossip: gossip_config(self.peer.len()),
+            peer: self.peer.as_str().into(),
+            meta: MemberMeta {
+                name: config.name.as_str().into(),
+                client: self.client.as_str().into(),
+                dc: config.dc.as_str().into(),
+                rack: config.rack.as_str().into(),
+                weight: config.weight,
+                joins: tuning.joins,
+                actor: self.actor,
+                // A copy of a running node on a machine whose clock is behind is not the older of
+                // the two.
+                since_ms: began_ms.max(self.clock_floor.millis()),
+                began_ms,
+                version: ClusterVersion::default(),
+                directory: DirectoryId(0),
+                protocol: 0,
+                pulled: 0,
+                to_pull: 0,
+                bytes: 0,
+                disk_low: false,
+                store_failed: false,
+                clock_wrong: false,
+                owes_hints: false,
+                load: Load::default(),
+                ceiling: self.clock_floor,
+                in_doubt: None,
+            },
+            in_doubt: self.identity.in_doubt.as_deref().map(Into::into),
+            seeds,
+            saved,
+            directory: self.identity.directory(),
+            protocols: tuning.peer_protocols.clone(),
+            clock_floor: self.clock_floor,
+            founding: Some(identity::founding(config)?),
+            seed: random()?,
+        })
+    }
+
+    pub(crate) fn shard_config(
+        &self,
+        index: ShardIndex,
+        shards: usize,
+        limits: Limits,
+    ) -> Result<ShardConfig, ServerError> {
+        Ok(ShardConfig {
+            index,
+            shards,
+            actor: self.actor,
+            clock_floor: ShardConfig::floor(self.clock_floor, self.identity.boot),
+            max_drift_ms: u64::try_from(MAX_DRIFT.as_millis()).unwrap_or(u64::MAX),
+            hedge_after: HEDGE_AFTER,
+            limits,
+            seed: random()?,
+        })
+    }
+}

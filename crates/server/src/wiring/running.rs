@@ -1,0 +1,440 @@
+//! One run of a node: its store, the shard threads, the control task and the ports are started,
+//! serve until something ends the run, and are taken down again.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use kvorum_node::{Address, Control, HintsConfig, Limits, Shard, ShardIndex, View};
+use kvorum_wire::plain;
+use tokio::sync::{Barrier, watch};
+use tokio::task::JoinHandle;
+
+use crate::config::{Config, Tuning, default_hints};
+use crate::engine::EngineKind;
+use crate::frontend::grpc::admin::keyspaces::Changes;
+use crate::frontend::grpc::admin::verify::Verifier;
+use crate::frontend::http;
+use crate::frontend::http::metrics::{Metrics, Sources};
+use crate::host::descriptors::{self, Bounds};
+use crate::memory::Shares;
+use crate::net::accept::{self, Refusals, accept};
+use crate::net::arrival::StallWatch;
+use crate::net::wrong_port::WrongPort;
+use crate::peer::cluster_key::ClusterKey;
+use crate::peer::control_lane::SeedWatch;
+use crate::peer::seal::Seal;
+use crate::peer::seeds::{Seeds, Word};
+use crate::peer::traffic::Traffic;
+use crate::runtime::control_inbox::ControlInbox;
+use crate::runtime::control_loop::{ControlLoop, Snapshot};
+use crate::runtime::duplicate;
+use crate::runtime::load::{LoadMeter, Shards};
+use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::seed_names;
+use crate::runtime::shard_loop::Shared;
+use crate::runtime::transfer_rate::TransferLimit;
+use crate::storage::corruption::Damages;
+use crate::storage::data_dir::{DataDir, Run};
+use crate::storage::data_loss;
+use crate::storage::disk_space::{self, Room};
+use crate::storage::dropped_data::DroppedData;
+use crate::storage::store_failure::{Pauses, StoreFailure};
+use crate::wiring::bootstrap_settings::{self, BootstrapSetting};
+use crate::wiring::identity::random;
+use crate::wiring::ports::{Port, Ports};
+use crate::wiring::process::Process;
+use crate::wiring::server::{Ready, ServerError};
+use crate::wiring::shard_thread::{Services, ShardThread};
+use crate::wiring::store::Store;
+
+/// Connections of clients at a time.
+const MAX_CLIENTS: usize = 4096;
+/// So many other nodes can be connected.
+const MAX_PEERS: usize = 1024;
+/// When it is tried again to note that the store has failed.
+const NOTED_AGAIN: Duration = Duration::from_secs(1);
+
+/// Why a run ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ended {
+    /// The node was told to stop.
+    Stopped,
+    /// It has taken the place of another, and starts anew as that one.
+    TookOver,
+    /// Its store had failed, and can be opened again.
+    StoreFailed,
+    /// A table of its store is damaged, and is to be set aside.
+    Damaged,
+}
+
+pub(crate) struct Running {
+    ready: Ready,
+    data_dir: Arc<DataDir>,
+    saves: Run,
+    store: Store,
+    room: Arc<Room>,
+    mailboxes: Arc<[Arc<Mailbox>]>,
+    threads: Vec<ShardThread>,
+    snapshots: watch::Receiver<Snapshot>,
+    took_over: watch::Receiver<bool>,
+    stopping: watch::Sender<bool>,
+    /// Those that take in connections, and end first.
+    accepting: [JoinHandle<()>; 2],
+    tasks: Vec<JoinHandle<()>>,
+}
+
+impl Running {
+    /// Starts everything. The ports are open already, so that nobody is refused meanwhile.
+    pub(crate) fn start(
+        (config, tuning): (&Config, &Tuning),
+        ports: Ports,
+        data_dir: Arc<DataDir>,
+        damages: Arc<Damages>,
+    ) -> Result<Self, ServerError> {
+        // Opening the store blocks this thread, while requests wait in the listen backlog.
+        let stalls = StallWatch::start();
+        let key = config.cluster_key_file.as_deref().map(ClusterKey::read).transpose()?;
+        let (cluster_key, key_warning) = key.unzip();
+        let saves = Run::begin(&data_dir);
+        let saved = data_dir.state()?;
+        let has_layout = saved.cluster.as_ref().is_some_and(|cluster| cluster.layout.is_some());
+        let process = Process::new(config, &ports, &data_dir, has_layout)?;
+        let Process { clock, actor, .. } = process;
+        let me = process.identity.node();
+        let warnings: Vec<String> =
+            config.warnings().into_iter().chain(key_warning.flatten()).collect();
+        let in_doubt = process.identity.in_doubt.as_deref();
+        for warning in warnings.iter().cloned().chain(in_doubt.map(data_loss::account)) {
+            tracing::warn!("{warning}");
+        }
+
+        let mailboxes: Arc<[Arc<Mailbox>]> = (0..config.shards).map(|_| Arc::default()).collect();
+        let answers: Shards = (0..config.shards).map(|_| Arc::default()).collect();
+        let damaged = &process.identity.damaged;
+        let store = Store::open(config, &data_dir, clock, &mailboxes, damages, damaged)?;
+        if !damaged.is_empty() {
+            data_dir.change_identity(|identity| identity.damaged.clear())?;
+            store.damages.are_set_aside(damaged);
+        }
+        let room = Arc::new(Room::for_store(&store.memory));
+        let (seal, traffic) = (Seal::new(cluster_key.as_ref()), Arc::new(Traffic::default()));
+        let nothing = View::new(me, None, None, Arc::default(), BTreeMap::new(), &config.dc, None);
+        let unpublished = Arc::new(nothing);
+        let (to_control, inbox) = ControlInbox::new(config.shards);
+        let (snapshot, snapshots) = watch::channel(Snapshot::of_nothing(&unpublished));
+        let (taking_over, took_over) = watch::channel(false);
+        let (last_event, events_told) = watch::channel(0);
+        let (stopping, stopped) = watch::channel(false);
+
+        let seeds: Vec<Address> = config.seeds.iter().map(|seed| seed.as_str().into()).collect();
+        let (unmet, word) = Seeds::new(seeds.iter().cloned(), &process.peer);
+        word.iter().for_each(Word::log);
+        let requests = to_control.operators.clone();
+        let names: Vec<Address> =
+            seeds.iter().filter(|seed| seed_names::is_name(seed)).cloned().collect();
+        let is_new = saved.cluster.is_none();
+        let control_config = process.control_config(config, tuning, seeds, saved)?;
+        let mut first_effects = Vec::new();
+        let mut control = Control::new(control_config, clock.now(), &mut first_effects);
+        let duplicate_of = data_dir.duplicate_of()?;
+        if let Some(member) = duplicate_of {
+            control.restore_duplicate_of(member);
+        }
+        for name in &names {
+            control.expect_seed_addresses(Address::clone(name));
+        }
+        let control_loop = ControlLoop {
+            me,
+            clock,
+            saves: saves.clone(),
+            engine: Arc::clone(&store.engine),
+            mailboxes: Arc::clone(&mailboxes),
+            inbox,
+            own: to_control.local.clone(),
+            protocols: tuning.peer_protocols.clone(),
+            snapshot,
+            last_event,
+            seal: seal.clone(),
+            traffic: Arc::clone(&traffic),
+            seeds: SeedWatch { process: actor, clock, seeds: Arc::new(Mutex::new(unmet)) },
+            took_over: taking_over,
+            changes: Changes::new(random()?),
+            dropped_data: DroppedData::new(Arc::clone(&store.engine)),
+            judged_clock: Arc::clone(&store.judged_clock),
+            repair: (0, tuning.repair_rate),
+            transfer: TransferLimit::new(tuning.transfer_rate),
+            admission_logged: None,
+            verifier: Verifier::new(Arc::clone(&store.engine), Arc::clone(&store.damages)),
+            load: LoadMeter::new(Arc::clone(&room), config.memory, Arc::clone(&answers)),
+            save_failure_told: None,
+        };
+
+        let shared = Shared {
+            me,
+            clock,
+            engine: Arc::clone(&store.engine),
+            disks: Arc::clone(&store.disks),
+            mailboxes: Arc::clone(&mailboxes),
+            reports: to_control.reports,
+            seal: seal.clone(),
+            protocols: tuning.peer_protocols.clone(),
+        };
+        let wrong_port = WrongPort { node: config.name.clone(), clients: process.client.clone() };
+        let services = Services {
+            name: config.name.clone(),
+            wrong_port: wrong_port.clone(),
+            process: actor,
+            control: to_control.operators,
+            peer_messages: to_control.peers,
+            snapshot: snapshots.clone(),
+            clock,
+            warnings,
+            last_event: events_told,
+            seal,
+            protocols: tuning.peer_protocols.clone(),
+            traffic: Arc::clone(&traffic),
+            stopped: stopped.clone(),
+            all_drained: Arc::new(Barrier::new(config.shards)),
+        };
+        let limits = limits(config, tuning, &store.memory);
+        let threads = start_threads(config, &process, limits, &unpublished, shared, services)?;
+
+        let mut tasks = vec![tokio::spawn(control_loop.run(control, first_effects))];
+        tasks.push(tokio::spawn(duplicate::record(snapshots.clone(), saves.clone(), duplicate_of)));
+        for name in names.iter().cloned() {
+            tasks.push(tokio::spawn(seed_names::resolve(
+                name,
+                requests.clone(),
+                snapshots.clone(),
+            )));
+        }
+        if is_new && !config.seeds.is_empty() {
+            let report =
+                seed_names::report_bootstrap(names, process.peer.clone(), snapshots.clone());
+            tasks.push(tokio::spawn(report));
+        }
+        if config.engine != EngineKind::Memory {
+            let directory = data_dir.path().join(config.engine.to_string());
+            let (room, mailboxes) = (Arc::clone(&room), Arc::clone(&mailboxes));
+            tasks.push(tokio::spawn(disk_space::watch(
+                room,
+                directory,
+                mailboxes,
+                to_control.local,
+            )));
+        }
+        let descriptors = Bounds::of(descriptors::limit());
+        let refusals = ["client", "peer"].map(|port| Arc::new(Refusals::new(port)));
+        let sources = Sources {
+            node: [
+                ("name", config.name.clone()),
+                ("id", me.to_string()),
+                ("engine", config.engine.to_string()),
+                ("version", env!("CARGO_PKG_VERSION").to_owned()),
+            ],
+            engine: Arc::clone(&store.engine),
+            store_failure: Arc::clone(&store.failure),
+            damages: Arc::clone(&store.damages),
+            room: Arc::clone(&room),
+            memory: store.memory,
+            snapshot: snapshots.clone(),
+            clock,
+            traffic,
+            refusals: refusals.clone(),
+            shards: answers,
+        };
+        let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
+        let ready = Ready { name: config.name.clone(), id: me, client, peer, http };
+        let listener = http::Bounded::new(ports.http.listener, descriptors.http);
+        tasks.push(tokio::spawn(serve_http(listener, sources, stopped, wrong_port)));
+        let accepting = take_in(ports.client, ports.peer, &threads, &descriptors, refusals, stalls);
+        Ok(Self {
+            ready,
+            data_dir,
+            saves,
+            store,
+            room,
+            mailboxes,
+            threads,
+            snapshots,
+            took_over,
+            stopping,
+            accepting,
+            tasks,
+        })
+    }
+
+    /// Warns, once the cluster is known, if it does not have these settings as configured.
+    pub(crate) fn check_bootstrap_settings(
+        &mut self,
+        config: &Config,
+        explicit: &[BootstrapSetting],
+    ) {
+        let snapshots = self.snapshots.clone();
+        let check = bootstrap_settings::warn_if_ignored(
+            snapshots,
+            config.founding.clone(),
+            explicit.to_vec(),
+        );
+        self.tasks.push(tokio::spawn(check));
+    }
+
+    /// Waits until something ends the run. `ready` is called once, when the node serves.
+    pub(crate) async fn serve(
+        &mut self,
+        ready: &mut dyn FnMut(&Ready),
+        stop: impl Future<Output = ()>,
+        pauses: &Mutex<Pauses>,
+    ) -> Ended {
+        let ends = async {
+            tokio::select! {
+                () = stop => Ended::Stopped,
+                // The senders live as long as the control loop, which outlives this.
+                _ = self.took_over.wait_for(|took_over| *took_over) => Ended::TookOver,
+                () = self.store.failure.passed(&self.room, pauses) => Ended::StoreFailed,
+                () = self.store.damages.to_set_aside(&self.data_dir) => Ended::Damaged,
+                never = note_failure(&self.store.failure, &self.saves) => match never {},
+            }
+        };
+        tokio::pin!(ends);
+        tokio::select! {
+            ended = &mut ends => return ended,
+            _ = self.snapshots.wait_for(|snapshot| snapshot.serving) => {}
+        }
+        ready(&self.ready);
+        ends.await
+    }
+
+    /// Finishes what is under way, and closes the store.
+    pub(crate) async fn stop(self, ended: Ended) -> Result<(), ServerError> {
+        tracing::info!("stopping: finishing what is under way");
+        let _ = self.stopping.send(true);
+        self.accepting.iter().for_each(JoinHandle::abort);
+        for mailbox in self.mailboxes.iter() {
+            mailbox.post([Mail::Drain]);
+        }
+        let threads: Vec<_> = self.threads.into_iter().map(|thread| thread.thread).collect();
+        let join = move || threads.into_iter().all(|thread| thread.join().is_ok());
+        if !tokio::task::spawn_blocking(join).await.unwrap_or(false) {
+            tracing::error!("a shard thread panicked");
+        }
+        self.tasks.iter().for_each(JoinHandle::abort);
+        // What they hold, ports above all, is free when they are gone.
+        for task in self.tasks.into_iter().chain(self.accepting) {
+            let _ = task.await;
+        }
+        let Store { engine, disks, failure, .. } = self.store;
+        drop(disks);
+        let closed =
+            tokio::task::spawn_blocking(move || engine.close()).await.map_err(|error| {
+                ServerError::System { what: "to close the store", why: error.to_string() }
+            })?;
+        // A damaged table is known already, and closing may say so once more.
+        let has_failed = failure.has_failed() || ended != Ended::Damaged && closed.is_err();
+        let noted = match has_failed {
+            true => self.data_dir.change_identity(data_loss::store_has_failed),
+            false => Ok(()),
+        };
+        if matches!(ended, Ended::StoreFailed | Ended::Damaged) {
+            return Ok(noted?); // Closing says once more that it has failed.
+        }
+        closed?;
+        noted?;
+        self.data_dir.change_identity(|identity| identity.stopped_cleanly = true)?;
+        tracing::info!("stopped");
+        Ok(())
+    }
+}
+
+/// Has the next process know that the store has failed, however this one ends.
+async fn note_failure(failure: &StoreFailure, saves: &Run) -> Infallible {
+    failure.failed().await;
+    loop {
+        let saves = saves.clone();
+        let note = move || saves.change_identity(data_loss::store_has_failed);
+        match tokio::task::spawn_blocking(note).await {
+            Ok(Ok(())) => break,
+            Ok(Err(error)) => tracing::debug!("the failure cannot be noted yet: {error}"),
+            Err(error) => tracing::error!("the failure could not be noted: {error}"),
+        }
+        tokio::time::sleep(NOTED_AGAIN).await;
+    }
+    std::future::pending().await
+}
+
+/// What bounds each shard.
+fn limits(config: &Config, tuning: &Tuning, memory: &Shares) -> Limits {
+    let part = |rate: u64| (rate / config.shards.max(1) as u64).max(1);
+    let (repair_rate, transfer_rate) =
+        (tuning.repair_rate.map(part), tuning.transfer_rate.map(part));
+    Limits { hints: hints(config), repair_rate, transfer_rate, ..memory.limits(config.shards) }
+}
+
+/// Starts the threads of all shards. What these hold ends with them.
+fn start_threads(
+    config: &Config,
+    process: &Process,
+    limits: Limits,
+    first_view: &Arc<View>,
+    shared: Shared,
+    services: Services,
+) -> Result<Vec<ShardThread>, ServerError> {
+    let start = |index: ShardIndex| {
+        let shard_config = process.shard_config(index, config.shards, limits)?;
+        let shard = Shard::new(shard_config, Arc::clone(first_view));
+        ShardThread::start(index, shard, shared.clone(), services.clone())
+    };
+    (0..).map(ShardIndex).take(config.shards).map(start).collect()
+}
+
+/// Takes in connections, and hands them to the shard threads.
+fn take_in(
+    client: Port,
+    peer: Port,
+    threads: &[ShardThread],
+    descriptors: &Bounds,
+    [of_clients, of_peers]: [Arc<Refusals>; 2],
+    stalls: Arc<StallWatch>,
+) -> [JoinHandle<()>; 2] {
+    let queues = threads.iter().map(|thread| (thread.clients.clone(), thread.peers.clone()));
+    let (client_queues, peer_queues) = queues.unzip();
+    let limits = accept::Limits { connections: MAX_CLIENTS, descriptors: descriptors.clients };
+    let clients = accept(
+        client.listener,
+        plain::SESSION,
+        client_queues,
+        limits,
+        of_clients,
+        Arc::clone(&stalls),
+    );
+    // Each has two lanes for each of its shards, and one for control; one more while it reconnects.
+    let connections = MAX_PEERS * (2 * threads.len() + 2);
+    let limits = accept::Limits { connections, descriptors: descriptors.peers };
+    let peers = accept(peer.listener, plain::LANE, peer_queues, limits, of_peers, stalls);
+    [tokio::spawn(clients), tokio::spawn(peers)]
+}
+
+/// Answers probes and scrapes, until it is aborted.
+async fn serve_http(
+    listener: http::Bounded,
+    sources: Sources,
+    stopped: watch::Receiver<bool>,
+    wrong_port: WrongPort,
+) {
+    let (snapshots, room) = (sources.snapshot.clone(), Arc::clone(&sources.room));
+    let router = http::router(snapshots, stopped, room, Arc::new(Metrics::new(sources)));
+    let _ = axum::serve(listener, wrong_port.explain(router, "HTTP")).await;
+}
+
+/// The share of one shard in what is kept for absent nodes.
+fn hints(config: &Config) -> HintsConfig {
+    let (parts, hints) = (config.shards.max(1) as u64, default_hints());
+    HintsConfig {
+        bytes: config.hint_bytes / parts,
+        max_age: config.hint_age,
+        bytes_per_second: hints.bytes_per_second / parts,
+        ..hints
+    }
+}

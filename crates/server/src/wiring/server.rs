@@ -1,0 +1,183 @@
+//! A node's life: it is started, serves, and is started anew when it has taken another's place or
+//! its store can be opened again, until it is told to stop.
+
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+
+use kvorum_gossip::MAX_ADDRESS_BYTES;
+use kvorum_node::{NodeId, StoreError};
+
+use crate::config::{Config, Tuning};
+use crate::peer::cluster_key::ClusterKeyError;
+use crate::storage::corruption::Damages;
+use crate::storage::data_dir::{DataDir, DataDirError};
+use crate::storage::store_failure::Pauses;
+use crate::wiring::bootstrap_settings::BootstrapSetting;
+use crate::wiring::checkup;
+use crate::wiring::ports::Ports;
+use crate::wiring::running::{Ended, Running};
+use crate::wiring::shard_thread::runtime;
+
+/// Why a node cannot start, or stopped.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ServerError {
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The cluster key cannot be used.
+    #[error(transparent)]
+    ClusterKey(#[from] ClusterKeyError),
+    /// Other nodes cannot be told so long an address.
+    #[error(
+        "the address for other nodes, {address}, is longer than {MAX_ADDRESS_BYTES} bytes: set a \
+         shorter --peer-advertise"
+    )]
+    AddressTooLong {
+        /// The address.
+        address: String,
+    },
+    /// A port cannot be opened.
+    /// The cause follows as its source.
+    #[error(
+        "cannot listen on {address}; stop another process that does, or choose another --{flag}"
+    )]
+    Listen {
+        /// The address.
+        address: SocketAddr,
+        /// The flag that sets it.
+        flag: &'static str,
+        /// What the system said.
+        source: std::io::Error,
+    },
+    /// The store cannot be opened, or could not be closed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The operating system refuses a thread, a runtime or randomness.
+    #[error("the operating system refuses {what}: {why}")]
+    System {
+        /// What the system was asked for.
+        what: &'static str,
+        /// What it said.
+        why: String,
+    },
+}
+
+/// A node that serves, and where.
+#[derive(Clone, Debug)]
+pub struct Ready {
+    /// The node's name.
+    pub name: String,
+    /// The node.
+    pub id: NodeId,
+    /// Where clients reach it.
+    pub client: SocketAddr,
+    /// Where peers reach it.
+    pub peer: SocketAddr,
+    /// Where it answers `/livez`, `/readyz` and `/metrics`.
+    pub http: SocketAddr,
+}
+
+/// Runs a node until `stop` completes. `ready` is called once, when it serves.
+///
+/// # Errors
+/// When it cannot start, or its store could not be closed.
+pub fn run(
+    config: Config,
+    ready: impl FnOnce(&Ready),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServerError> {
+    run_tuned(config, &Tuning::default(), ready, stop)
+}
+
+/// The same, with settings that most programs leave as they are.
+///
+/// # Errors
+/// When it cannot start, or its store could not be closed.
+pub fn run_tuned(
+    config: Config,
+    tuning: &Tuning,
+    ready: impl FnOnce(&Ready),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServerError> {
+    run_checked(config, tuning, &[], ready, stop)
+}
+
+/// The same, and logs a warning for each of the `explicit` settings whose value in
+/// [`Config::founding`] differs from the cluster's.
+///
+/// # Errors
+/// When it cannot start, or its store could not be closed.
+pub fn run_checked(
+    config: Config,
+    tuning: &Tuning,
+    explicit: &[BootstrapSetting],
+    ready: impl FnOnce(&Ready),
+    stop: impl Future<Output = ()>,
+) -> Result<(), ServerError> {
+    let runtime = runtime("kvorum-control")?;
+    runtime.block_on(async {
+        let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
+        // It ends with the runtime.
+        tokio::spawn(checkup::check(config.clone()));
+        tokio::pin!(stop);
+        let (mut config, mut stop) = (config, Stop { asked: stop, is_asked: false });
+        let mut ready = Some(ready);
+        let pauses = Mutex::new(Pauses::default());
+        let damages = Arc::new(Damages::default());
+        let mut is_reopening = false;
+        loop {
+            let mut told = |it: &Ready| ready.take().into_iter().for_each(|ready| ready(it));
+            let run = async {
+                let ports = Ports::open(&mut config).await?;
+                let (data_dir, damages) = (Arc::clone(&data_dir), Arc::clone(&damages));
+                let mut running = Running::start((&config, tuning), ports, data_dir, damages)?;
+                running.check_bootstrap_settings(&config, explicit);
+                let ended = running.serve(&mut told, &mut stop, &pauses).await;
+                running.stop(ended).await.map(|()| ended)
+            };
+            match run.await {
+                Ok(Ended::Stopped) => return Ok(()),
+                Ok(Ended::TookOver) => tracing::info!("starting anew"),
+                Ok(Ended::StoreFailed) => {
+                    tracing::info!(
+                        "the store had failed for a reason that has passed: opening it again"
+                    );
+                    is_reopening = true;
+                }
+                Ok(Ended::Damaged) => {
+                    tracing::info!("opening the store again, without what is damaged");
+                    is_reopening = true;
+                }
+                Err(_) if !stop.is_asked && damages.is_why_it_did_not_open(&data_dir) => {}
+                Err(error) if is_reopening && !stop.is_asked => {
+                    let pause = pauses.lock().unwrap_or_else(PoisonError::into_inner).next();
+                    tracing::error!(
+                        "cannot open the store again: {error}; trying once more in {pause:?}"
+                    );
+                    if tokio::time::timeout(pause, &mut stop).await.is_ok() {
+                        return Err(error);
+                    }
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    })
+}
+
+/// The wish that the node stops. It can be waited for again after it has come.
+struct Stop<'a, F> {
+    asked: Pin<&'a mut F>,
+    is_asked: bool,
+}
+
+impl<F: Future<Output = ()>> Future for Stop<'_, F> {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        self.is_asked = self.is_asked || self.asked.as_mut().poll(cx).is_ready();
+        if self.is_asked { Poll::Ready(()) } else { Poll::Pending }
+    }
+}
