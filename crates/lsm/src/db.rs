@@ -19,12 +19,10 @@ use crate::metrics::Metrics;
 use crate::options::{Durability, Options};
 use crate::table::Reach;
 
-mod aside;
 mod background;
 mod checkpoint;
 mod commit;
 mod compact;
-mod cursors;
 mod drop_range;
 mod engine;
 mod health;
@@ -33,13 +31,10 @@ mod install;
 mod open;
 mod pressure;
 mod read;
-mod recovery;
 mod repair;
-mod salvage;
 mod tables;
 mod ticket;
 mod verify;
-mod views;
 
 pub use self::commit::GroupTimes;
 pub use self::ingest::IngestWriter;

@@ -13,7 +13,6 @@
 //! | `memtable` | the newest writes, in memory |
 //! | `table`, `cache` | sorted tables, and their blocks in memory |
 //! | `iter` | from many sorted sources to what a user sees |
-//! | `snapshot` | the moments that somebody still looks at |
 //! | `options`, `metrics`, `names`, `key`, `cursor`, `error` | settings, figures, what all speak |
 //! | [`disk`] | the file system, real or simulated |
 //!
@@ -32,7 +31,7 @@
 //!
 //! # The path of a read
 //!
-//! [`Db::get`] takes the current view, one `Arc` of memtables and version (`db/views`), and then
+//! [`Db::get`] takes the current view, one `Arc` of memtables and version (`db/read/views`), and then
 //! the last visible sequence number. It looks into the memtable, the sealed ones, the tables of
 //! level 0 from the newest on, and then into the one table of each level that can have the key; the
 //! first version found is the newest one. In a table the filter comes first, then the index, then
@@ -56,7 +55,6 @@ mod memtable;
 mod metrics;
 mod names;
 mod options;
-mod snapshot;
 mod table;
 mod version;
 mod write;

@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use super::cursors;
 use super::engine::{Engine, lock};
-use super::views::Sealed;
+use super::read::cursors;
+use super::read::views::Sealed;
 use crate::compaction::outputs::{Cuts, Outputs};
 use crate::compaction::pick::{Action, Pick, pick};
 use crate::compaction::{Rules, survivors};

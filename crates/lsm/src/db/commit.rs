@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::engine::{Engine, lock};
-use super::views::{Sealed, View};
+use super::read::views::{Sealed, View};
 use crate::error::Result;
 use crate::jobs::Runner;
 use crate::key::Sequence;

@@ -4,8 +4,8 @@
 use core::fmt;
 use std::sync::Arc;
 
-use super::cursors;
 use super::engine::{Engine, lock};
+use super::read::cursors;
 use crate::compaction::outputs::{Cuts, Outputs, file_meta};
 use crate::compaction::pick::rewrite;
 use crate::error::{Error, Result};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::engine::{Engine, lock};
-use super::views::{Sealed, View};
+use super::read::views::{Sealed, View};
 use crate::error::{Error, Result};
 use crate::names;
 use crate::version::manifest::Manifest;

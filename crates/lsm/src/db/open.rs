@@ -1,7 +1,9 @@
 //! How a database is opened: the manifest says which tables there are, the logs what else was
-//! written (see [`recovery`](super::recovery)). Nothing old is ever written to, so a crash on the
+//! written (see [`recovery`]). Nothing old is ever written to, so a crash on the
 //! way changes nothing; and what is left over from before is deleted only when a new manifest does
 //! without it in a durable way.
+
+mod recovery;
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -9,12 +11,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::aside;
+use self::recovery::{Recovered, Recovery};
 use super::commit::Log;
 use super::engine::{Engine, OnGroup};
 use super::health::{Health, OnFailure};
-use super::recovery::{Recovered, Recovery};
-use super::views::{Sealed, View, Views};
+use super::read::snapshots::Snapshots;
+use super::read::views::{Sealed, View, Views};
+use super::repair::aside;
 use crate::batch::BatchView;
 use crate::cache::{BlockCache, LruCache, QuickCache};
 use crate::compaction::filter::CompactionFilter;
@@ -26,7 +29,6 @@ use crate::log::{self, Segment, Writer};
 use crate::memtable::Memtable;
 use crate::names::{self, FileName};
 use crate::options::{Options, TokenBucket};
-use crate::snapshot::Snapshots;
 use crate::version::manifest::{self, Manifest};
 use crate::version::{Edit, File, Home, Version};
 

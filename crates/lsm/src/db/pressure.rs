@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::engine::Engine;
-use super::views::View;
+use super::read::views::View;
 use crate::compaction::pick::debt;
 use crate::options::{Pace, Pressure};
 

@@ -1,13 +1,16 @@
 //! How a key is found, and a range: in the memtables, then level by level downward, until the first
 //! version that the reader may see.
 
+pub(super) mod cursors;
+pub(super) mod snapshots;
+pub(super) mod views;
+
 use core::fmt;
 use core::ops::Deref;
 use std::sync::Arc;
 
-use super::cursors;
+use self::views::View;
 use super::engine::Engine;
-use super::views::View;
 use crate::error::Result;
 use crate::iter::{EdgeKind, Edges, MergeCursor, Range};
 use crate::key::{Kind, Sequence};

@@ -2,11 +2,14 @@
 //! are read as far as they can be, and what they have is written to new tables under a new
 //! manifest; then the old files are moved aside. Until that, nothing is changed.
 
+pub(super) mod aside;
+mod salvage;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use self::salvage::{Union, UntilDamage, behind_damage};
 use super::open::{lock_dir, our_files};
-use super::salvage::{Union, UntilDamage, behind_damage};
 use super::tables::table_options;
 use crate::cache::LruCache;
 use crate::compaction::outputs::{Cuts, Outputs};

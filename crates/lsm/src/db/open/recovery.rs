@@ -12,10 +12,10 @@
 
 use std::sync::Arc;
 
-use super::views::Sealed;
 use crate::batch::BatchView;
 use crate::compaction::outputs::file_meta;
 use crate::cursor::Cursor;
+use crate::db::read::views::Sealed;
 use crate::error::{Error, Result};
 use crate::key::Sequence;
 use crate::log::{self, Beginning, End, Traces};
@@ -260,7 +260,7 @@ impl<'a> Recovery<'a> {
         let number = *self.next_file;
         *self.next_file += 1;
         let path = names::table(&self.home.dir, number);
-        let options = super::tables::table_options(self.options, self.version, 0);
+        let options = crate::db::tables::table_options(self.options, self.version, 0);
         let mut table = TableBuilder::new(&*self.home.disk, &path, number, options)?;
         let mut cursor = memtable.sorted();
         cursor.first()?;

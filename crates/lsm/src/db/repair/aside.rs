@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::salvage::{Union, UntilDamage, behind_damage};
-use super::tables::table_options;
 use crate::compaction::outputs::{Cuts, Outputs};
 use crate::cursor::Cursor;
+use crate::db::tables::table_options;
 use crate::error::{Error, Result};
 use crate::key;
 use crate::names::{self, FileName};
@@ -20,7 +20,7 @@ use crate::table::{Table, TableBuilder};
 use crate::version::{File, FileMeta, Home, Version};
 
 /// The numbers of tables, by their files.
-pub(super) fn numbers(tables: &[PathBuf]) -> BTreeSet<u64> {
+pub(in crate::db) fn numbers(tables: &[PathBuf]) -> BTreeSet<u64> {
     let number = |path: &PathBuf| match FileName::parse(path.file_name()?.to_str()?)? {
         FileName::Table(number) => Some(number),
         _ => None,
@@ -30,7 +30,7 @@ pub(super) fn numbers(tables: &[PathBuf]) -> BTreeSet<u64> {
 
 /// The version without the tables of these numbers that are damaged or gone, but with what can be
 /// read of them. One that turns out to be sound stays.
-pub(super) fn set_aside(
+pub(in crate::db) fn set_aside(
     home: &Arc<Home>,
     options: &Options,
     mut version: Version,
