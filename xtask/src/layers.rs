@@ -25,10 +25,13 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-wire", &[]),
     // One node without I/O: storage is an effect.
     ("kvorum-node", CONCEPTS),
+    // Storage engines behind one trait.
+    ("kvorum-engine", &["kvorum-node", "kvorum-lsm"]),
     (
         "kvorum-sim",
         &[
             "kvorum-node",
+            "kvorum-engine",
             "kvorum-lsm",
             "kvorum-ring",
             "kvorum-vclock",
@@ -43,7 +46,7 @@ const TABLE: &[(&str, &[&str])] = &[
         "kvorum-server",
         &[
             "kvorum-node",
-            "kvorum-lsm",
+            "kvorum-engine",
             "kvorum-textfile",
             "kvorum-wire",
             "kvorum-ring",

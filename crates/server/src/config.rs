@@ -98,7 +98,7 @@ pub fn default_shards() -> usize {
 /// container may use.
 #[must_use]
 pub fn default_memory() -> u64 {
-    (crate::memory::limit::available() / 4).max(MIN_MEMORY)
+    (crate::host::memory_limit::available() / 4).max(MIN_MEMORY)
 }
 
 /// Whether a text can name a node, a data centre or a rack: they stand in lines and lists between

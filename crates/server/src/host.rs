@@ -2,3 +2,4 @@
 
 pub(crate) mod clock;
 pub mod descriptors;
+pub mod memory_limit;

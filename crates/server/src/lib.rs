@@ -12,14 +12,20 @@ mod storage;
 
 mod codec;
 pub mod config;
-pub mod engine;
 mod host;
-pub mod memory;
 mod net;
 
 pub use config::{Config, Tuning};
 pub use host::descriptors;
+pub use kvorum_engine as engine;
 pub use peer::cluster_key;
 pub use storage::data_dir;
 pub use wiring::bootstrap_settings::BootstrapSetting;
 pub use wiring::server::{Ready, ServerError, run, run_checked, run_tuned};
+
+/// A node's memory: the limit of the machine or container, and how the budget is divided.
+pub mod memory {
+    pub use kvorum_engine::{MIN_MEMORY, Shares};
+
+    pub use crate::host::memory_limit as limit;
+}

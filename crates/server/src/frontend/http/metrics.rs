@@ -94,21 +94,21 @@ impl Sources {
                 self.damages.count(),
             ),
             Figure::gauge("kvorum_store", "Size of the stored data", self.engine.size_bytes())
-                .of(FigureUnit::Bytes),
+                .with_unit(FigureUnit::Bytes),
             Figure::gauge("kvorum_memory_budget", "How --memory is divided", 0)
-                .of(FigureUnit::Bytes)
-                .by("use", budget),
+                .with_unit(FigureUnit::Bytes)
+                .with_label("use", budget),
             Figure::gauge(
                 "kvorum_memory_available",
                 "What this process may use: the machine's memory, or the limit of its container",
                 limit::available(),
             )
-            .of(FigureUnit::Bytes),
+            .with_unit(FigureUnit::Bytes),
         ];
         if let Some(bytes) = resident_bytes() {
             figures.push(
                 Figure::gauge("kvorum_memory_resident", "Memory of this process", bytes)
-                    .of(FigureUnit::Bytes),
+                    .with_unit(FigureUnit::Bytes),
             );
         }
         let told = self.snapshot.borrow().figures;
@@ -160,7 +160,7 @@ impl Sources {
                 "Size of the writes kept for nodes that are away",
                 hint_bytes,
             )
-            .of(FigureUnit::Bytes),
+            .with_unit(FigureUnit::Bytes),
             Figure::gauge(
                 "kvorum_hints_owed",
                 "Writes kept in the place of a replica, which are never dropped",
@@ -184,7 +184,7 @@ impl Sources {
                     "How far the clock is ahead of its peers' median, in milliseconds",
                     0,
                 )
-                .measured(offset_ms as f64),
+                .with_value(offset_ms as f64),
             );
         }
         figures.extend(self.engine.figures());
@@ -228,13 +228,13 @@ impl Sources {
                 "What was read, exchanged and fetched to repair this node's replicas",
                 repair.bytes,
             )
-            .of(FigureUnit::Bytes),
+            .with_unit(FigureUnit::Bytes),
             Figure::gauge(
                 "kvorum_trees",
                 "The memory that the trees take by which replicas are compared",
                 repair.tree_bytes,
             )
-            .of(FigureUnit::Bytes),
+            .with_unit(FigureUnit::Bytes),
         ];
         if agreeing > 0 && in_step.len() <= MOST_SERIES {
             let seconds = in_step.iter().filter_map(|(partition, since)| {
@@ -247,7 +247,7 @@ impl Sources {
                      replica holds; absent while it does",
                     0,
                 )
-                .by("partition", seconds),
+                .with_label("partition", seconds),
             );
         }
         figures
@@ -265,25 +265,25 @@ impl Sources {
         let ways = |sent, received| [("sent".to_owned(), sent), ("received".to_owned(), received)];
         vec![
             Figure::gauge("kvorum_members", "Members as this node sees them, itself included", 0)
-                .by("state", members),
+                .with_label("state", members),
             Figure::counter(
                 "kvorum_member_events",
                 "What has become of members, as this node saw it",
                 0,
             )
-            .by("kind", events),
+            .with_label("kind", events),
             Figure::gauge(
                 "kvorum_isolated",
                 "Whether this node hears nobody, and takes all others for unreachable",
                 figures.isolated.into(),
             ),
             Figure::counter("kvorum_gossip_messages", "Messages of gossip", 0)
-                .by("way", ways(sent.messages(), received.messages())),
+                .with_label("way", ways(sent.messages(), received.messages())),
             Figure::counter("kvorum_gossip", "Size of the messages of gossip with their seals", 0)
-                .of(FigureUnit::Bytes)
-                .by("way", ways(sent.bytes(), received.bytes())),
+                .with_unit(FigureUnit::Bytes)
+                .with_label("way", ways(sent.bytes(), received.bytes())),
             Figure::counter("kvorum_peer_refusals", "What was not listened to on the peer port", 0)
-                .by("reason", refused),
+                .with_label("reason", refused),
         ]
     }
 }
@@ -299,13 +299,13 @@ impl Sources {
                 self.room.is_low().into(),
             ),
             Figure::gauge("kvorum_disk_free", "Room on the store's disk", free)
-                .of(FigureUnit::Bytes),
+                .with_unit(FigureUnit::Bytes),
             Figure::gauge(
                 "kvorum_disk_reserved",
                 "Room that must be left for this node to take writes",
                 reserved,
             )
-            .of(FigureUnit::Bytes),
+            .with_unit(FigureUnit::Bytes),
         ]
     }
 
@@ -319,7 +319,7 @@ impl Sources {
                 "Connections for which there was no room",
                 0,
             )
-            .by("port", refused),
+            .with_label("port", refused),
             Figure::gauge(
                 "kvorum_files_limit",
                 "How many files and connections may be open",

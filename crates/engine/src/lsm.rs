@@ -35,7 +35,7 @@ use self::hot::HotRecords;
 use super::{
     Batch, Checked, Completions, Damage, Durability, Engine, Figure, Opening, Submitted, TryGet,
 };
-use crate::memory::Shares;
+use crate::Shares;
 
 /// What the system may have that the disk has not, with durability `interval`.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
@@ -155,7 +155,9 @@ impl LsmEngine {
         })?;
         let recovered = db.metrics();
         if recovered.torn_bytes > 0 {
+            // The target is the released one, so that existing log filters still match.
             tracing::info!(
+                target: "kvorum_server::engine::lsm",
                 bytes = recovered.torn_bytes,
                 "the end of the log was incomplete and is dropped: writes under way when the node \
                  stopped"

@@ -12,7 +12,7 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::{Batch, Completions, Durability, Engine, EngineKind, Expiry, Opening, Submitted};
-use crate::memory::{MIN_MEMORY, Shares};
+use crate::{MIN_MEMORY, Shares};
 
 /// Remembers what was reported, and lets a test wait for it.
 #[derive(Default)]

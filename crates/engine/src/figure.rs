@@ -44,8 +44,9 @@ pub enum Unit {
 }
 
 impl Figure {
-    /// A number that grows.
-    pub(crate) fn counter(name: &'static str, help: &'static str, number: u64) -> Self {
+    /// A counter without unit or labels.
+    #[must_use]
+    pub fn counter(name: &'static str, help: &'static str, number: u64) -> Self {
         Self {
             name,
             help,
@@ -55,29 +56,33 @@ impl Figure {
         }
     }
 
-    /// A number that goes up and down.
-    pub(crate) fn gauge(name: &'static str, help: &'static str, number: u64) -> Self {
+    /// A gauge without unit or labels.
+    #[must_use]
+    pub fn gauge(name: &'static str, help: &'static str, number: u64) -> Self {
         Self { kind: FigureKind::Gauge, ..Self::counter(name, help, number) }
     }
 
-    /// Says what the number counts.
-    pub(crate) fn of(self, unit: Unit) -> Self {
+    /// Sets the unit.
+    #[must_use]
+    pub fn with_unit(self, unit: Unit) -> Self {
         Self { unit: Some(unit), ..self }
     }
 
-    /// Takes a measured value instead of a count.
-    pub(crate) fn measured(self, number: f64) -> Self {
+    /// Replaces the numbers with one floating-point value.
+    #[must_use]
+    pub fn with_value(self, number: f64) -> Self {
         Self { numbers: vec![(None, Number::Real(number))], ..self }
     }
 
-    /// Takes a number for each part instead of one for all.
-    pub(crate) fn by(
+    /// Replaces the numbers with one series for each value of `label`.
+    #[must_use]
+    pub fn with_label(
         self,
-        part: &'static str,
+        label: &'static str,
         numbers: impl IntoIterator<Item = (String, u64)>,
     ) -> Self {
         let numbers =
-            numbers.into_iter().map(|(name, number)| (Some((part, name)), Number::Whole(number)));
+            numbers.into_iter().map(|(name, number)| (Some((label, name)), Number::Whole(number)));
         Self { numbers: numbers.collect(), ..self }
     }
 }

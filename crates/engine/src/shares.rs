@@ -2,8 +2,6 @@
 //! a part of it is given to nobody: what the process needs besides its stores of data, and what an
 //! allocator loses between blocks of many sizes.
 
-pub mod limit;
-
 use kvorum_node::Limits;
 
 /// The least budget. Below it so little would be left for data that a node would do nothing but
@@ -34,7 +32,7 @@ const TREE_PART: usize = 8;
 /// hot records, and the others to the cache of blocks.
 ///
 /// ```
-/// let shares = kvorum_server::memory::Shares::of(1 << 30);
+/// let shares = kvorum_engine::Shares::of(1 << 30);
 /// assert_eq!(shares.total(), 1 << 30);
 /// assert_eq!(shares.memtable_bytes(), 64 << 20);
 /// ```
@@ -69,9 +67,10 @@ impl Shares {
         self.process + self.memtables + self.blocks + self.records
     }
 
-    /// What each of so many shards may take on at once: no more than fits into what is reserved for
-    /// the process.
-    pub(crate) fn limits(&self, shards: usize) -> Limits {
+    /// Admission limits for each of `shards` shards, such that together they fit into
+    /// [`Self::process`].
+    #[must_use]
+    pub fn limits(&self, shards: usize) -> Limits {
         let most = Limits::default();
         let part = usize::try_from(self.process).unwrap_or(usize::MAX) / shards.max(1);
         Limits {

@@ -1,11 +1,9 @@
-//! Storage engines behind one trait, and what they report to.
-//!
-//! An engine is shared by all shards. A read is answered from durable state only; a batch that was
-//! submitted is reported durable, per shard and in order, once reads see it.
+#![doc = include_str!("../README.md")]
 
 mod figure;
 mod lsm;
 mod memory;
+mod shares;
 #[cfg(feature = "sled")]
 mod sled;
 
@@ -20,10 +18,9 @@ use kvorum_node::{
 pub use figure::{Figure, FigureKind, Number, Unit};
 pub use lsm::LsmEngine;
 pub use memory::MemoryEngine;
+pub use shares::{MIN_MEMORY, Shares};
 #[cfg(feature = "sled")]
 pub use sled::SledEngine;
-
-use crate::memory::Shares;
 
 /// What a shard appends in one turn, in the order of the sequences, the last of which is `seq`.
 #[derive(Debug)]

@@ -9,8 +9,8 @@ use kvorum_ring::PartitionId;
 use kvorum_vclock::{Dot, Timestamp};
 
 use super::*;
-use crate::engine::Expiry;
-use crate::memory::MIN_MEMORY;
+use crate::Expiry;
+use crate::MIN_MEMORY;
 
 /// What was reported.
 #[derive(Default)]
@@ -266,10 +266,7 @@ fn an_expired_value_is_taken_by_compaction_and_its_version_stays() {
         .into_iter()
         .find(|figure| figure.name == "kvorum_lsm_expired_cells")
         .unwrap();
-    assert_eq!(
-        figure.numbers,
-        [(None, crate::engine::Number::Whole(engine.db.metrics().replaced))]
-    );
+    assert_eq!(figure.numbers, [(None, crate::Number::Whole(engine.db.metrics().replaced))]);
 
     for (n, name) in names.iter().enumerate() {
         let stored = engine.get(&key(name)).unwrap().unwrap();

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kvorum_lsm::{CompactionFilter, Decision};
 use kvorum_node::{RECORD_OVERHEAD, Record};
 
-use crate::engine::Expiry;
+use crate::Expiry;
 
 impl CompactionFilter for Expiry {
     fn decide(&self, _key: &[u8], value: &[u8]) -> Decision {

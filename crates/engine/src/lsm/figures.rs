@@ -3,12 +3,12 @@
 use kvorum_lsm::{LevelMetrics, Metrics};
 
 use super::hot::HotFigures;
-use crate::engine::{Figure, Unit};
+use crate::{Figure, Unit};
 
 pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
     let (counter, gauge) = (Figure::counter, Figure::gauge);
     let by_level = |figure: Figure, number: fn(&LevelMetrics) -> u64| {
-        figure.by(
+        figure.with_label(
             "level",
             lsm.levels.iter().enumerate().map(|(level, of)| (level.to_string(), number(of))),
         )
@@ -16,7 +16,7 @@ pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
     vec![
         by_level(gauge("kvorum_lsm_level_tables", "Tables of each level", 0), |level| level.tables),
         by_level(
-            gauge("kvorum_lsm_level", "Size of the tables of each level", 0).of(Unit::Bytes),
+            gauge("kvorum_lsm_level", "Size of the tables of each level", 0).with_unit(Unit::Bytes),
             |level| level.bytes,
         ),
         by_level(
@@ -25,7 +25,7 @@ pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
         ),
         by_level(
             counter("kvorum_lsm_level_read", "Read from each level by compactions", 0)
-                .of(Unit::Bytes),
+                .with_unit(Unit::Bytes),
             |level| level.read,
         ),
         by_level(
@@ -34,7 +34,7 @@ pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
                 "Written to each level by flushes and compactions",
                 0,
             )
-            .of(Unit::Bytes),
+            .with_unit(Unit::Bytes),
             |level| level.written,
         ),
         counter("kvorum_lsm_batches", "Batches written to the log", lsm.batches),
@@ -44,7 +44,7 @@ pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
             "Size of these operations: what writes are amplified from",
             lsm.user_bytes,
         )
-        .of(Unit::Bytes),
+        .with_unit(Unit::Bytes),
         counter(
             "kvorum_lsm_log_groups",
             "Groups of batches that went to the log in one write",
@@ -56,15 +56,15 @@ pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
             "Dropped from the ends of logs when the store was opened",
             lsm.torn_bytes,
         )
-        .of(Unit::Bytes),
+        .with_unit(Unit::Bytes),
         counter(
             "kvorum_lsm_delays",
             "How often writers were delayed since compaction was behind",
             lsm.delays,
         ),
         counter("kvorum_lsm_delayed", "How long writers were delayed in all", 0)
-            .of(Unit::Seconds)
-            .measured(lsm.delayed.as_secs_f64()),
+            .with_unit(Unit::Seconds)
+            .with_value(lsm.delayed.as_secs_f64()),
         counter(
             "kvorum_lsm_stops",
             "How often a writer waited for a flush or a compaction",
@@ -75,7 +75,7 @@ pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
         counter("kvorum_lsm_moves", "Tables moved to the next level as they are", lsm.moves),
         counter("kvorum_lsm_manifest_edits", "Changes of the set of tables", lsm.edits),
         gauge("kvorum_lsm_compaction_debt", "What compaction has still to rewrite", lsm.debt)
-            .of(Unit::Bytes),
+            .with_unit(Unit::Bytes),
         counter(
             "kvorum_lsm_dropped_versions",
             "Overwritten versions left out by flushes and compactions",
@@ -91,14 +91,15 @@ pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
             "Expired cells that compaction took the value from",
             lsm.replaced,
         ),
-        gauge("kvorum_lsm_memtable", "Memory of the memtables", lsm.memtable_bytes).of(Unit::Bytes),
+        gauge("kvorum_lsm_memtable", "Memory of the memtables", lsm.memtable_bytes)
+            .with_unit(Unit::Bytes),
         gauge(
             "kvorum_lsm_sealed_memtables",
             "Memtables that wait to be written",
             lsm.sealed_memtables,
         ),
         gauge("kvorum_lsm_cache", "Memory of cached blocks, indexes and filters", lsm.cache_bytes)
-            .of(Unit::Bytes),
+            .with_unit(Unit::Bytes),
         counter("kvorum_lsm_block_reads", "Blocks read from the disk", lsm.block_reads),
         counter(
             "kvorum_lsm_filter_hits",
@@ -123,6 +124,6 @@ pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
         ),
         gauge("kvorum_hot_records", "Records in the cache of hot records", hot.records),
         gauge("kvorum_hot_records_memory", "Memory of the cache of hot records", hot.bytes)
-            .of(Unit::Bytes),
+            .with_unit(Unit::Bytes),
     ]
 }
