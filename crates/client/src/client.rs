@@ -11,17 +11,19 @@ use kvorum_wire::v1::response::Result as Answer;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use crate::budget::Budget;
+use crate::admin::calls;
 use crate::config::{SHORTEST_TIMEOUT, check_timeout};
 use crate::convert::millis;
-use crate::failures::{Failures, unreachable};
-use crate::options::Ttl;
-use crate::perform::perform;
-use crate::refresh::{keep_fresh, refresh};
-use crate::route::{Routes, Target};
+use crate::data::options::Ttl;
+use crate::data::{consistency, level};
+use crate::retry::budget::Budget;
+use crate::retry::failures::{Failures, unreachable};
+use crate::retry::perform::perform;
+use crate::routing::refresh::{keep_fresh, refresh};
+use crate::routing::route::{Routes, Target};
 use crate::{
     Config, DeleteOptions, Error, GetOptions, Got, PutOptions, Ring, Route, Scan, ScanOptions,
-    Status, Trace, Why, Written, admin, consistency, level,
+    Status, Trace, Why, Written,
 };
 
 const ANSWERS_FIT: &str = "an answer to something else is an error already";
@@ -254,7 +256,7 @@ impl Client {
     /// As [`Client::get`]. Every endpoint is asked once.
     pub async fn status(&self) -> Result<Status, Error> {
         let core = &self.core;
-        admin::status(&core.routes, core.config.timeout).await.map(Status::from)
+        calls::status(&core.routes, core.config.timeout).await.map(Status::from)
     }
 
     /// Where a key lives or, without a key, the balance of the layout.
@@ -263,7 +265,7 @@ impl Client {
     /// As [`Client::status`].
     pub async fn ring(&self, key: Option<&[u8]>) -> Result<Ring, Error> {
         let core = &self.core;
-        admin::ring(&core.routes, core.config.timeout, key).await.map(Ring::from)
+        calls::ring(&core.routes, core.config.timeout, key).await.map(Ring::from)
     }
 
     /// What each replica of a key holds: its versions, tombstones and expired ones included, and
@@ -274,7 +276,7 @@ impl Client {
     /// that a member does not tell which hints it keeps is said in [`Why::silent`].
     pub async fn why(&self, key: impl Into<Bytes>) -> Result<Why, Error> {
         let core = &self.core;
-        admin::why(&core.routes, core.config.timeout, self.keyspace(), key.into())
+        calls::why(&core.routes, core.config.timeout, self.keyspace(), key.into())
             .await
             .map(Why::from)
     }
@@ -288,7 +290,7 @@ impl Client {
     pub async fn trace(&self, key: impl Into<Bytes>, value: Option<Bytes>) -> Result<Trace, Error> {
         let (core, keyspace) = (&self.core, self.keyspace());
         let request = v1::TraceRequest { keyspace, key: key.into(), value, timeout_ms: 0 };
-        admin::trace(&core.routes, core.config.timeout, request).await
+        calls::trace(&core.routes, core.config.timeout, request).await
     }
 
     pub(crate) async fn page(

@@ -5,7 +5,7 @@ use core::fmt;
 use std::error::Error as StdError;
 use std::sync::Arc;
 
-use crate::session::Failure;
+use crate::transport::session::Failure;
 
 /// What lies beneath a broken or refused connection.
 pub type Cause = Arc<dyn StdError + Send + Sync>;

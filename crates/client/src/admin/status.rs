@@ -1,5 +1,5 @@
 //! Owns what operators are told about a cluster: its members and its layout. How it is asked is in
-//! `admin.rs`.
+//! `admin/calls.rs`.
 
 use core::time::Duration;
 

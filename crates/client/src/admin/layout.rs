@@ -5,9 +5,10 @@ use core::time::Duration;
 use kvorum_wire::v1;
 use kvorum_wire::v1::cluster_client::ClusterClient;
 
-use crate::change::change;
-use crate::channel::Channel;
-use crate::{Client, ClusterMember, ClusterState, Error, RepairOptions, Unanswered, admin};
+use crate::admin::calls;
+use crate::admin::change::change;
+use crate::transport::channel::Channel;
+use crate::{Client, ClusterMember, ClusterState, Error, RepairOptions, Unanswered};
 
 /// The peer protocol from which on nodes can be kept out, and the transfer rate is cluster state.
 const EXTENDED_LAYOUT_PROTOCOL: u32 = 8;
@@ -147,7 +148,7 @@ impl Client {
     /// As [`Client::status`].
     pub async fn layout(&self) -> Result<Layout, Error> {
         let core = self.core();
-        admin::layout(&core.routes, core.config.timeout).await.map(Layout::from)
+        calls::layout(&core.routes, core.config.timeout).await.map(Layout::from)
     }
 
     /// Changes who holds the data. It returns when the nodes have agreed on that; the data then

@@ -1,6 +1,6 @@
 //! Owns what a call that is tried several times tells of its failures in the end.
 
-use crate::session::Failure;
+use crate::transport::session::Failure;
 use crate::{Attempt, Error, Outcome};
 
 /// What has failed so far.

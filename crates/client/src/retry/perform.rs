@@ -18,14 +18,14 @@ use kvorum_wire::v1::response::Result as Answer;
 use kvorum_wire::{MAX_REQUEST_BYTES, v1};
 use tokio::time::{Instant, sleep};
 
-use crate::backoff::Backoff;
 use crate::client::Core;
 use crate::convert::{millis, timeout_ms};
-use crate::failures::{Failures, plain, unreachable};
-use crate::node::Node;
-use crate::opening::{Opened, Opening};
-use crate::route::Target;
-use crate::session::{Failure, Lost, Session};
+use crate::retry::backoff::Backoff;
+use crate::retry::failures::{Failures, plain, unreachable};
+use crate::retry::opening::{Opened, Opening};
+use crate::routing::node::Node;
+use crate::routing::route::Target;
+use crate::transport::session::{Failure, Lost, Session};
 use crate::{Error, Outcome, Retry};
 
 /// How much longer than the request's own timeout an answer is awaited, so that the node's account

@@ -2,7 +2,8 @@
 
 use kvorum_wire::v1;
 
-use crate::{Client, Error, admin};
+use crate::admin::calls;
+use crate::{Client, Error};
 
 /// The health of the cluster, as one node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,7 +49,7 @@ impl Client {
     /// As [`Client::status`].
     pub async fn health(&self) -> Result<Option<Health>, Error> {
         let core = self.core();
-        Ok(admin::health(&core.routes, core.config.timeout).await?.map(Health::from))
+        Ok(calls::health(&core.routes, core.config.timeout).await?.map(Health::from))
     }
 }
 

@@ -8,9 +8,10 @@ use kvorum_wire::v1::maintenance_client::MaintenanceClient;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
-use crate::node::Node;
-use crate::session::CONNECT_TIMEOUT;
-use crate::{Client, Error, Unanswered, admin};
+use crate::admin::calls;
+use crate::routing::node::Node;
+use crate::transport::session::CONNECT_TIMEOUT;
+use crate::{Client, Error, Unanswered};
 
 /// A node tells every second how far it is. One that is silent for so long, or for a whole timeout
 /// if that is longer, is given up.
@@ -83,11 +84,11 @@ async fn ask(
     silence: Duration,
     tell: impl Fn(u64, u64),
 ) -> Result<VerifiedNode, Error> {
-    let channel = admin::channel(node, Instant::now() + CONNECT_TIMEOUT).await?;
+    let channel = calls::channel(node, Instant::now() + CONNECT_TIMEOUT).await?;
     let mut client = MaintenanceClient::new(channel);
-    let silent = || admin::silent(node, silence);
+    let silent = || calls::silent(node, silence);
     let begun = timeout(silence, client.verify(v1::VerifyRequest {})).await;
-    let refused = |status: Status| admin::refused(node.address(), status);
+    let refused = |status: Status| calls::refused(node.address(), status);
     let mut stream = begun.map_err(|_| silent())?.map_err(refused)?.into_inner();
     loop {
         let told = timeout(silence, stream.message()).await.map_err(|_| silent())?;
@@ -95,7 +96,7 @@ async fn ask(
             return Err(refused(Status::unavailable("it ended before all was checked")));
         };
         let v1::VerifyResponse { name, bytes, of_bytes, done, tables, damage, note } = told;
-        admin::expect_name(node, asked, &name)?;
+        calls::expect_name(node, asked, &name)?;
         tell(bytes, of_bytes);
         if done {
             return Ok(VerifiedNode { name, tables, bytes, damage, note });

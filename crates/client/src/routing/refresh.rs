@@ -7,9 +7,10 @@ use std::sync::{Arc, Weak};
 use kvorum_wire::v1::TopologyResponse;
 use tokio::time::sleep;
 
+use crate::Error;
+use crate::admin::calls;
 use crate::client::Core;
-use crate::table::Table;
-use crate::{Error, admin};
+use crate::routing::table::Table;
 
 /// How long a topology is used before it is asked for again.
 const PERIOD: Duration = Duration::from_secs(30);
@@ -22,7 +23,7 @@ const WITNESSES: usize = 2;
 
 /// Asks for the topology once and installs it.
 pub(crate) async fn refresh(core: &Core) -> Result<(), Error> {
-    install(core, admin::topology(&core.routes, core.config.timeout).await?);
+    install(core, calls::topology(&core.routes, core.config.timeout).await?);
     Ok(())
 }
 
@@ -70,7 +71,7 @@ async fn moved(table: Option<Arc<Table>>, heard: u64) -> Option<TopologyResponse
     let first = (getrandom::u32().unwrap_or(0) as usize).checked_rem(up().count())?;
     let witnesses: Vec<_> = up().skip(first).chain(up().take(first)).take(WITNESSES).collect();
     for listed in witnesses {
-        if let Some(topology) = admin::topology_after(&listed.node, table.epoch.max(heard)).await {
+        if let Some(topology) = calls::topology_after(&listed.node, table.epoch.max(heard)).await {
             return Some(topology);
         }
     }

@@ -9,7 +9,7 @@ use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service, StdError};
 use tonic::transport::{self, Endpoint};
 
-use crate::identity::ClusterPin;
+use crate::transport::identity::ClusterPin;
 
 /// A connection to one node.
 #[derive(Debug, Clone)]

@@ -4,8 +4,9 @@
 use kvorum_wire::v1;
 use tokio::time::Instant;
 
-use crate::route::Target;
-use crate::{Client, Error, admin};
+use crate::admin::calls;
+use crate::routing::route::Target;
+use crate::{Client, Error};
 
 /// What the nodes of a cluster have agreed on, as one of them knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +51,7 @@ impl Client {
     /// As [`Client::status`].
     pub async fn cluster_state(&self) -> Result<ClusterState, Error> {
         let core = self.core();
-        admin::cluster_state(&core.routes, core.config.timeout).await.map(ClusterState::from)
+        calls::cluster_state(&core.routes, core.config.timeout).await.map(ClusterState::from)
     }
 
     /// Has the first endpoint go on alone when most of the voters are lost for good; the other
@@ -62,7 +63,7 @@ impl Client {
         let core = self.core();
         let deadline = Instant::now() + core.config.timeout;
         let node = core.routes.tour(Target::Anything).next().expect("a client has an endpoint");
-        admin::recover(&node, force, deadline).await.map(ClusterState::from)
+        calls::recover(&node, force, deadline).await.map(ClusterState::from)
     }
 }
 

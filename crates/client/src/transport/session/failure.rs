@@ -6,7 +6,7 @@ use tonic::{Code, Status};
 
 use crate::Cause;
 use crate::error::Root;
-use crate::failures::plain;
+use crate::retry::failures::plain;
 
 /// Why a session is over or could not take a request.
 #[derive(Debug, Clone, thiserror::Error)]

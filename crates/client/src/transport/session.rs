@@ -34,7 +34,7 @@ use connection::{Connection, Welcome};
 pub(crate) use failure::{Failure, Lost, wrong_port};
 use outbox::Outbox;
 
-use crate::identity::ClusterPin;
+use crate::transport::identity::ClusterPin;
 
 /// How long a node may take to accept a session, connection and name lookup included.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

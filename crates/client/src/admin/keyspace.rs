@@ -1,5 +1,5 @@
 //! Owns keyspaces as their operators see them: what one is, how it is made, altered and dropped.
-//! How a change is asked for is in `keyspace/change.rs`.
+//! How a change is asked for is in `change.rs`.
 
 use core::time::Duration;
 
@@ -7,10 +7,12 @@ use kvorum_wire::v1;
 use kvorum_wire::v1::admin_client::AdminClient;
 use tonic::{Response, Status};
 
-use crate::channel::Channel;
+use crate::admin::{calls, change};
 use crate::convert::millis;
+use crate::data::{consistency, level};
 use crate::error::Error;
-use crate::{Client, Consistency, Level, admin, change, consistency, level};
+use crate::transport::channel::Channel;
+use crate::{Client, Consistency, Level};
 
 /// All keyspaces, as one node knows them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -190,7 +192,7 @@ impl Client {
     /// # Errors
     /// As [`Client::status`].
     pub async fn keyspaces(&self) -> Result<Keyspaces, Error> {
-        admin::keyspaces(&self.core().routes, self.core().config.timeout).await.map(Keyspaces::from)
+        calls::keyspaces(&self.core().routes, self.core().config.timeout).await.map(Keyspaces::from)
     }
 
     /// Makes a keyspace; when this returns it can be used through any node that is up. If there is

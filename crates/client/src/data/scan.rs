@@ -8,8 +8,8 @@ use bytes::Bytes;
 use kvorum_wire::v1;
 
 use crate::convert::timeout_ms;
-use crate::level;
-use crate::route::Target;
+use crate::data::level;
+use crate::routing::route::Target;
 use crate::{Client, Error, Replicas, ScanOptions, Version};
 
 /// A scan in progress, made by [`Client::scan`]. Keys come partition by partition, in key order

@@ -4,7 +4,7 @@
 //! it, and gets calls only when the node has accepted it. So no call waits for the attempt, or
 //! fails with it. The old session ends with its last call.
 
-use crate::session::Session;
+use crate::transport::session::Session;
 
 /// The first attempt is made after so many calls, and each further one after so many times as many.
 const CALLS: u64 = 32;

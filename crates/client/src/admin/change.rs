@@ -6,16 +6,16 @@ use core::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Response, Status};
 
-use crate::admin;
-use crate::channel::Channel;
+use crate::admin::calls;
 use crate::convert::timeout_ms;
 use crate::error::Error;
-use crate::failures::{Failures, plain};
-use crate::identity::is_wrong_cluster;
-use crate::node::Node;
-use crate::perform::silence;
-use crate::route::{Routes, Target};
-use crate::session::CONNECT_TIMEOUT;
+use crate::retry::failures::{Failures, plain};
+use crate::retry::perform::silence;
+use crate::routing::node::Node;
+use crate::routing::route::{Routes, Target};
+use crate::transport::channel::Channel;
+use crate::transport::identity::is_wrong_cluster;
+use crate::transport::session::CONNECT_TIMEOUT;
 
 /// How much longer than the request's own timeout an answer is awaited.
 const GRACE: Duration = Duration::from_millis(250);
@@ -37,7 +37,7 @@ pub(crate) async fn change<C, T>(
             break;
         }
         let wait = if tour.has_next() { left / 2 } else { left };
-        let client = match admin::channel(&node, now + wait.min(CONNECT_TIMEOUT)).await {
+        let client = match calls::channel(&node, now + wait.min(CONNECT_TIMEOUT)).await {
             Ok(channel) => open(channel),
             Err(error) => {
                 failures.add(error);
@@ -48,7 +48,7 @@ pub(crate) async fn change<C, T>(
         match timeout_at(deadline + GRACE, call(client, timeout_ms(left))).await {
             Ok(Ok(answer)) => return Ok(answer.into_inner()),
             Ok(Err(status)) if is_wrong_cluster(&status) => {
-                failures.add(admin::refused(node.address(), status));
+                failures.add(calls::refused(node.address(), status));
             }
             Ok(Err(status)) => match refused(&node, &status) {
                 rejected @ Error::Rejected { .. } => failures.add(rejected),
@@ -77,7 +77,7 @@ fn refused(node: &Node, status: &Status) -> Error {
         }
         Code::ResourceExhausted => Error::Overloaded { endpoint, message },
         Code::Unavailable if outcome => Error::Rejected { endpoint, message },
-        Code::Unimplemented => Error::Protocol { endpoint, message: admin::unknown_call(status) },
+        Code::Unimplemented => Error::Protocol { endpoint, message: calls::unknown_call(status) },
         // It says so, or the connection broke while it was at it.
         _ => Error::Indeterminate { endpoint, message },
     }

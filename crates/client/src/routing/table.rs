@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kvorum_ring::{Partitions, Token};
 use kvorum_wire::v1::TopologyResponse;
 
-use crate::node::Node;
+use crate::routing::node::Node;
 
 /// The nodes of a cluster, and who holds what.
 #[derive(Debug)]
@@ -87,7 +87,7 @@ mod tests {
     use tokio::sync::Notify;
 
     use super::*;
-    use crate::identity::ClusterPin;
+    use crate::transport::identity::ClusterPin;
 
     fn topology() -> TopologyResponse {
         let node = |client: &str, dc: &str, up| TopologyNode {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 
-use crate::node::Node;
+use crate::routing::node::Node;
 use crate::{Client, Error, Member};
 
 /// A member that did not tell.

@@ -10,10 +10,10 @@ use tokio::time::Instant;
 use tonic::transport::Endpoint;
 
 use crate::Error;
-use crate::backoff::Backoff;
-use crate::identity::ClusterPin;
-use crate::session::{CONNECT_TIMEOUT, Failure, Session, Way};
-use crate::upgrade::Upgrade;
+use crate::retry::backoff::Backoff;
+use crate::transport::identity::ClusterPin;
+use crate::transport::session::{CONNECT_TIMEOUT, Failure, Session, Way};
+use crate::transport::upgrade::Upgrade;
 
 const STREAM_WINDOW: u32 = 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;

@@ -6,9 +6,9 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use tokio::sync::Notify;
 
-use crate::identity::ClusterPin;
-use crate::node::Node;
-use crate::table::Table;
+use crate::routing::node::Node;
+use crate::routing::table::Table;
+use crate::transport::identity::ClusterPin;
 use crate::{Config, Error, Route};
 
 /// At most so many nodes that neither hold the key nor are endpoints are asked for one request.

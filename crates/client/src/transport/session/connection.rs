@@ -13,8 +13,8 @@ use tonic::transport::Endpoint;
 use tonic::{Response, Status, Streaming};
 
 use super::{CONNECT_TIMEOUT, Failure, Outgoing, Shared};
-use crate::channel::Channel;
-use crate::identity::{ClusterPin, reported};
+use crate::transport::channel::Channel;
+use crate::transport::identity::{ClusterPin, reported};
 
 /// The header by which a node tells which process of it this is.
 const PROCESS_HEADER: &str = "kvorum-process";

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use crate::node::Node;
-use crate::session::{Failure, Session};
+use crate::routing::node::Node;
+use crate::transport::session::{Failure, Session};
 
 /// A node, and its session once the node has accepted it.
 pub(crate) type Opened = (Arc<Node>, Result<Arc<Session>, Failure>);

@@ -5,7 +5,8 @@ use kvorum_wire::v1;
 use tonic::Streaming;
 use v1::watch_status_response::Update;
 
-use crate::{Client, Error, Status, admin};
+use crate::admin::calls;
+use crate::{Client, Error, Status};
 
 /// What a node tells of its members, as it happens. It comes from one node; when that goes away,
 /// watch anew.
@@ -56,7 +57,7 @@ impl Client {
     /// As [`Client::status`]. Every endpoint is asked once.
     pub async fn watch_status(&self) -> Result<StatusWatch, Error> {
         let core = self.core();
-        let (endpoint, stream) = admin::watch_status(&core.routes, core.config.timeout).await?;
+        let (endpoint, stream) = calls::watch_status(&core.routes, core.config.timeout).await?;
         Ok(StatusWatch { endpoint, stream })
     }
 }
@@ -78,9 +79,9 @@ impl StatusWatch {
                 .stream
                 .message()
                 .await
-                .map_err(|status| admin::lost(&self.endpoint, status))?;
+                .map_err(|status| calls::lost(&self.endpoint, status))?;
             let Some(v1::WatchStatusResponse { update, missed }) = told else {
-                return Err(admin::lost(
+                return Err(calls::lost(
                     &self.endpoint,
                     tonic::Status::unavailable("it is stopping"),
                 ));

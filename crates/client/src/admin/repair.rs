@@ -7,8 +7,9 @@ use std::sync::Arc;
 use kvorum_wire::v1;
 use tokio::time::Instant;
 
-use crate::node::Node;
-use crate::{Client, Error, Unanswered, admin};
+use crate::admin::calls;
+use crate::routing::node::Node;
+use crate::{Client, Error, Unanswered};
 
 /// What the members are asked to do beside telling how far they are.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -97,8 +98,8 @@ async fn ask(
 ) -> Result<NodeRepair, Error> {
     let RepairOptions { begin, bytes_per_second, transfer_bytes_per_second } = options;
     let request = v1::RepairRequest { begin, bytes_per_second, transfer_bytes_per_second };
-    let told = admin::repair(node, request, deadline).await?;
-    admin::expect_name(node, &asked, &told.name)?;
+    let told = calls::repair(node, request, deadline).await?;
+    calls::expect_name(node, &asked, &told.name)?;
     Ok(NodeRepair {
         name: told.name,
         counted: told.counted,

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use kvorum_wire::v1;
 use tokio::time::Instant;
 
-use crate::node::Node;
-use crate::{Client, Error, Unanswered, admin};
+use crate::admin::calls;
+use crate::routing::node::Node;
+use crate::{Client, Error, Unanswered};
 
 /// What the members keep for others that were away, and have not been able to deliver yet.
 #[derive(Debug, Clone)]
@@ -58,8 +59,8 @@ impl Client {
 
 /// What the member of this name keeps.
 async fn ask(node: &Node, name: String, deadline: Instant) -> Result<Vec<HintQueue>, Error> {
-    let v1::HintsResponse { holder, queues } = admin::hints(node, deadline).await?;
-    admin::expect_name(node, &name, &holder)?;
+    let v1::HintsResponse { holder, queues } = calls::hints(node, deadline).await?;
+    calls::expect_name(node, &name, &holder)?;
     let queue = |queue: v1::HintQueue| HintQueue {
         holder: name.clone(),
         target: queue.target,

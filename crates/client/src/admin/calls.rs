@@ -1,0 +1,339 @@
+//! Owns the calls about the cluster itself: unary, rare, each on a connection of its own. They are
+//! reads: each known node is asked once, until one answers; or, where the answer is about a node,
+//! that node alone. The next topology, too, is waited for at one node.
+
+use core::time::Duration;
+
+use bytes::Bytes;
+use kvorum_wire::v1::admin_client::AdminClient;
+use kvorum_wire::v1::cluster_client::ClusterClient;
+use kvorum_wire::v1::maintenance_client::MaintenanceClient;
+use kvorum_wire::v1::{
+    HintsRequest, HintsResponse, ListKeyspacesRequest, ListKeyspacesResponse,
+    RecoverClusterRequest, RepairRequest, RepairResponse, RingRequest, RingResponse,
+    ShowClusterRequest, ShowClusterResponse, ShowHealthRequest, ShowHealthResponse,
+    ShowLayoutRequest, ShowLayoutResponse, StatusRequest, StatusResponse, TopologyRequest,
+    TopologyResponse, TraceRequest, WatchStatusRequest, WatchStatusResponse, WhyRequest,
+    WhyResponse,
+};
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout_at};
+use tonic::{Code, Response, Status, Streaming};
+
+use crate::Trace;
+use crate::convert::timeout_ms;
+use crate::error::{Error, Outcome};
+use crate::retry::failures::{Failures, plain, unreachable};
+use crate::retry::perform::{TRY_ANOTHER, refusal, silence};
+use crate::routing::node::Node;
+use crate::routing::route::{Routes, Target};
+use crate::transport::channel::Channel;
+use crate::transport::identity::is_wrong_cluster;
+use crate::transport::session::{CONNECT_TIMEOUT, Failure, wrong_port};
+
+pub(crate) async fn status(routes: &Routes, timeout: Duration) -> Result<StatusResponse, Error> {
+    let call = async |mut node: AdminClient<Channel>| node.status(StatusRequest {}).await;
+    ask(routes, timeout, call).await
+}
+
+pub(crate) async fn ring(
+    routes: &Routes,
+    timeout: Duration,
+    key: Option<&[u8]>,
+) -> Result<RingResponse, Error> {
+    let request = RingRequest { key: key.map(|key| key.to_vec().into()) };
+    let call = async |mut node: AdminClient<Channel>| node.ring(request.clone()).await;
+    ask(routes, timeout, call).await
+}
+
+pub(crate) async fn topology(
+    routes: &Routes,
+    timeout: Duration,
+) -> Result<TopologyResponse, Error> {
+    let call = async |mut node: AdminClient<Channel>| node.topology(TopologyRequest {}).await;
+    ask(routes, timeout, call).await
+}
+
+/// Waits for the topology that follows an epoch. None if the node ends the wait without one.
+pub(crate) async fn topology_after(node: &Node, epoch: u64) -> Option<TopologyResponse> {
+    let mut request = tonic::Request::new(TopologyRequest {});
+    request.metadata_mut().insert(kvorum_wire::AFTER_EPOCH_HEADER, epoch.into());
+    let mut admin = connect(node, Instant::now() + CONNECT_TIMEOUT).await.ok()?;
+    let topology = admin.topology(request).await.ok()?.into_inner();
+    (topology.epoch > epoch).then_some(topology)
+}
+
+pub(crate) async fn why(
+    routes: &Routes,
+    timeout: Duration,
+    keyspace: String,
+    key: Bytes,
+) -> Result<WhyResponse, Error> {
+    let request = WhyRequest { keyspace, key, timeout_ms: timeout_ms(timeout) };
+    let call = async |mut node: AdminClient<Channel>| node.why(request.clone()).await;
+    ask(routes, timeout, call).await
+}
+
+/// Asks the first node that can be reached, and no other: a write must not be made twice.
+pub(crate) async fn trace(
+    routes: &Routes,
+    timeout: Duration,
+    request: TraceRequest,
+) -> Result<Trace, Error> {
+    let is_read = request.value.is_none();
+    let request = TraceRequest { timeout_ms: timeout_ms(timeout), ..request };
+    let (deadline, mut failures) = (Instant::now() + timeout, Failures::default());
+    let mut tour = routes.tour(Target::Anything);
+    while let Some(node) = tour.next() {
+        match channel(&node, deadline.min(Instant::now() + CONNECT_TIMEOUT)).await {
+            Ok(channel) => {
+                let mut client = MaintenanceClient::new(channel);
+                let left = deadline.saturating_duration_since(Instant::now());
+                let told = match timeout_at(deadline, client.trace(request.clone())).await {
+                    Ok(Err(status)) if is_wrong_cluster(&status) => {
+                        failures.add(refused(node.address(), status));
+                        continue;
+                    }
+                    told => understand(&node, left, told),
+                };
+                let told = told.map_err(|error| match error {
+                    Error::TimedOut { endpoint, message } if !is_read => {
+                        Error::Indeterminate { endpoint, message }
+                    }
+                    error @ Error::Connect { .. } if !is_read => Error::Indeterminate {
+                        endpoint: node.address().to_owned(),
+                        message: error.to_string(),
+                    },
+                    error => error,
+                })?;
+                return Ok(Trace::new(told, |error| refusal(&node, error, is_read)));
+            }
+            Err(error) => failures.add(error),
+        }
+    }
+    Err(failures.into_error())
+}
+
+pub(crate) async fn keyspaces(
+    routes: &Routes,
+    timeout: Duration,
+) -> Result<ListKeyspacesResponse, Error> {
+    let call =
+        async |mut node: AdminClient<Channel>| node.list_keyspaces(ListKeyspacesRequest {}).await;
+    ask(routes, timeout, call).await
+}
+
+/// The address of the node that tells, and what it tells. How long that may take is up to the
+/// cluster.
+pub(crate) async fn watch_status(
+    routes: &Routes,
+    timeout: Duration,
+) -> Result<(String, Streaming<WatchStatusResponse>), Error> {
+    let call =
+        async |mut node: AdminClient<Channel>| node.watch_status(WatchStatusRequest {}).await;
+    ask_one(routes, timeout, call).await
+}
+
+/// A stream of a node's is over.
+pub(crate) fn lost(endpoint: &str, status: Status) -> Error {
+    match status.code() {
+        Code::Unimplemented => refused(endpoint, status),
+        _ => unreachable(endpoint, Failure::from(status)),
+    }
+}
+
+/// What the nodes have agreed on, as one of them knows it.
+pub(crate) async fn cluster_state(
+    routes: &Routes,
+    timeout: Duration,
+) -> Result<ShowClusterResponse, Error> {
+    let call =
+        async |mut node: ClusterClient<Channel>| node.show_cluster(ShowClusterRequest {}).await;
+    ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
+}
+
+/// Who holds the data, as one of the nodes knows it.
+pub(crate) async fn layout(
+    routes: &Routes,
+    timeout: Duration,
+) -> Result<ShowLayoutResponse, Error> {
+    let call =
+        async |mut node: ClusterClient<Channel>| node.show_layout(ShowLayoutRequest {}).await;
+    ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
+}
+
+/// The cluster's health, as one of the nodes sees it; none if that node does not know the call.
+pub(crate) async fn health(
+    routes: &Routes,
+    timeout: Duration,
+) -> Result<Option<ShowHealthResponse>, Error> {
+    let is_too_old =
+        |status: &Status| status.code() == Code::Unimplemented && wrong_port(status).is_none();
+    let call = async |mut node: ClusterClient<Channel>| {
+        let answer = node.show_health(ShowHealthRequest {}).await;
+        match answer {
+            Err(status) if is_too_old(&status) => Ok(Response::new(None)),
+            answer => answer.map(|response| response.map(Some)),
+        }
+    };
+    ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
+}
+
+/// Has one node go on without the voters.
+pub(crate) async fn recover(
+    node: &Node,
+    force: bool,
+    deadline: Instant,
+) -> Result<ShowClusterResponse, Error> {
+    let now = Instant::now();
+    let channel = channel(node, deadline.min(now + CONNECT_TIMEOUT)).await?;
+    let mut client = ClusterClient::new(channel);
+    let request = RecoverClusterRequest { force };
+    let answer = timeout_at(deadline, client.recover_cluster(request)).await;
+    understand(node, deadline.saturating_duration_since(now), answer)
+}
+
+/// What this one node keeps for others.
+pub(crate) async fn hints(node: &Node, deadline: Instant) -> Result<HintsResponse, Error> {
+    let now = Instant::now();
+    let mut client = connect(node, deadline.min(now + CONNECT_TIMEOUT)).await?;
+    let answer = timeout_at(deadline, client.hints(HintsRequest {})).await;
+    understand(node, deadline.saturating_duration_since(now), answer)
+}
+
+/// What this one node has compared with other replicas.
+pub(crate) async fn repair(
+    node: &Node,
+    request: RepairRequest,
+    deadline: Instant,
+) -> Result<RepairResponse, Error> {
+    let now = Instant::now();
+    let channel = channel(node, deadline.min(now + CONNECT_TIMEOUT)).await?;
+    let mut client = MaintenanceClient::new(channel);
+    let answer = timeout_at(deadline, client.repair(request)).await;
+    understand(node, deadline.saturating_duration_since(now), answer)
+}
+
+async fn ask<T>(
+    routes: &Routes,
+    timeout: Duration,
+    call: impl AsyncFn(AdminClient<Channel>) -> Result<Response<T>, Status>,
+) -> Result<T, Error> {
+    ask_one(routes, timeout, call).await.map(|(_, answer)| answer)
+}
+
+/// Who answered, and what.
+async fn ask_one<T>(
+    routes: &Routes,
+    timeout: Duration,
+    call: impl AsyncFn(AdminClient<Channel>) -> Result<Response<T>, Status>,
+) -> Result<(String, T), Error> {
+    ask_on(routes, timeout, admin, call).await
+}
+
+/// Asks one node after the other by a service that `open` gives, until one answers.
+async fn ask_on<C, T>(
+    routes: &Routes,
+    timeout: Duration,
+    open: fn(Channel) -> C,
+    call: impl AsyncFn(C) -> Result<Response<T>, Status>,
+) -> Result<(String, T), Error> {
+    let deadline = Instant::now() + timeout;
+    let mut failures = Failures::default();
+    let mut tour = routes.tour(Target::Anything);
+    while let Some(node) = tour.next() {
+        let now = Instant::now();
+        let left = deadline.saturating_duration_since(now);
+        if left.is_zero() {
+            break;
+        }
+        let wait = if tour.has_next() { left / 2 } else { left };
+        let told = match channel(&node, now + wait.min(CONNECT_TIMEOUT)).await {
+            Ok(channel) => {
+                let answer = timeout_at(now + wait, call(open(channel))).await;
+                understand(&node, wait, answer)
+            }
+            Err(error) => Err(error),
+        };
+        match told {
+            Ok(answer) => return Ok((node.address().to_owned(), answer)),
+            Err(error) => failures.add(error),
+        }
+    }
+    Err(failures.into_error())
+}
+
+/// What a node has answered within `wait`, if it has.
+fn understand<T>(
+    node: &Node,
+    wait: Duration,
+    answer: Result<Result<Response<T>, Status>, Elapsed>,
+) -> Result<T, Error> {
+    match answer {
+        Ok(Ok(answer)) => Ok(answer.into_inner()),
+        Ok(Err(status)) => Err(refused(node.address(), status)),
+        Err(_) => Err(silent(node, wait)),
+    }
+}
+
+/// A node has told nothing for so long.
+pub(crate) fn silent(node: &Node, wait: Duration) -> Error {
+    node.avoid();
+    let message = format!("{}. {TRY_ANOTHER}", silence(node, wait));
+    Error::TimedOut { endpoint: node.address().into(), message }
+}
+
+/// Fails if another member answers at the address of the one that was asked: what it has would be
+/// told twice, and what the other has not at all.
+pub(crate) fn expect_name(node: &Node, asked: &str, answered: &str) -> Result<(), Error> {
+    if asked == answered {
+        return Ok(());
+    }
+    let message = format!(
+        "{answered} answers there, not {asked}; see to it that each advertises an address of its \
+         own"
+    );
+    Err(Error::Protocol { endpoint: node.address().to_owned(), message })
+}
+
+/// A connection of its own to a node's `Admin` service.
+pub(crate) async fn connect(node: &Node, by: Instant) -> Result<AdminClient<Channel>, Error> {
+    channel(node, by).await.map(admin)
+}
+
+fn admin(channel: Channel) -> AdminClient<Channel> {
+    AdminClient::new(channel).max_decoding_message_size(64 * 1024 * 1024)
+}
+
+/// A connection of its own to a node.
+pub(crate) async fn channel(node: &Node, by: Instant) -> Result<Channel, Error> {
+    let connected = match timeout_at(by, Channel::connect(node.endpoint(), node.cluster())).await {
+        Ok(connected) => connected.map_err(Failure::from),
+        Err(_) => Err(Failure::Unaccepted),
+    };
+    connected.map_err(|failure| unreachable(node.address(), failure))
+}
+
+/// What it means that a node does not know a call.
+pub(crate) fn unknown_call(status: &Status) -> String {
+    let unknown = "it knows no such call: it is no kvorum node, or one of an earlier version";
+    wrong_port(status).unwrap_or_else(|| unknown.into())
+}
+
+pub(crate) fn refused(endpoint: &str, status: Status) -> Error {
+    let endpoint = endpoint.to_owned();
+    let message = plain(status.message().to_owned());
+    match status.code() {
+        _ if is_wrong_cluster(&status) => unreachable(&endpoint, Failure::from(status)),
+        Code::InvalidArgument | Code::FailedPrecondition => Error::Invalid { endpoint, message },
+        Code::ResourceExhausted => Error::Overloaded { endpoint, message },
+        Code::DeadlineExceeded => Error::TimedOut { endpoint, message },
+        Code::DataLoss => Error::DataLoss { endpoint, message, outcome: Outcome::NotApplied },
+        Code::Unavailable if status.metadata().contains_key("kvorum-outcome") => {
+            Error::Rejected { endpoint, message }
+        }
+        Code::Unimplemented => Error::Protocol { endpoint, message: unknown_call(&status) },
+        // The connection broke, or something between here and there did.
+        _ => unreachable(&endpoint, Failure::from(status)),
+    }
+}

@@ -1,0 +1,7 @@
+//! Runs one request to its end: which failures are retried, how soon, and within which budget.
+
+pub(crate) mod backoff;
+pub(crate) mod budget;
+pub(crate) mod failures;
+pub(crate) mod opening;
+pub(crate) mod perform;
