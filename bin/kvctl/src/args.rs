@@ -1,6 +1,7 @@
 //! Owns the command line: names, help, and what holds for every command. The flags of each are in
 //! `args/options.rs`; what a command does with them is in the command's own file.
 
+pub(crate) mod completions;
 mod options;
 mod suggestions;
 
@@ -16,11 +17,11 @@ pub(crate) use options::{
     CountArgs, Counting, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, ScanArgs, StatusArgs,
 };
 
-use crate::autoscale::AutoscaleArgs;
-use crate::cluster::ClusterCommand;
-use crate::keyspace::KeyspaceCommand;
-use crate::layout::LayoutCommand;
-use crate::node::NodeCommand;
+use crate::cluster::autoscale::AutoscaleArgs;
+use crate::cluster::keyspace::KeyspaceCommand;
+use crate::cluster::layout::LayoutCommand;
+use crate::cluster::metadata::ClusterCommand;
+use crate::cluster::node::NodeCommand;
 
 /// Reads and writes keys, imports and exports, and shows a cluster to its operators.
 #[derive(Debug, Parser)]

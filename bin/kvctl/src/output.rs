@@ -1,7 +1,9 @@
 //! Owns how results look: bytes as text, sizes, tables, JSON. What is shown is each command's own
 //! matter.
 
+pub(crate) mod ask;
 mod table;
+pub(crate) mod terminal;
 mod text;
 
 use std::io::{self, IsTerminal};
@@ -15,7 +17,7 @@ pub(crate) use kvorum_cli::print;
 pub(crate) use table::{Align, Cell, Colour, Table};
 
 use crate::KVCTL;
-use crate::terminal::print_json_text;
+use crate::output::terminal::print_json_text;
 
 /// One JSON value on a line.
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {

@@ -8,8 +8,8 @@ use kvorum_cli::duration;
 use kvorum_client::{Bytes, Consistency, Level};
 use kvorum_textfile::Encoding;
 
+use crate::data::token;
 use crate::format::{Dump, Format};
-use crate::token;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PutArgs {

@@ -6,10 +6,10 @@ use kvorum_cli::{Failure, one_line};
 use kvorum_client::{InStep, Member, Status};
 use serde::Serialize;
 
+use crate::inspect::states::meaning;
 use crate::output::{
     Align, Cell, Colour, Table, age, print, print_json, size, takes_colour, wrapped,
 };
-use crate::states::meaning;
 use crate::target::Target;
 
 /// The width of a terminal that nobody has made wider.

@@ -12,12 +12,12 @@ use serde::Serialize;
 
 use crate::args::ExportArgs;
 use crate::format::{Dump, UnwritableEnding};
-use crate::interrupt::Interrupts;
 use crate::output::number_of_keys;
+use crate::output::terminal::Screen;
 use crate::partial::{Mark, Partial};
-use crate::progress::{Progress, print_summary};
 use crate::target::Target;
-use crate::terminal::Screen;
+use crate::transfer::interrupt::Interrupts;
+use crate::transfer::progress::{Progress, print_summary};
 
 /// A page that fails is asked for so many times, each with the timeout of a request; the first one
 /// once, for an export that cannot begin should say so at once.

@@ -10,8 +10,8 @@ use serde::Serialize;
 
 use crate::KVCTL;
 use crate::args;
+use crate::cluster::repair::JsonAgreement;
 use crate::output::{Align, Cell, JsonKey, Table, actor, age, print, print_json, quoted, unix_ms};
-use crate::repair::JsonAgreement;
 use crate::target::{Target, doing};
 
 #[derive(Debug, Serialize)]

@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use crate::KVCTL;
 use crate::args::Repair;
+use crate::inspect::states::is_there;
 use crate::output::{Align, Cell, Table, age, print, print_json, quoted, size};
-use crate::states::is_there;
 use crate::target::Target;
 
 /// How long nodes need to count what they have to compare.

@@ -12,9 +12,9 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep};
 
 use crate::KVCTL;
+use crate::inspect::states::meaning;
+use crate::inspect::status;
 use crate::output::{print, print_json, takes_colour, unix_ms};
-use crate::states::meaning;
-use crate::status;
 use crate::target::Target;
 
 /// How long to wait when no node can be watched.

@@ -5,8 +5,8 @@ use kvorum_client::{HintQueue, Hints, Unanswered};
 use serde::Serialize;
 
 use crate::KVCTL;
+use crate::inspect::states::is_there;
 use crate::output::{Align, Cell, Table, age, print, print_json, quoted, size};
-use crate::states::is_there;
 use crate::target::Target;
 
 #[derive(Debug, Serialize)]

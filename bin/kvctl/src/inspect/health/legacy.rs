@@ -2,7 +2,7 @@
 
 use kvorum_client::{Ring, Status};
 
-use crate::states::is_there;
+use crate::inspect::states::is_there;
 
 pub(super) fn problems(status: &Status, ring: Option<&Ring>) -> Vec<String> {
     let mut problems = Vec::new();

@@ -6,14 +6,14 @@ use serde::Serialize;
 
 use crate::KVCTL;
 use crate::args::{self, GetArgs};
+use crate::data::several::Several;
+use crate::data::token;
 use crate::format::Dump;
+use crate::output::terminal::print_data;
 use crate::output::{
     JsonKey, JsonReplicas, JsonValue, note_stand_in, print, print_json, quoted, unix_ms,
 };
-use crate::several::Several;
 use crate::target::{Target, doing};
-use crate::terminal::print_data;
-use crate::token;
 
 #[derive(Debug, Serialize)]
 struct JsonGot {

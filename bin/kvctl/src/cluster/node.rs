@@ -4,7 +4,7 @@ use clap::{ArgGroup, Subcommand};
 use kvorum_cli::Failure;
 use kvorum_client::{NodeChange, NodeChangeOptions};
 
-use crate::layout;
+use crate::cluster::layout;
 use crate::output::quoted;
 use crate::target::Target;
 

@@ -8,7 +8,7 @@ use super::input::Input;
 use super::store::Lifetime;
 use crate::format::Format;
 use crate::output::quoted;
-use crate::progress::{Progress, Summary, print_summary};
+use crate::transfer::progress::{Progress, Summary, print_summary};
 
 /// So many bad lines are shown, the others counted.
 const SHOWN: u64 = 10;

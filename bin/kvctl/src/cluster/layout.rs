@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::KVCTL;
 use crate::args::pace;
-use crate::node::NodeCommand;
+use crate::cluster::node::NodeCommand;
 use crate::output::{Align, Cell, Table, age, print, print_json, size, wrapped};
 use crate::target::Target;
 use estimate::Estimate;

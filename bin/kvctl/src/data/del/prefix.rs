@@ -8,9 +8,10 @@ use kvorum_client::{Bytes, Client, DeleteOptions, Error, Level, ScanOptions};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
+use crate::data::count;
+use crate::output::ask;
 use crate::output::{number_of_keys, print, print_json, quoted};
 use crate::target::{Target, doing};
-use crate::{ask, count};
 
 /// So many are deleted at a time.
 const AT_ONCE: usize = 64;

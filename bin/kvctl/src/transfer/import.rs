@@ -18,9 +18,9 @@ use tokio::task::JoinSet;
 
 use crate::args::ImportArgs;
 use crate::format::{BadLine, Entry, Expiry, Pair};
-use crate::interrupt::Interrupts;
 use crate::output::{quoted, unix_ms};
 use crate::target::Target;
+use crate::transfer::interrupt::Interrupts;
 use input::{Input, is_damaged, unreadable};
 use report::Report;
 use store::{Lifetime, Store};

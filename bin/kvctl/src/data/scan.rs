@@ -9,9 +9,9 @@ use serde::Serialize;
 use crate::KVCTL;
 use crate::args::{self, ScanArgs};
 use crate::format::{self, Dump};
+use crate::output::terminal::{print_data, print_json_text};
 use crate::output::{JsonKey, JsonReplicas, JsonValue, number_of_keys, print, unix_ms};
 use crate::target::Target;
-use crate::terminal::{print_data, print_json_text};
 
 /// What is shown of a scan.
 #[derive(Debug)]

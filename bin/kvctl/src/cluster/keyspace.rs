@@ -10,7 +10,7 @@ use serde::Serialize;
 
 pub(crate) use args::KeyspaceCommand;
 
-use crate::ask;
+use crate::output::ask;
 use crate::output::{Align, Cell, Table, print, print_json, quoted};
 use crate::target::Target;
 

@@ -1,0 +1,9 @@
+//! Commands that read and write keys.
+
+pub(crate) mod count;
+pub(crate) mod del;
+pub(crate) mod get;
+pub(crate) mod put;
+pub(crate) mod scan;
+pub(crate) mod several;
+pub(crate) mod token;
