@@ -1,8 +1,12 @@
 //! The cluster: all that its nodes have agreed on, as one value at one version. It is immutable; a
-//! change is a new version. How one is decided is in `control/proposing.rs`.
+//! change is a new version. How one is decided is in `control/consensus/proposer.rs`.
 
+pub(crate) mod catalog;
+pub(crate) mod fitness;
+pub(crate) mod layout;
 #[cfg(test)]
 mod tests;
+pub(crate) mod view;
 mod voters;
 
 use core::fmt;

@@ -4,46 +4,26 @@
 //! | what | where |
 //! |---|---|
 //! | what is agreed, and how a node learns it | `control/agreed.rs` |
-//! | how it is decided | `control/proposing.rs`, `control/voting.rs` |
+//! | how it is decided | `control/consensus/proposer.rs`, `control/consensus/acceptor.rs` |
 //! | why: operators, the cluster's own needs, its founding | `changes.rs`, `upkeep.rs`, `founding.rs` |
-//! | operators' changes of the layout; automatic joins | `control/nodes.rs`, `control/joining.rs` |
-//! | what is known of the members | `control/members.rs` |
-//! | whether this process may speak for its node | `control/tenure.rs` |
+//! | operators' changes of the layout; automatic joins | `control/consensus/layout_requests.rs`, `control/consensus/joining.rs` |
+//! | what is known of the members | `control/membership.rs` |
+//! | whether this process may speak for its node | `control/identity/incarnation.rs` |
 //! | what the shards report | `control/reports.rs` |
-//! | a node that has a member's name | `control/namesake.rs` |
-//! | what it may have lost | `control/losses.rs` |
-//! | health problems, stuck rebalancing | `control/health.rs`, `stalls.rs`, `transfer.rs` |
+//! | a node that has a member's name | `control/identity/duplicate_name.rs` |
+//! | what it may have lost | `control/identity/data_loss.rs` |
+//! | health problems, stuck rebalancing | `control/status/health.rs`, `stalls.rs`, `transfer.rs` |
 
-mod addresses;
 mod agreed;
-mod ceiling;
-mod changes;
-mod clock;
-mod events;
-mod founding;
-mod health;
+mod consensus;
+mod identity;
 mod io;
-mod joining;
-mod losses;
-mod members;
-mod meta;
-mod namesake;
-mod nodes;
+mod membership;
 mod note;
-mod outcome;
-mod proposing;
-mod recovery;
 mod reports;
-mod seed_names;
-mod stalls;
 mod status;
-mod straying;
-mod tenure;
 #[cfg(test)]
 mod tests;
-mod transfer;
-mod upkeep;
-mod voting;
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -53,21 +33,21 @@ use std::sync::Arc;
 use kvorum_gossip::{self as gossip, Gossip, Setup, State};
 use kvorum_ring::PartitionId;
 
-pub use clock::Figures;
-pub use events::{EVENT_KINDS, EventLog, MemberChange, MemberEvent};
-pub use founding::Founding;
-pub use health::{Health, Problem, ProblemKind};
+pub use consensus::acceptor::Seat;
+pub use consensus::bootstrap::Founding;
+pub use consensus::layout_requests::{LayoutRequest, NodeChange};
+pub use consensus::outcome::{ChangeError, ChangeErrorKind, ChangeOutcome, Changed};
+pub use consensus::recovery::{ClusterMember, ClusterStatus};
+pub use identity::data_loss::DoubtEnd;
+pub use identity::incarnation::Remembered;
 pub use io::{ControlConfig, ControlEffect, ControlInput, Load, MemberMeta, SavedState};
-pub use losses::DoubtEnd;
-pub use members::STATES;
-pub use nodes::{LayoutRequest, NodeChange};
+pub use membership::STATES;
+pub use membership::clock::Figures;
+pub use membership::events::{EVENT_KINDS, EventLog, MemberChange, MemberEvent};
 pub use note::Note;
-pub use outcome::{ChangeError, ChangeErrorKind, ChangeOutcome, Changed};
-pub use recovery::{ClusterMember, ClusterStatus};
 pub use reports::MergedReports;
+pub use status::health::{Health, Problem, ProblemKind};
 pub use status::{MemberState, MemberStatus, Status};
-pub use tenure::Remembered;
-pub use voting::Seat;
 
 use crate::{
     ActorId, Address, Agreement, Bar, ClockFault, ClusterId, ClusterVersion, ControlBody,
@@ -75,20 +55,20 @@ use crate::{
     StoreError, View, ViewMember,
 };
 use agreed::Agreed;
-use ceiling::Ceiling;
-use changes::{ChangeKind, Changes};
-use clock::PeerClocks;
-use founding::Founders;
-use joining::Joining;
-use losses::Losses;
-use members::Members;
-use namesake::Namesakes;
-use proposing::Proposing;
-use straying::Straying;
-use tenure::Tenure;
-use transfer::Transfer;
-use upkeep::Upkeep;
-use voting::UnsavedVote;
+use consensus::acceptor::UnsavedVote;
+use consensus::bootstrap::Founders;
+use consensus::changes::{ChangeKind, Changes};
+use consensus::joining::Joining;
+use consensus::maintenance::Upkeep;
+use consensus::proposer::Proposing;
+use identity::ceiling::Ceiling;
+use identity::data_loss::Losses;
+use identity::duplicate_name::Namesakes;
+use identity::incarnation::Tenure;
+use identity::split_brain::Straying;
+use membership::Members;
+use membership::clock::PeerClocks;
+use membership::transfer::Transfer;
 
 /// How long a member of the layout that was never heard of since the start is given the benefit of
 /// the doubt.
@@ -207,7 +187,7 @@ impl Control {
         let known: Vec<_> =
             known_members.iter().map(|(id, address)| (*id, Address::clone(address))).collect();
         // Refutations raise the incarnation within one boot; the next boot begins above them all.
-        let incarnation = tenure::claim(boot, meta.actor);
+        let incarnation = identity::incarnation::claim(boot, meta.actor);
         let setup = Setup {
             id: me,
             address: Address::clone(&peer),

@@ -10,22 +10,16 @@
 
 #![forbid(unsafe_code)]
 
-mod catalog;
 mod cluster;
-pub mod context;
 pub mod control;
-mod fitness;
+mod data;
 mod id;
-mod key;
-mod layout;
 mod message;
 mod now;
 mod op;
 mod phases;
-mod record;
 pub mod request;
 pub mod shard;
-mod view;
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
@@ -33,32 +27,34 @@ struct ReadmeExamples;
 
 use std::sync::Arc;
 
-pub use catalog::{
+pub use cluster::catalog::{
     Alteration, Catalog, CatalogChange, CatalogError, DEFAULT_KEYSPACE, DEFAULT_KEYSPACE_NAME,
     KEYSPACE_NAME_BYTES, Keyspace, MAX_KEYSPACES, Mode, Secret, Settings,
 };
-pub use cluster::{Candidate, ChangeId, Cluster, ClusterVersion, Plan, Voter};
-pub use control::{Control, ControlConfig, ControlEffect, ControlInput, MemberMeta};
-pub use fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
-pub use id::{
-    ActorId, ClusterId, DirectoryId, KeyspaceId, NodeId, PeerShard, Phase, RowVersion, ShardIndex,
-};
-pub use key::{BadStoredKey, KeyRange, StoredKey};
-pub use kvorum_hints::Config as HintsConfig;
-pub use layout::{
+pub use cluster::fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
+pub use cluster::layout::{
     DEFAULT_PAIR_BYTES, Exclusion, ExclusionReason, Layout, LayoutChange, LayoutError,
     LayoutMember, MAX_EXCLUSIONS, MemberIndex, Move, PAIR_BYTES_RANGE, Row, TransferRate,
 };
+pub use cluster::view::{Replica, View, ViewMember};
+pub use cluster::{Candidate, ChangeId, Cluster, ClusterVersion, Plan, Voter};
+pub use control::{Control, ControlConfig, ControlEffect, ControlInput, MemberMeta};
+pub use data::context;
+pub use data::key::{BadStoredKey, KeyRange, StoredKey};
+pub use data::record::{
+    BadRecord, CONTEXT_ENTRIES, MAX_SIBLINGS, Outline, RECORD_OVERHEAD, Record, Unwritable,
+    Version, merge,
+};
+pub use id::{
+    ActorId, ClusterId, DirectoryId, KeyspaceId, NodeId, PeerShard, Phase, RowVersion, ShardIndex,
+};
+pub use kvorum_hints::Config as HintsConfig;
 pub use message::{
     ControlBody, ControlMessage, Digest, Lane, Message, Rows, VoteAnswer, VoteRequest, row_weight,
 };
 pub use now::Now;
 pub use op::Op;
 pub use phases::{Phases, RequestPhase, Spread};
-pub use record::{
-    BadRecord, CONTEXT_ENTRIES, MAX_SIBLINGS, Outline, RECORD_OVERHEAD, Record, Unwritable,
-    Version, merge,
-};
 pub use request::{
     Attempt, Consistency, Copied, Explanation, Failure, FailureKind, Holding, KeptHint, Operation,
     Replicas, Request, Response,
@@ -68,7 +64,6 @@ pub use shard::{
     PullProgress, RepairProgress, Report, Shard, ShardConfig, StoreError, TraceEvent, TraceStep,
     partition_of_message, partition_of_request,
 };
-pub use view::{Replica, View, ViewMember};
 
 /// Where a node is reached: `host:port`.
 pub type Address = Arc<str>;

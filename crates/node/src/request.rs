@@ -96,7 +96,7 @@ pub enum Operation {
         consistency: Option<Consistency>,
         /// Which attempt this is, if there may be several.
         attempt: Option<Attempt>,
-        /// Of the read it rests on, see [`context`](crate::context); empty for a blind write.
+        /// Of the read it rests on, see [`context`](crate::data::context); empty for a blind write.
         context: Bytes,
         /// In a `causal` keyspace: the value stands there once, however often it is written.
         copy: Option<Copied>,
@@ -197,7 +197,7 @@ pub enum Response {
         /// What is there, if any of it is live: tombstones and what has expired are for the reader
         /// to leave out.
         record: Option<Record>,
-        /// What the reader has now seen, see [`context`](crate::context).
+        /// What the reader has now seen, see [`context`](crate::data::context).
         context: Bytes,
         /// The wall clock by which expiry is judged, in milliseconds since the Unix epoch.
         as_of_ms: u64,

@@ -3,39 +3,26 @@
 //! as [`Effect`]s.
 //!
 //! This file hands each input to whom it concerns. An operation in flight is a type with its own
-//! code (`in_flight`), in the file named after it: `put`, `get`, `scan`, `why` and `forward`
-//! coordinate a client's request, `replica` serves other coordinators. They share `common`. It does
-//! not know how frames travel, where records are stored, or what time it is.
+//! code (`in_flight`): `coordinator` runs client requests, `replica` serves other coordinators,
+//! `store` merges and persists records, and `hints` and `repair` restore missed writes. They share
+//! `common`. The shard performs no I/O and reads no clock.
 
 mod admission;
-mod begun;
 mod clock;
 mod common;
+mod coordinator;
 mod deadlines;
-mod durability;
-mod forward;
-mod get;
 mod hints;
 mod in_flight;
 mod io;
-mod log;
-mod overlay;
 mod peers;
-mod preference;
-mod put;
-mod reading;
 mod repair;
 mod replica;
-mod rows;
-mod scan;
-mod shortage;
-mod stand_ins;
+mod replica_sets;
 mod store;
 #[cfg(test)]
 mod tests;
 mod trace;
-mod trees;
-mod why;
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -56,8 +43,9 @@ pub use repair::{Agreement, PullProgress, RepairProgress};
 pub use trace::{TraceEvent, TraceStep};
 
 use common::{Asker, Common, Coordinated, Fate, Next, NoAnswer, Origin};
+use coordinator::preference::Preference;
+use coordinator::{forward, get, put, scan, why};
 use in_flight::{InFlight, Pending};
-use preference::Preference;
 use replica::{ReplicaRead, ReplicaScan};
 
 /// What helps when nobody can tell whether a write took effect.
@@ -75,7 +63,7 @@ pub struct Shard {
     hints: hints::HintStore,
     repair: repair::Repair,
     /// What waits until this node has learned of a change that others know.
-    early: Vec<rows::Early>,
+    early: Vec<replica_sets::Early>,
 }
 
 impl Shard {

@@ -1,5 +1,9 @@
 //! What a node can tell an operator of the cluster.
 
+pub(super) mod addresses;
+pub(super) mod health;
+pub(super) mod stalls;
+
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,7 +11,7 @@ use std::sync::Arc;
 use kvorum_gossip as gossip;
 use kvorum_ring::PartitionId;
 
-use super::members::Member;
+use super::membership::Member;
 use super::{Control, Load, MemberMeta};
 use crate::{
     Address, Agreement, ClusterId, DISK_LOW, HintQueue, NodeId, Phase, RepairProgress, StoreError,
@@ -404,7 +408,9 @@ impl Control {
                     ));
                 }
                 let strays = layout.centres().into_iter();
-                warnings.extend(strays.filter_map(|dc| super::health::stray_advice(layout, dc)));
+                warnings.extend(
+                    strays.filter_map(|dc| super::status::health::stray_advice(layout, dc)),
+                );
                 warnings.extend(layout.rack_warnings());
                 let idle = members.iter().filter(|it| it.partitions == 0 && !has_twin(it));
                 for member in idle {

@@ -2,15 +2,15 @@
 //! the test governs.
 
 mod bench;
+mod bootstrap;
 mod changes;
 mod clock;
-mod founding;
+mod data_loss;
 mod health;
+mod incarnation;
 mod joining;
-mod losses;
-mod members;
-mod nodes;
+mod layout_requests;
+mod membership;
 mod restart;
 mod saving;
 mod status;
-mod tenure;

@@ -10,20 +10,20 @@ use kvorum_quorum::{self as quorum, Outcome, ReplicaSet};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Timestamp;
 
-use super::begun::Begun;
 use super::clock::{Clock, Minted};
+use super::coordinator::scan::PAGE_BYTES;
+use super::coordinator::started_writes::Begun;
 use super::deadlines::Deadlines;
 use super::hints::Missed;
 use super::in_flight::{BaseLoad, Pending, Told};
-use super::log::{AfterDurable, Log};
-use super::overlay::Overlay;
 use super::peers::Peers;
 use super::repair;
-use super::scan::PAGE_BYTES;
+use super::repair::trees::Trees;
+use super::store::log::{AfterDurable, Log};
+use super::store::overlay::Overlay;
 use super::trace::{TraceEvent, Traces};
-use super::trees::Trees;
 use super::{ClientRef, Effect, Page, Preference, Report, ShardConfig, StoreError};
-use crate::record::Pruned;
+use crate::data::record::Pruned;
 use crate::{
     ActorId, ClockFault, Consistency, Failure, FailureKind, KeyspaceId, Limits, Message, Mode,
     NodeId, Now, Op, PeerShard, Phases, Request, RequestPhase, Response, RowVersion, Settings,

@@ -14,10 +14,10 @@
 //! ```
 
 mod delivery;
+mod fallback;
+mod format;
 mod lookup;
 mod recovery;
-mod rows;
-mod stand_in;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,19 +28,20 @@ use kvorum_vclock::Timestamp;
 
 use super::common::Next;
 use super::in_flight::Pending;
-use super::log::AfterDurable;
-use super::overlay::{Merged, Waiter};
 use super::repair::Outcome;
+use super::repair::trees::Before;
 use super::store::Newest;
-use super::trees::Before;
+use super::store::log::AfterDurable;
+use super::store::overlay::{Merged, Waiter};
 use super::{Common, Report};
-use crate::{FailureKind, KeyspaceId, NodeId, Record, StoredKey, record};
+use crate::data::record;
+use crate::{FailureKind, KeyspaceId, NodeId, Record, StoredKey};
 
 pub(super) use delivery::{Delivery, HintPage};
+pub(super) use fallback::StandInRead;
+use format::{content_key, growth, order_key, order_row, weight};
 pub(super) use lookup::HintLookup;
 pub(super) use recovery::HintRecovery;
-use rows::{content_key, growth, order_key, order_row, weight};
-pub(super) use stand_in::StandInRead;
 
 /// Where hints are stored. No catalog gives this number away.
 pub const HINTS_KEYSPACE: KeyspaceId = KeyspaceId(0);

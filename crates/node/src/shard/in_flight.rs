@@ -3,10 +3,8 @@
 
 use core::time::Duration;
 
-use super::{
-    Common, Effect, NoAnswer, Page, StoreError, forward, get, hints, put, repair, replica, scan,
-    why,
-};
+use super::coordinator::{forward, get, put, scan, why};
+use super::{Common, Effect, NoAnswer, Page, StoreError, hints, repair, replica};
 use crate::{Failure, FailureKind, Message, NodeId, Op, Record, Replicas, StoredKey};
 
 /// An operation in flight. What comes for it and it does not wait for, it ignores.

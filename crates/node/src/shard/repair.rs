@@ -11,36 +11,37 @@
 //! A partition is *visited*: compared with that of one other node, and what differs is fetched
 //! (`visit`). One thing is done at a time, at a bounded pace, and slower while there are requests.
 
-mod clearing;
+mod cleanup;
 mod compare;
 mod fetch;
-mod filling;
 mod meter;
-mod routine;
+mod scheduler;
 mod serve;
+mod session;
+mod streaming;
 mod sweep;
-mod visit;
+pub(super) mod trees;
 
 use core::time::Duration;
 
 use kvorum_ring::PartitionId;
 
 use super::Common;
-use super::scan::PAGE_BYTES;
+use super::coordinator::scan::PAGE_BYTES;
 use crate::NodeId;
 
-pub(super) use clearing::Clear;
+pub(super) use cleanup::Clear;
 pub(super) use compare::{Compare, Compared};
 pub(super) use fetch::{Fetch, Fetched};
-pub use filling::PullProgress;
-pub use routine::{Agreement, RepairProgress};
+pub use scheduler::{Agreement, RepairProgress};
 pub(super) use serve::ReplicaFetch;
+pub use streaming::PullProgress;
 pub(super) use sweep::Sweep;
 
-use clearing::{Cleared, Clearing};
-use filling::Filling;
+use cleanup::{Cleared, Clearing};
 use meter::Meter;
-use routine::Routine;
+use scheduler::Routine;
+use streaming::Filling;
 
 /// When that is tried again which could not be done.
 const AGAIN: Duration = Duration::from_secs(1);

@@ -7,11 +7,11 @@ use kvorum_hints::Kind;
 use kvorum_vclock::Timestamp;
 
 use super::common::{Asker, Common, Next};
+use super::coordinator::scan::PAGE_BYTES;
 use super::hints::{HINTS_KEYSPACE, Missed};
 use super::in_flight::InFlight;
-use super::log::AfterDurable;
-use super::overlay::Merged;
-use super::scan::PAGE_BYTES;
+use super::store::log::AfterDurable;
+use super::store::overlay::Merged;
 use super::{Effect, Page, Report, StoreError};
 use crate::{Digest, FailureKind, KeyRange, Message, Mode, NodeId, Op, Record, StoredKey};
 

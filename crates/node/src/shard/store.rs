@@ -5,15 +5,20 @@
 //! The log is ordered, so one answer from it makes everything before it durable. What rests on that
 //! waits there, as [`AfterDurable`].
 
+pub(super) mod durability;
+pub(super) mod log;
+pub(super) mod overlay;
+
 use core::time::Duration;
 
 use super::common::Next;
 use super::in_flight::BaseLoad;
-use super::log::AfterDurable;
-use super::overlay::{Base, Merged, Waiter};
-use super::trees::Before;
+use super::repair::trees::Before;
+use super::store::log::AfterDurable;
+use super::store::overlay::{Base, Merged, Waiter};
 use super::{Common, Effect, LogSeq, StoreError};
-use crate::{Op, Record, StoredKey, record};
+use crate::data::record;
+use crate::{Op, Record, StoredKey};
 
 /// The newest record of a key, if there is any, and the sequence that makes it durable, if it is
 /// not.

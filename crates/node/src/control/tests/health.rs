@@ -2,7 +2,7 @@
 
 use super::super::*;
 use super::bench::*;
-use super::nodes::fill;
+use super::layout_requests::fill;
 use crate::PullProgress;
 
 fn problems(bench: &mut Bench) -> Vec<(&'static str, String)> {

@@ -2,7 +2,7 @@
 
 use super::super::*;
 use super::bench::*;
-use super::nodes::{ask, fill, layout, leave};
+use super::layout_requests::{ask, fill, layout, leave};
 
 fn joiner(n: u64, dc: &str) -> ControlConfig {
     let config = newcomer(n);

@@ -7,12 +7,12 @@ use core::time::Duration;
 use kvorum_hints::{Input as HintInput, Kind, Seq};
 use kvorum_ring::PartitionId;
 
-use super::rows::{Named, content_key, growth, order_key, parse_order_key, parse_order_row};
+use super::format::{Named, content_key, growth, order_key, parse_order_key, parse_order_row};
 use super::{HINTS_KEYSPACE, Missed};
 use crate::shard::common::{Common, Next, NoAnswer};
 use crate::shard::in_flight::InFlight;
-use crate::shard::log::AfterDurable;
-use crate::shard::overlay::{Merged, Waiter};
+use crate::shard::store::log::AfterDurable;
+use crate::shard::store::overlay::{Merged, Waiter};
 use crate::shard::{Effect, Page, StoreError};
 use crate::{FailureKind, KeyRange, Lane, Message, NodeId, Op, PeerShard, Record, Replica};
 

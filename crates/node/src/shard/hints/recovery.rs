@@ -6,11 +6,11 @@ use bytes::Bytes;
 use kvorum_hints::Input as HintInput;
 use kvorum_ring::PartitionId;
 
-use super::rows::{Named, parse_order_key, parse_order_row};
+use super::format::{Named, parse_order_key, parse_order_row};
 use super::{HINTS_KEYSPACE, HintStore};
 use crate::shard::common::{Common, Next};
+use crate::shard::coordinator::scan::PAGE_BYTES;
 use crate::shard::in_flight::{InFlight, Pending};
-use crate::shard::scan::PAGE_BYTES;
 use crate::shard::{Effect, Page, StoreError};
 use crate::{KeyRange, Op};
 

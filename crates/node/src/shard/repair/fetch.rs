@@ -8,9 +8,9 @@ use kvorum_ring::PartitionId;
 
 use super::Outcome;
 use crate::shard::common::{Common, Next, NoAnswer};
+use crate::shard::coordinator::scan::PAGE_BYTES;
 use crate::shard::in_flight::InFlight;
-use crate::shard::overlay::Merged;
-use crate::shard::scan::PAGE_BYTES;
+use crate::shard::store::overlay::Merged;
 use crate::shard::{Effect, Page, StoreError};
 use crate::{Digest, KeyRange, KeyspaceId, Message, NodeId, Op, Rows, StoredKey, row_weight};
 

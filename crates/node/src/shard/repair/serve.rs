@@ -7,10 +7,10 @@ use kvorum_merkle::{Held, Listing, Part};
 use super::Outcome;
 use super::fetch::is_in;
 use crate::shard::common::{Asker, Common, Next};
+use crate::shard::coordinator::scan::PAGE_BYTES;
 use crate::shard::hints::HINTS_KEYSPACE;
 use crate::shard::in_flight::InFlight;
 use crate::shard::replica::NO_REPLICA;
-use crate::shard::scan::PAGE_BYTES;
 use crate::shard::{Effect, Page, StoreError};
 use crate::{Digest, FailureKind, KeyRange, Message, Op, Record, Rows, StoredKey, row_weight};
 

@@ -2,10 +2,10 @@
 
 use super::Outcome;
 use crate::shard::common::{Common, Next};
+use crate::shard::coordinator::scan::PAGE_BYTES;
 use crate::shard::in_flight::InFlight;
-use crate::shard::log::AfterDurable;
-use crate::shard::scan::PAGE_BYTES;
-use crate::shard::trees::TreeName;
+use crate::shard::repair::trees::TreeName;
+use crate::shard::store::log::AfterDurable;
 use crate::shard::{Effect, Page, StoreError};
 use crate::{KeyRange, Op, row_weight};
 

@@ -3,7 +3,7 @@
 use kvorum_quorum::Level;
 
 use super::bench::*;
-use crate::fitness::{Bar, ClockFault, Fitness};
+use crate::cluster::fitness::{Bar, ClockFault, Fitness};
 use crate::request::Scan;
 use crate::shard::{Input, Report};
 use crate::{FailureKind, KeyRange, Message, NodeId, Operation, Record, Response, View};

@@ -6,7 +6,8 @@ use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
 use super::bench::*;
-use crate::{FailureKind, KeyspaceId, Message, Operation, Record, StoredKey, context};
+use crate::data::context;
+use crate::{FailureKind, KeyspaceId, Message, Operation, Record, StoredKey};
 
 fn put_for(ttl_ms: Option<u64>) -> Operation {
     let bytes = Bytes::from_static;

@@ -1,0 +1,324 @@
+//! Founding a cluster. The founders are the nodes that some `--seeds` names; all of them must vote
+//! for the first state, so that one that remembers a cluster, or has voted before, ends every
+//! other attempt. They tell each other their seeds, so that all mean the same founders. A node
+//! without seeds founds alone. First they listen for a moment: all of them may be members that have
+//! lost their directories, and then what is left of their cluster speaks to them.
+//!
+//! A seed that is not a node's advertised address is *indirect*: a name shared by many nodes, or a
+//! load balancer. It may show each node a different part of the cluster, so such a bootstrap also
+//! waits until `--initial-nodes` nodes are in contact.
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::maintenance::candidate;
+use super::proposer::Elector;
+use super::seed_names::SeedNames;
+use crate::control::{Control, ControlEffect, Note, due, note};
+use crate::{Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, Plan, Secret};
+
+/// How long a founder listens. A lane that broke is tried again within a second.
+const LISTEN: Duration = Duration::from_millis(1200);
+/// How many founders there may be.
+pub(in crate::control) const MOST_SEEDS: usize = 64;
+/// How often the seeds are greeted.
+const GREET: Duration = Duration::from_millis(250);
+/// How much longer than the first founder each other one waits before it proposes.
+const TURN: Duration = Duration::from_secs(1);
+/// How long a greeting counts as contact.
+const CONTACT_LASTS: Duration = Duration::from_secs(2);
+/// How many greeting nodes are remembered.
+const MOST_GREETERS: usize = 4096;
+/// How long a node that is not a seed expects its seeds to need for a bootstrap.
+const BOOTSTRAP_TAKES: Duration = Duration::from_secs(5);
+
+/// What a node brings that may have to found a cluster.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Founding {
+    /// What the cluster will be called if this node's proposal is accepted.
+    pub cluster: ClusterId,
+    /// The key by which its members know each other's messages.
+    pub secret: Secret,
+    /// How many nodes it waits for, and how it divides the data among them.
+    pub plan: Plan,
+}
+
+/// Who is there to found a cluster with.
+#[derive(Debug)]
+pub(in crate::control) struct Founders {
+    /// None when a cluster is known, or none can be founded.
+    founding: Option<Founding>,
+    /// Why this node can found none.
+    pub(in crate::control) refused: Option<String>,
+    /// What this node was started with.
+    own_seeds: Vec<Address>,
+    /// The addresses of those that are host names.
+    pub(in crate::control) names: SeedNames,
+    /// When each node without a cluster last greeted this one.
+    greeters: BTreeMap<NodeId, Duration>,
+    /// These, what those were started with, and so on.
+    seeds: Vec<Address>,
+    /// Who answers at each seed.
+    met: BTreeMap<Address, Met>,
+    /// Some `--seeds`, its own perhaps, names this node.
+    is_seed: bool,
+    greeted: Option<Duration>,
+    /// Since when all founders have been known.
+    complete: Option<Duration>,
+}
+
+/// Who has answered at a seed.
+#[derive(Debug)]
+struct Met {
+    founder: Candidate,
+    address: Address,
+    /// What it was started with.
+    seeds: Vec<Address>,
+}
+
+impl Founders {
+    pub(in crate::control) fn new(founding: Option<Founding>, own_seeds: Vec<Address>) -> Self {
+        Self {
+            founding,
+            refused: None,
+            seeds: own_seeds.clone(),
+            is_seed: own_seeds.is_empty(),
+            own_seeds,
+            names: SeedNames::default(),
+            greeters: BTreeMap::new(),
+            met: BTreeMap::new(),
+            greeted: None,
+            complete: None,
+        }
+    }
+
+    /// A cluster is known.
+    pub(in crate::control) fn end(&mut self) {
+        self.founding = None;
+    }
+
+    pub(in crate::control) fn has_seeds(&self) -> bool {
+        !self.own_seeds.is_empty()
+    }
+
+    /// Whether this node was started with that one as a seed, or with a name that resolves to it.
+    pub(in crate::control) fn has_seed(&self, address: &Address) -> bool {
+        self.own_seeds.iter().chain(self.names.addresses()).any(|seed| seed == address)
+    }
+
+    /// Whether a message comes from a seed: this node belongs where its seeds do.
+    pub(in crate::control) fn is_from_seed(&self, reply_to: &Address, body: &ControlBody) -> bool {
+        let is_answer = matches!(body, ControlBody::Greeted { at, .. } if self.seeds.contains(at));
+        is_answer || self.met.values().any(|met| met.address == *reply_to)
+    }
+
+    /// Gathers the seeds of the seeds. One that nobody names any more was corrected.
+    pub(in crate::control) fn gather_seeds(&mut self) {
+        let mut seeds = self.own_seeds.clone();
+        for address in self.names.addresses() {
+            if !seeds.contains(address) {
+                seeds.push(Address::clone(address));
+            }
+        }
+        let mut next = 0;
+        while let Some(seed) = seeds.get(next) {
+            next += 1;
+            for seed in self.met.get(seed).iter().flat_map(|met| &met.seeds) {
+                if seeds.len() < MOST_SEEDS && !seeds.contains(seed) {
+                    seeds.push(Address::clone(seed));
+                }
+            }
+        }
+        if seeds != self.seeds {
+            self.complete = None;
+            self.met.retain(|seed, _| seeds.contains(seed));
+            self.seeds = seeds;
+        }
+    }
+
+    /// The seeds that have not answered yet.
+    pub(in crate::control) fn missing(&self) -> impl Iterator<Item = &Address> {
+        let has_answered = |seed: &Address| self.met.contains_key(seed);
+        let is_named = |seed: &Address| {
+            self.own_seeds.contains(seed) || self.met.values().any(|met| met.seeds.contains(seed))
+        };
+        let named = self.seeds.iter().filter(|seed| !has_answered(seed) && is_named(seed));
+        let resolved = self.indirect().flat_map(|name| self.names.missing(name, has_answered));
+        named.chain(resolved).collect::<BTreeSet<_>>().into_iter()
+    }
+
+    /// This node's seeds that no node advertises as its own address.
+    fn indirect(&self) -> impl Iterator<Item = &Address> {
+        self.own_seeds.iter().filter(|seed| self.met.values().all(|met| met.address != **seed))
+    }
+
+    /// The seeds to pass on to other founders. Their name server may list other nodes, so the nodes
+    /// behind this node's names are included.
+    fn seeds_to_share(&self) -> Vec<Address> {
+        let mut seeds = self.own_seeds.clone();
+        for met in self.names.addresses().filter_map(|address| self.met.get(address)) {
+            if seeds.len() < MOST_SEEDS && !seeds.contains(&met.address) {
+                seeds.push(Address::clone(&met.address));
+            }
+        }
+        seeds
+    }
+
+    /// An indirect seed, the nodes in contact and the nodes required, if those are too few.
+    fn shortfall(&self, me: NodeId, now: Duration) -> Option<(&Address, usize, usize)> {
+        let required = self.founding.as_ref()?.plan.nodes as usize;
+        let seed = self.indirect().next()?;
+        let greeters = self.greeters.iter().filter(|(_, at)| now < **at + CONTACT_LASTS);
+        let founders = self.met.values().map(|met| met.founder.member.id);
+        let nodes: BTreeSet<NodeId> =
+            greeters.map(|(id, _)| *id).chain(founders).chain([me]).collect();
+        (nodes.len() < required).then_some((seed, nodes.len(), required))
+    }
+}
+
+impl Control {
+    /// Greets the seeds: they learn that they are founders, and tell who they are.
+    pub(in crate::control) fn greet_seeds(
+        &mut self,
+        now: Duration,
+        out: &mut impl Extend<ControlEffect>,
+    ) {
+        if self.founding.founding.is_none()
+            || self.cluster.is_some()
+            || self.founding.seeds.is_empty()
+            || !due(&mut self.founding.greeted, now, GREET)
+        {
+            return;
+        }
+        for at in self.founding.seeds.clone() {
+            self.send(Address::clone(&at), ControlBody::Greet { at }, out);
+        }
+    }
+
+    /// Somebody without a cluster has this node among its seeds.
+    pub(in crate::control) fn greeted(
+        &mut self,
+        from: NodeId,
+        at: Address,
+        reply_to: Address,
+        out: &mut impl Extend<ControlEffect>,
+    ) {
+        self.founding.is_seed = true;
+        let now = self.now.elapsed;
+        let greeters = &mut self.founding.greeters;
+        greeters.retain(|_, at| now < *at + CONTACT_LASTS);
+        if greeters.len() < MOST_GREETERS {
+            greeters.insert(from, now);
+        }
+        let founder = candidate(self.me, &self.meta);
+        let seeds = self.founding.seeds_to_share();
+        self.send(reply_to, ControlBody::Greeted { at, founder, seeds }, out);
+    }
+
+    /// A seed tells who it is, and whom it has among its own.
+    pub(in crate::control) fn met_founder(
+        &mut self,
+        at: Address,
+        founder: Candidate,
+        reply_to: Address,
+        seeds: Vec<Address>,
+    ) {
+        if self.founding.seeds.contains(&at) {
+            self.founding.met.insert(at, Met { founder, address: reply_to, seeds });
+            self.founding.gather_seeds();
+        }
+    }
+
+    /// Those who must vote for the first state, when it is this node's turn to propose one.
+    pub(in crate::control) fn founders_to_ask(
+        &mut self,
+        now: Duration,
+    ) -> Option<BTreeMap<NodeId, Elector>> {
+        let founders = &mut self.founding;
+        founders.founding.as_ref()?;
+        if self.cluster.is_some() || !founders.is_seed || founders.missing().next().is_some() {
+            return None;
+        }
+        if founders.shortfall(self.me, now).is_some() {
+            founders.complete = None;
+            return None;
+        }
+        let since = *founders.complete.get_or_insert(now);
+        let mut asked: BTreeMap<NodeId, Elector> = founders
+            .met
+            .values()
+            .map(|Met { founder, address, .. }| {
+                let (directory, address) = (founder.directory, Some(Address::clone(address)));
+                (founder.member.id, Elector { directory, address })
+            })
+            .collect();
+        let directory = self.directory;
+        asked.insert(self.me, Elector { directory, address: Some(Address::clone(&self.peer)) });
+        let turn = asked.keys().take_while(|id| **id < self.me).count();
+        let first = since.max(self.started + LISTEN);
+        (now >= first + TURN * u32::try_from(turn).unwrap_or(u32::MAX)).then_some(asked)
+    }
+
+    /// Whether only more nodes are needed for a bootstrap through an indirect seed. The node then
+    /// reports that it has started: a script may wait for that before it starts the next one.
+    pub(in crate::control) fn awaits_initial_nodes(&self) -> bool {
+        let (founders, now) = (&self.founding, self.now.elapsed);
+        if self.cluster.is_some() || founders.missing().next().is_some() {
+            return false;
+        }
+        if founders.is_seed {
+            now >= self.started + LISTEN && founders.shortfall(self.me, now).is_some()
+        } else {
+            now >= self.started + BOOTSTRAP_TAKES && founders.indirect().next().is_some()
+        }
+    }
+
+    /// Why this node has no cluster yet.
+    pub(in crate::control) fn why_no_cluster(&self) -> String {
+        const WAITS: &str = "this node has not yet learned of a cluster from its seeds";
+        let missing: Vec<&str> = self.founding.missing().map(|seed| &**seed).collect();
+        if !missing.is_empty() {
+            let missing = missing.join(", ");
+            return format!(
+                "{WAITS}; to found one, all of them must answer, and {missing} did not"
+            );
+        }
+        match self.founding.shortfall(self.me, self.now.elapsed) {
+            Some((seed, found, required)) if self.founding.is_seed => format!(
+                "{WAITS}, and does not bootstrap one: {seed} may stand for several nodes, and only \
+                 {found} of {required} (--initial-nodes) are in contact; start the others, make \
+                 the name resolve to all of them, or list their --peer-advertise addresses in \
+                 --seeds"
+            ),
+            _ => WAITS.to_owned(),
+        }
+    }
+
+    /// The first state of the cluster, as this node would have it.
+    pub(in crate::control) fn first_cluster(
+        &mut self,
+        out: &mut impl Extend<ControlEffect>,
+    ) -> Option<Cluster> {
+        let Founding { cluster, secret, plan } = self.founding.founding.clone()?;
+        let others = self.founding.met.values().map(|met| &met.founder);
+        let others = others.filter(|founder| founder.member.id != self.me).cloned();
+        let mut founders: Vec<Candidate> = others.collect();
+        founders.push(candidate(self.me, &self.meta));
+        founders.sort_by_key(|founder| founder.member.id);
+        founders.dedup_by_key(|founder| founder.member.id);
+        // Other nodes may be older; their protocols are known only once they gossip.
+        let is_alone = founders.len() == 1 && plan.nodes <= 1;
+        let protocol = *if is_alone { self.protocols.end() } else { self.protocols.start() };
+        let found = |plan| Cluster::found(cluster, secret, protocol, plan, &founders);
+        match found(plan.clone()) {
+            Ok(cluster) => Some(cluster),
+            Err(error) => {
+                // It would be the same with every attempt.
+                self.founding.founding = None;
+                self.founding.refused = Some(error.to_string());
+                note(out, Note::BadLayout { error: error.to_string() });
+                None
+            }
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The addresses behind seed host names, and which of them must vote in a bootstrap.
+//!
+//! A connection to a name reaches only one of its addresses, often the caller's own. So every
+//! address is treated as a seed, unless the name is one node's advertised address.
+
+use std::collections::BTreeMap;
+
+use kvorum_gossip::Input;
+
+use super::bootstrap::MOST_SEEDS;
+use crate::control::{Control, ControlEffect};
+use crate::{Address, Now};
+
+/// The latest addresses of each seed name; none until the first lookup has succeeded.
+#[derive(Debug, Default)]
+pub(in crate::control) struct SeedNames(BTreeMap<Address, Vec<Address>>);
+
+impl SeedNames {
+    /// The addresses of all names.
+    pub(in crate::control) fn addresses(&self) -> impl Iterator<Item = &Address> {
+        self.0.values().flatten()
+    }
+
+    /// The addresses of `name` that have yet to respond, or the name itself if it is unresolved. A
+    /// node listens on IPv4 or on IPv6, so a family in which no address responds is ignored.
+    pub(in crate::control) fn missing<'a>(
+        &'a self,
+        name: &'a Address,
+        has_responded: impl Fn(&Address) -> bool,
+    ) -> Vec<&'a Address> {
+        let Some(addresses) = self.0.get(name) else { return Vec::new() };
+        if addresses.is_empty() {
+            return vec![name];
+        }
+        let is_ipv6 = |address: &Address| address.starts_with('[');
+        let (responded, mut missing): (Vec<_>, Vec<_>) =
+            addresses.iter().partition(|address| has_responded(address));
+        if !responded.is_empty() {
+            missing.retain(|address| responded.iter().any(|it| is_ipv6(it) == is_ipv6(address)));
+        }
+        missing
+    }
+}
+
+impl Control {
+    /// Announces that [`Control::seed_resolved`] will be called for this seed. The node does not
+    /// bootstrap a cluster before that.
+    pub fn expect_seed_addresses(&mut self, seed: Address) {
+        self.founding.names.0.entry(seed).or_default();
+    }
+
+    /// Takes the current addresses of a seed's host name, each as `IP:PORT`.
+    pub fn seed_resolved(
+        &mut self,
+        now: Now,
+        seed: Address,
+        mut addresses: Vec<Address>,
+        out: &mut impl Extend<ControlEffect>,
+    ) {
+        self.now = now;
+        addresses.sort();
+        addresses.dedup();
+        addresses.truncate(MOST_SEEDS);
+        self.founding.names.0.insert(seed, addresses.clone());
+        if self.cluster.is_none() {
+            self.founding.gather_seeds();
+        } else if addresses.len() > 1 {
+            // Members that all restart at new addresses find each other only this way.
+            for address in addresses {
+                if !self.gossip.members().any(|member| *member.address() == address) {
+                    self.gossips(Input::Contact(address), out);
+                }
+            }
+        }
+        self.settle(now, out);
+    }
+}

@@ -1,0 +1,77 @@
+//! Detects that this node's own part in rebalancing makes no progress, and gossips that.
+//!
+//! Only the node that fetches partitions or delivers hints can tell slow from stalled. The gossip
+//! entry exists only during a stall, so a healthy transfer adds no traffic, and a node of an
+//! earlier version is never taken for stalled.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use crate::control::Control;
+use crate::{NodeId, PullProgress, RowVersion, ShardIndex};
+
+/// Three timeouts of a fetch: a single lost answer is not a stall.
+pub(in crate::control) const STALLED_AFTER: Duration = Duration::from_secs(30);
+/// The gossip key. Its value is ignored.
+const STALLED: &str = "stalled";
+
+#[derive(Debug, Default)]
+pub(in crate::control) struct Transfer {
+    /// The latest report of each shard.
+    shards: BTreeMap<ShardIndex, PullProgress>,
+    backlog: Backlog,
+    /// When a report or the backlog last changed.
+    progressed: Duration,
+}
+
+/// The work that rebalancing expects of this node.
+#[derive(Debug, Default, PartialEq)]
+struct Backlog {
+    partitions: usize,
+    newest_row: Option<RowVersion>,
+    hints: u64,
+}
+
+impl Transfer {
+    pub(in crate::control) fn record(
+        &mut self,
+        now: Duration,
+        shard: ShardIndex,
+        progress: PullProgress,
+    ) {
+        if self.shards.insert(shard, progress) != Some(progress) {
+            self.progressed = now;
+        }
+    }
+
+    fn is_stalled(&mut self, now: Duration, backlog: Backlog) -> bool {
+        if self.backlog != backlog {
+            self.backlog = backlog;
+            self.progressed = now;
+        }
+        self.backlog != Backlog::default() && now >= self.progressed + STALLED_AFTER
+    }
+}
+
+impl Control {
+    /// Sets or clears this node's gossip entry.
+    pub(in crate::control) fn watch_transfer(&mut self, now: Duration) {
+        let rows = || self.layout().into_iter().flat_map(|layout| layout.to_fill(self.me));
+        let owed = self.hints.values().flatten().map(|queue| queue.owed);
+        let backlog = Backlog {
+            partitions: rows().count(),
+            newest_row: rows().map(|(_, row)| row).max(),
+            hints: if self.meta.owes_hints { owed.sum() } else { 0 },
+        };
+        if self.transfer.is_stalled(now, backlog) {
+            self.gossip.set(STALLED, vec![1]).expect("an entry keeps to the limits of gossip");
+        } else {
+            self.gossip.remove(STALLED);
+        }
+    }
+
+    /// Whether a member reports that its transfer is stalled.
+    pub(in crate::control) fn reports_stall(&self, id: NodeId) -> bool {
+        self.gossip.member(&id).is_some_and(|member| member.record().get(STALLED).is_some())
+    }
+}

@@ -1,0 +1,255 @@
+//! The problems that make a cluster unhealthy. An orderly join, decommission or change of the
+//! replication factor is not one.
+//!
+//! To add a check, add a [`ProblemKind`] and a line to [`Control::health`]. Clients treat kinds as
+//! opaque strings, so nothing else has to change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kvorum_gossip::State;
+use kvorum_ring::Replication;
+
+use crate::Layout;
+use crate::control::{Control, MemberState, MemberStatus};
+
+/// The health of the cluster, as one node sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Health {
+    /// Empty if the cluster is healthy.
+    pub problems: Vec<Problem>,
+    /// The number of members that are up.
+    pub nodes_up: usize,
+    /// The number of partitions; 0 before there is a layout.
+    pub partitions: u32,
+    /// The number of replicas that have yet to move.
+    pub moves: usize,
+}
+
+/// A condition that needs an operator's attention.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Problem {
+    /// Its category.
+    pub kind: ProblemKind,
+    /// The name of the node to look at, if there is a single one.
+    pub node: Option<String>,
+    /// A description for people.
+    pub message: String,
+}
+
+/// The category of a [`Problem`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ProblemKind {
+    /// A member of the layout is suspect, unreachable or down.
+    NodeDown,
+    /// A member's store has failed.
+    StoreFailed,
+    /// A member is recovering writes that it may have lost.
+    Recovering,
+    /// A member's disk is almost full.
+    DiskFull,
+    /// A member's clock is wrong.
+    ClockWrong,
+    /// Two live nodes have the same name.
+    DuplicateName,
+    /// Two live nodes advertise the same peer address.
+    DuplicateAddress,
+    /// There is no layout yet, or the answering node serves no data.
+    NotReady,
+    /// Partitions have fewer replicas than the replication factor.
+    UnderReplicated,
+    /// A member has a weight, but its data centre gets no replicas.
+    UnusedNode,
+    /// A node waits to join, because the cluster does not have its data centre.
+    NotAdmitted,
+    /// Rebalancing makes no progress.
+    RebalanceStuck,
+}
+
+impl ProblemKind {
+    /// The stable name used in gRPC and JSON.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::NodeDown => "node_down",
+            Self::StoreFailed => "store_failed",
+            Self::Recovering => "recovering",
+            Self::DiskFull => "disk_full",
+            Self::ClockWrong => "clock_wrong",
+            Self::DuplicateName => "duplicate_name",
+            Self::DuplicateAddress => "duplicate_address",
+            Self::NotReady => "not_ready",
+            Self::UnderReplicated => "under_replicated",
+            Self::UnusedNode => "unused_node",
+            Self::NotAdmitted => "not_admitted",
+            Self::RebalanceStuck => "rebalance_stuck",
+        }
+    }
+}
+
+impl Problem {
+    pub(in crate::control) fn new(kind: ProblemKind, node: Option<&str>, message: String) -> Self {
+        Self { kind, node: node.map(str::to_owned), message }
+    }
+}
+
+impl Control {
+    /// The health of the cluster, as this node sees it.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        let status = self.status(self.now.elapsed);
+        let mut problems = Vec::new();
+        if let Some(layout) = self.layout() {
+            problems.extend(status.members.iter().filter_map(|it| member_problem(layout, it)));
+            problems.extend(self.stalls(layout));
+            problems.extend(lost_replicas(layout));
+            problems.extend(missing_replicas(layout));
+            problems.extend(unused_nodes(layout));
+            problems.extend(self.waiting_nodes());
+        } else {
+            let message = match self.not_ready_because() {
+                Some(why) => format!("there is no layout yet: {why}"),
+                None => "there is no layout yet".to_owned(),
+            };
+            problems.push(Problem::new(ProblemKind::NotReady, None, message));
+        }
+        problems.extend(self.duplicate_names());
+        problems.extend(self.duplicate_peer_addresses());
+        if let Some(why) = self.not_ready_because().filter(|_| problems.is_empty()) {
+            let name = &*self.meta.name;
+            let message = format!("{name} serves no data: {why}");
+            problems.push(Problem::new(ProblemKind::NotReady, Some(name), message));
+        }
+        Health {
+            problems,
+            nodes_up: self.members().filter(|(member, _)| member.state() == State::Up).count(),
+            partitions: status.partitions,
+            moves: self.layout().map_or(0, |layout| layout.moves().count()),
+        }
+    }
+
+    fn waiting_nodes(&self) -> impl Iterator<Item = Problem> {
+        let live = self.members().filter(|(member, _)| member.state().is_live());
+        live.filter_map(|(member, meta)| {
+            let why = self.why_centre_is_unknown(*member.id(), meta)?;
+            Some(Problem::new(ProblemKind::NotAdmitted, Some(&meta.name), why))
+        })
+    }
+
+    pub(in crate::control) fn duplicate_names(&self) -> Vec<Problem> {
+        let mut addresses: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for (member, meta) in self.members() {
+            let is_removed = self.layout().is_some_and(|layout| layout.is_removed(*member.id()));
+            if member.state().is_live() && !is_removed {
+                addresses.entry(&meta.name).or_default().push(member.address().to_string());
+            }
+        }
+        let problem = |(name, addresses): (&str, Vec<String>)| {
+            let message = format!(
+                "two nodes are called {name}, at {}: stop the one that holds no data, or give it \
+                 another --name",
+                addresses.join(" and ")
+            );
+            Problem::new(ProblemKind::DuplicateName, Some(name), message)
+        };
+        addresses.into_iter().filter(|(_, addresses)| addresses.len() > 1).map(problem).collect()
+    }
+}
+
+/// The most serious problem of a member. Nodes that the layout does not rely on have none.
+fn member_problem(layout: &Layout, member: &MemberStatus) -> Option<Problem> {
+    if layout.index_of(member.id).is_none() || layout.is_removed(member.id) {
+        return None;
+    }
+    let (kind, what) = match member.state {
+        MemberState::Detected(State::Left) if member.partitions == 0 => return None,
+        MemberState::Detected(state) if state != State::Up => {
+            (ProblemKind::NodeDown, &*format!("is {state}"))
+        }
+        _ if member.store_failed => {
+            (ProblemKind::StoreFailed, "serves nothing: its store has failed")
+        }
+        _ if member.in_doubt => (ProblemKind::Recovering, "is in doubt and answers no reads"),
+        _ if member.disk_low => (ProblemKind::DiskFull, "takes no writes: its disk is almost full"),
+        _ if member.clock_wrong => (ProblemKind::ClockWrong, "takes no writes: its clock is wrong"),
+        _ => return None,
+    };
+    Some(Problem::new(kind, Some(&member.name), format!("{} {what}", member.name)))
+}
+
+/// Removed nodes whose replicas have not been rebuilt yet.
+fn lost_replicas(layout: &Layout) -> impl Iterator<Item = Problem> {
+    let removed = layout.members().iter().filter(|member| layout.is_removed(member.id));
+    removed.map(|member| {
+        let message = format!("{} was removed, and its replicas are not rebuilt yet", member.name);
+        Problem::new(ProblemKind::UnderReplicated, Some(&member.name), message)
+    })
+}
+
+/// Data centres that will still be below their replication factor when all moves are done.
+fn missing_replicas(layout: &Layout) -> impl Iterator<Item = Problem> {
+    let weighted = layout.members().iter().filter(|member| member.weight > 0);
+    let mut centres: BTreeSet<&str> = weighted.map(|member| &*member.dc).collect();
+    if let Replication::Centres(factors) = layout.replication() {
+        centres.extend(factors.keys().map(String::as_str));
+    }
+    centres.into_iter().filter_map(|dc| {
+        let members = || layout.members().iter().filter(|member| &*member.dc == dc);
+        let partitions = layout.partitions().count() as usize;
+        let held: usize = members().map(|member| layout.share(member.id)).sum();
+        let target: usize = members().map(|member| layout.wanted_share(member.id)).sum();
+        let factor = usize::from(layout.replication().factor(dc));
+        // A whole data centre is decommissioned first, and dropped from the setting afterwards.
+        let is_leaving = target == 0 && held > 0;
+        if is_leaving || held.max(target) >= factor * partitions {
+            return None;
+        }
+        let mut message = format!(
+            "partitions have {} of {factor} replicas in {dc}, which has {} nodes: add nodes there, \
+             or see `kvctl layout replicate`",
+            held / partitions,
+            if target == 0 { "no" } else { "too few" },
+        );
+        if let Some(advice) = stray_advice(layout, dc) {
+            message = format!("{message}. {advice}");
+        }
+        Some(Problem::new(ProblemKind::UnderReplicated, None, message))
+    })
+}
+
+/// How to correct a node that is alone in a data centre that no setting names. The initial nodes
+/// define the data centres, so a wrong `--dc` among them is accepted.
+pub(in crate::control) fn stray_advice(layout: &Layout, dc: &str) -> Option<String> {
+    if !matches!(layout.replication(), Replication::PerCentre(factor) if *factor > 1) {
+        return None;
+    }
+    let nodes = |dc: &str| -> Vec<&str> {
+        let local = layout.members().iter().filter(|it| it.weight > 0 && *it.dc == *dc);
+        local.map(|member| &*member.name).collect()
+    };
+    let [name] = nodes(dc)[..] else { return None };
+    let others = layout.centres().into_iter().filter(|other| *other != dc);
+    let largest = others.max_by_key(|other| nodes(other).len())?;
+    Some(format!(
+        "{name} is the only node in data centre {dc}; if it belongs in {largest}, run `kvctl node \
+         set {name} --dc {largest} --force`"
+    ))
+}
+
+/// Members that are configured to hold data, in a data centre that gets none.
+fn unused_nodes(layout: &Layout) -> impl Iterator<Item = Problem> {
+    let unused = layout.members().iter().filter(|member| {
+        let is_empty = layout.share(member.id) == 0;
+        member.weight > 0 && layout.replication().factor(&member.dc) == 0 && is_empty
+    });
+    unused.map(|member| {
+        let (name, dc) = (&member.name, &member.dc);
+        let message = format!(
+            "{name} holds no data, because data centre {dc} gets no replicas: see `kvctl layout \
+             replicate`, `kvctl node set {name} --dc` or `kvctl node leave {name}`"
+        );
+        Problem::new(ProblemKind::UnusedNode, Some(name), message)
+    })
+}

@@ -1,0 +1,218 @@
+//! Forwarding: a node that holds no replica of a key hands the request, once, to a node that does.
+//! Where none can be reached, and the client does not insist on replicas, it coordinates itself,
+//! and others stand in.
+
+use core::time::Duration;
+
+use kvorum_quorum::{Level, ReplicaSet};
+
+use crate::shard::common::{Common, Coordinated, Next, NoAnswer, Origin};
+use crate::shard::in_flight::InFlight;
+use crate::shard::trace::TraceEvent;
+use crate::shard::{Preference, READ_FIRST};
+use crate::{Consistency, Failure, FailureKind, Message, NodeId, Op, Operation, Request, Response};
+
+#[derive(Debug)]
+pub(in crate::shard) struct Forward {
+    op: Op,
+    origin: Origin,
+    place: Preference,
+    request: Request,
+    deadline: Duration,
+    /// The positions of those that can carry it out.
+    able: ReplicaSet,
+    /// The position of the replica that it was sent to.
+    asked: usize,
+}
+
+/// The coordinator gives up a little earlier, so that its account of the replicas reaches the
+/// client.
+pub(in crate::shard) fn a_little_less(left: Duration) -> Duration {
+    left - left / 16
+}
+
+impl Forward {
+    pub(in crate::shard) fn new(
+        origin: Origin,
+        place: Preference,
+        request: Request,
+        deadline: Duration,
+    ) -> Self {
+        let able = ReplicaSet::EMPTY;
+        Self { op: Op::UNNAMED, origin, place, request, deadline, able, asked: 0 }
+    }
+
+    /// Finds out who can carry it out: not who has no place yet. `local_quorum` means the replicas
+    /// of this data centre, and would mean others in another one: a strict request stays here. If
+    /// there are none here, it is a majority of all.
+    fn find_able(&mut self, common: &Common) {
+        let is_strict = self.is_strict(common);
+        let holders = (0..self.place.len()).filter(|it| !self.place.replica(*it).joins);
+        self.able = holders.collect();
+        let settings = common.settings(self.request.keyspace);
+        let own = if self.request.operation.is_write() { settings.write } else { settings.read };
+        let Some(level) = self.request.operation.level_mut() else { return };
+        let level_now = level.or(own).unwrap_or_else(|| common.view.default_level());
+        if level_now == Level::LocalQuorum {
+            let is_local = |it: &usize| self.place.is_local(*it);
+            let local: ReplicaSet = self.able.iter().filter(is_local).collect();
+            match local.is_empty() {
+                true => *level = Some(Level::Quorum),
+                false if is_strict => self.able = local,
+                false => {}
+            }
+        }
+    }
+
+    /// Whether the client insists on replicas.
+    fn is_strict(&self, common: &Common) -> bool {
+        let asked = match self.request.operation {
+            Operation::Get { consistency, .. }
+            | Operation::Put { consistency, .. }
+            | Operation::Delete { consistency, .. } => consistency,
+            Operation::Why { .. } | Operation::Scan(_) => Some(Consistency::Strict),
+        };
+        common.consistency_of(self.request.keyspace, asked) == Consistency::Strict
+    }
+
+    /// Hands it to the first replica that is up, from this position on.
+    fn send(&mut self, common: &mut Common, from: usize) -> bool {
+        let up = self.able.difference(self.place.down());
+        let Some(asked) = up.iter().find(|position| *position >= from) else { return false };
+        self.asked = asked;
+        let left = self.deadline.saturating_sub(common.now.elapsed);
+        let request = Request { timeout: a_little_less(left), ..self.request.clone() };
+        let (node, row) = self.place.address(asked);
+        common.trace(Some(self.origin), TraceEvent::HandedOn, node);
+        common.ask(node, row, self.deadline, Message::Forward { op: self.op, request });
+        true
+    }
+
+    /// It has certainly done nothing, and another replica may be able to.
+    fn send_elsewhere(&mut self, common: &mut Common, what_happened: &str) {
+        if !self.send(common, self.asked + 1) {
+            common.begun.undo(self.request.operation.attempt());
+            let name = common.view.name_of(self.place.replica(self.asked).id);
+            let why = format!("{name}, which holds that key, {what_happened}. Try again");
+            self.stay(common, why);
+        }
+    }
+
+    /// No replica can be reached: it is carried out here, if others may stand in for them.
+    fn stay(&mut self, common: &mut Common, why: String) {
+        if self.is_strict(common) {
+            return self.fail(common, FailureKind::Rejected, why);
+        }
+        // A view that is being adopted may say that others are gone, too.
+        self.place.refresh(common);
+        common.then(Next::Coordinate(Box::new(Coordinated {
+            origin: self.origin,
+            place: self.place.clone(),
+            request: self.request.clone(),
+            deadline: self.deadline,
+        })));
+        common.end();
+    }
+
+    fn fail(&mut self, common: &mut Common, kind: FailureKind, why: String) {
+        self.answer(common, Response::Failed(Failure::new(kind, why)));
+    }
+
+    fn answer(&mut self, common: &mut Common, response: Response) {
+        common.answer(self.origin, response);
+        common.end();
+    }
+}
+
+impl InFlight for Forward {
+    fn begin(&mut self, common: &mut Common, op: Op) {
+        self.op = op;
+        if let Origin::Peer(_) = self.origin {
+            let why = format!("{} holds no replica of that key. Try again", common.my_name());
+            return self.fail(common, FailureKind::Rejected, why);
+        }
+        self.find_able(common);
+        if self.able.difference(self.place.down()).is_empty() {
+            let down = self.place.who_is_down();
+            let why = match self.place.all() == self.place.down() {
+                true => format!("no replica of that key is up: {down}. Start one"),
+                false => format!(
+                    "no replica of that key in this data centre is up: {down}. Start one, or ask \
+                     for `quorum`"
+                ),
+            };
+            return self.stay(common, why);
+        }
+        let attempt = self.request.operation.attempt();
+        if let Err(failure) = common.begun.begin(attempt, common.now.elapsed) {
+            return self.answer(common, Response::Failed(failure));
+        }
+        common.deadlines.add(common.now.elapsed, self.deadline, op);
+        self.send(common, 0);
+    }
+
+    fn waits_for(&self, node: NodeId) -> bool {
+        self.place.replica(self.asked).id == node
+    }
+
+    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+        if let Message::ForwardReply { response, .. } = answer
+            && self.waits_for(from)
+        {
+            let kind = match &response {
+                Response::Failed(failure) => Some(failure.kind),
+                _ => None,
+            };
+            // Its clock may be wrong, or its disk full: others may be able to.
+            if kind == Some(FailureKind::Rejected) && self.send(common, self.asked + 1) {
+                return;
+            }
+            if matches!(kind, Some(FailureKind::Rejected | FailureKind::Overloaded)) {
+                common.begun.undo(self.request.operation.attempt());
+            }
+            self.answer(common, response);
+        }
+    }
+
+    fn unanswered(&mut self, common: &mut Common, from: NodeId, why: NoAnswer) {
+        let is_write = self.request.operation.is_write();
+        match why {
+            _ if !self.waits_for(from) => {}
+            NoAnswer::Refused(failure) => {
+                let response = Response::Failed(failure);
+                self.answered(common, from, Message::ForwardReply { op: self.op, response });
+            }
+            NoAnswer::Unsent => self.send_elsewhere(common, "could not be reached"),
+            // A read may be asked elsewhere; a write may have been applied.
+            NoAnswer::Lost if !is_write => self.send_elsewhere(common, "was lost"),
+            NoAnswer::Lost => {
+                let name = common.view.name_of(from);
+                let why = format!(
+                    "indeterminate: {name}, which carried out the write, was lost. {READ_FIRST}"
+                );
+                self.fail(common, FailureKind::Indeterminate, why);
+            }
+        }
+    }
+
+    fn is_due(&mut self, common: &mut Common) {
+        let (now, deadline) = (common.now.elapsed, self.deadline);
+        if now < deadline {
+            return common.deadlines.add(now, deadline, self.op);
+        }
+        let node = self.place.replica(self.asked).id;
+        common.report_failed(node);
+        let name = common.view.name_of(node);
+        if self.request.operation.is_write() {
+            let why = format!(
+                "indeterminate: {name}, which carries out the write, did not answer in time. \
+                 {READ_FIRST}"
+            );
+            self.fail(common, FailureKind::Indeterminate, why);
+        } else {
+            let why =
+                format!("{name}, which carries out the read, did not answer in time. Try again");
+            self.fail(common, FailureKind::TimedOut, why);
+        }
+    }
+}

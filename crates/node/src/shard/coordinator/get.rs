@@ -1,0 +1,468 @@
+//! Coordinating a read: asks just enough replicas - this node first, then the fastest - and one
+//! more whenever one fails or is slow; merges what they durably hold, and judges expiry only then.
+//!
+//! A replica is told what this node holds, if that is known at once, so that one that holds the
+//! same need not send it. Those that turn out to be behind are repaired (`repair.rs`): in the
+//! background, or, if the client insists on replicas (`strict`), before it is answered, so that no
+//! later read finds less (the second phase of a read by Attiya, Bar-Noy and Dolev). Where too few
+//! replicas can be reached, others are asked what they keep for them.
+
+mod repair;
+
+use core::mem::take;
+use core::time::Duration;
+
+use bytes::Bytes;
+use kvorum_quorum::{self as quorum, Level, Outcome, QuorumSet, ReplicaSet, Requirement};
+
+use super::fallbacks::StandIns;
+use super::preference::Terms;
+use super::reading::{Need, Reading};
+use crate::data::record::Pruned;
+use crate::data::{context, record};
+use crate::shard::common::{Common, Next, NoAnswer, Origin};
+use crate::shard::in_flight::{InFlight, Told};
+use crate::shard::trace::TraceEvent;
+use crate::shard::{Preference, StoreError};
+use crate::{
+    Consistency, Failure, FailureKind, Message, NodeId, Op, Record, Replicas, RequestPhase,
+    Response, StoredKey,
+};
+
+/// A record this small is sent rather than compared.
+const SMALL: usize = 64;
+
+#[derive(Debug)]
+pub(in crate::shard) struct Get {
+    op: Op,
+    origin: Origin,
+    key: StoredKey,
+    reading: Reading,
+    /// What is decided and not carried out, until it begins.
+    decided: Vec<quorum::Effect>,
+    newest: Option<Record>,
+    /// The replicas that hold exactly `newest`, and those that hold less.
+    holders: ReplicaSet,
+    behind: ReplicaSet,
+    /// What was pruned in merging.
+    pruned: Pruned,
+    own: Own,
+    /// Who is asked as soon as it is known whether this node knows what it holds.
+    deferred: ReplicaSet,
+    stand_ins: StandIns,
+    /// Who must hold what is returned, if the client insists on replicas.
+    strict: Option<Box<Need>>,
+    repair: Option<Box<quorum::Repair>>,
+}
+
+/// Who must hold what a strict read returns: as many as a write needs, and as many as the next read
+/// of the same level meets. By itself a write may be content with one data centre.
+fn lasting(write: &Requirement, read: &Requirement) -> Requirement {
+    let met = |set: &QuorumSet| {
+        let (of, need) = (set.members.len(), usize::from(set.need));
+        let need = u8::try_from((of + 1 - need).min(need)).unwrap_or(u8::MAX);
+        QuorumSet { need, ..*set }
+    };
+    let met = read.sets().iter().map(met).filter(|set| !write.sets().contains(set));
+    let sets: Vec<QuorumSet> = write.sets().iter().copied().chain(met).collect();
+    Requirement::from_sets(&sets).unwrap_or_else(|_| write.clone())
+}
+
+/// What this node knows of its own copy.
+#[derive(Debug)]
+enum Own {
+    /// Nothing, or not yet.
+    Unknown,
+    /// It is found out at this moment.
+    Reading,
+    /// That, durable or about to be.
+    Known(Option<Record>),
+}
+
+impl Get {
+    /// # Errors
+    /// What the client is told if nothing need be tried.
+    pub(in crate::shard) fn new(
+        common: &mut Common,
+        origin: Origin,
+        place: Preference,
+        key: StoredKey,
+        (level, consistency): (Option<Level>, Option<Consistency>),
+        deadline: Duration,
+    ) -> Result<Self, Failure> {
+        let consistency = common.consistency_of(key.keyspace(), consistency);
+        let settings = common.settings(key.keyspace());
+        let stand_ins = place.stand_in_count(consistency);
+        // Replicas must hold what a strict read returns: as many as a write needs. So a lower level
+        // does not help it.
+        let (strict, least) = match consistency {
+            Consistency::Sloppy => (None, Some(settings.min_read)),
+            Consistency::Strict => {
+                let (own, least) = (settings.write, settings.min_write);
+                (Some(Need::Terms(Terms { level: None, own, least })), None)
+            }
+        };
+        let need = Need::Terms(Terms { level, own: settings.read, least: settings.min_read });
+        let reading = Reading::new(common, place, (need, least), stand_ins, deadline)?;
+        Ok(Self::start(origin, key, reading, strict))
+    }
+
+    /// Reads for a write that may be asked for again: so many must answer, and so many hold what is
+    /// found, if that must last.
+    ///
+    /// # Errors
+    /// Too few replicas are up.
+    pub(in crate::shard) fn for_write(
+        common: &mut Common,
+        write: Op,
+        place: Preference,
+        key: StoredKey,
+        (read, hold): (Requirement, Option<Requirement>),
+        deadline: Duration,
+    ) -> Result<Self, Failure> {
+        let exactly = |requirement| Need::Exactly(Box::new(requirement));
+        let reading = Reading::new(common, place, (exactly(read), None), 0, deadline)?;
+        Ok(Self::start(Origin::Write(write), key, reading, hold.map(exactly)))
+    }
+
+    fn start(
+        origin: Origin,
+        key: StoredKey,
+        (reading, decided): (Reading, Vec<quorum::Effect>),
+        strict: Option<Need>,
+    ) -> Self {
+        Self {
+            op: Op::UNNAMED,
+            origin,
+            key,
+            reading,
+            decided,
+            newest: None,
+            holders: ReplicaSet::EMPTY,
+            behind: ReplicaSet::EMPTY,
+            pruned: Pruned::new(),
+            own: Own::Unknown,
+            deferred: ReplicaSet::EMPTY,
+            stand_ins: StandIns::default(),
+            strict: strict.map(Box::new),
+            repair: None,
+        }
+    }
+
+    fn carry_out(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
+        // Who is repaired is, even if the read need not wait for that.
+        decisions.sort_by_key(|decision| matches!(decision, quorum::Effect::Done(_)));
+        for decision in decisions.drain(..) {
+            match decision {
+                quorum::Effect::Send { replica } => self.send(common, replica),
+                quorum::Effect::StandIn { replica } => self.ask_stand_in(common, replica),
+                quorum::Effect::Repair { replica } => self.send_repair(common, replica),
+                quorum::Effect::Done(outcome) => self.finish(common, outcome),
+                quorum::Effect::Hint { .. } => unreachable!("a read leaves no hints"),
+            }
+        }
+        common.keep_decisions(decisions);
+        if common.goes_on() {
+            let next = match &self.repair {
+                Some(repair) => repair.next_timeout(),
+                None => self.reading.tally.next_timeout(),
+            };
+            self.reading.watch(common, self.op, next);
+        }
+    }
+
+    fn send(&mut self, common: &mut Common, replica: usize) {
+        if !self.reading.place.is_me(replica) {
+            if matches!(self.own, Own::Reading) {
+                self.deferred.insert(replica);
+            } else {
+                self.ask(common, replica);
+            }
+        } else if common.view.is_silent(self.key.partition()) {
+            self.vote(common, quorum::Input::Error { replica });
+        } else {
+            self.own = match common.overlay.newest(&self.key) {
+                Some((record, _)) => Own::Known(record.cloned()),
+                None => Own::Reading,
+            };
+            let loading = common.load(self.op, self.key.clone(), self.reading.deadline);
+            if let Err(error) = loading {
+                self.loaded(common, Err(error));
+            }
+        }
+    }
+
+    fn ask(&mut self, common: &mut Common, replica: usize) {
+        let known = match &self.own {
+            Own::Known(Some(record)) if record.as_bytes().len() > SMALL => Some(record.digest()),
+            _ => None,
+        };
+        let (node, row) = self.reading.place.address(replica);
+        let (op, key) = (self.op, self.key.clone());
+        let message = Message::Read { op, key, known, stand_in_for: None };
+        common.ask(node, row, self.reading.deadline, message);
+    }
+
+    /// Asks those who were to hear what this node holds, known or not.
+    fn ask_deferred(&mut self, common: &mut Common) {
+        for replica in core::mem::replace(&mut self.deferred, ReplicaSet::EMPTY).iter() {
+            self.ask(common, replica);
+        }
+    }
+
+    /// Has the next node that may stand in for a replica tell what it keeps for it: perhaps this
+    /// one.
+    fn ask_stand_in(&mut self, common: &mut Common, replica: usize) {
+        let place = &self.reading.place;
+        let next = place.stand_ins(replica).find(|node| !self.stand_ins.was_asked(*node));
+        let Some(node) = next else {
+            return self.vote(common, quorum::Input::NoStandIn { replica });
+        };
+        let (target, row) = place.address(replica);
+        self.stand_ins.ask(node, replica);
+        let (op, key, stand_in_for) = (self.op, self.key.clone(), Some(target));
+        let message = Message::Read { op, key, known: None, stand_in_for };
+        common.ask(node, row, self.reading.deadline, message);
+    }
+
+    /// A stand-in tells what it keeps for a replica, or that it keeps nothing, or nothing at all.
+    fn stood_in(&mut self, common: &mut Common, node: NodeId, record: Option<Record>) {
+        let Some(replica) = self.stand_ins.close(node) else { return };
+        if record.is_some() {
+            self.merge(None, record);
+            self.vote(common, quorum::Input::StoodIn { replica });
+        } else {
+            self.ask_stand_in(common, replica);
+        }
+    }
+
+    /// A replica tells what it holds.
+    fn replica_answered(&mut self, common: &mut Common, replica: usize, record: Option<Record>) {
+        if !self.reading.tally.answered().contains(replica) && self.repair.is_none() {
+            self.merge(Some(replica), record);
+            self.vote(common, quorum::Input::Answer { replica });
+        }
+    }
+
+    /// Merges the word of a replica, or of a stand-in, which has no place of its own.
+    fn merge(&mut self, replica: Option<usize>, record: Option<Record>) {
+        let (merged, pruned) = record::merge_telling(self.newest.clone(), record.clone());
+        self.pruned.extend(pruned);
+        if merged != self.newest {
+            // Nobody who answered before holds this.
+            self.behind = self.behind.union(self.holders);
+            self.holders = ReplicaSet::EMPTY;
+        }
+        if let Some(replica) = replica {
+            let side = if merged == record { &mut self.holders } else { &mut self.behind };
+            side.insert(replica);
+        }
+        self.newest = merged;
+    }
+
+    fn vote(&mut self, common: &mut Common, vote: quorum::Input) {
+        if self.repair.is_none() {
+            let decisions = self.reading.vote(common, vote);
+            self.carry_out(common, decisions);
+        }
+    }
+
+    /// The tally of a read, or then the repair before its answer, is done.
+    fn finish(&mut self, common: &mut Common, outcome: Outcome) {
+        if outcome == Outcome::Reached
+            && self.repair.is_none()
+            && self.newest.is_some()
+            && let Some(need) = &self.strict
+        {
+            return match need.of(&self.reading.place) {
+                Ok(requirement) if matches!(self.origin, Origin::Write(_)) => {
+                    self.make_last(common, requirement);
+                }
+                Ok(write) => {
+                    let requirement = lasting(&write, self.reading.tally.requirement());
+                    self.make_last(common, requirement);
+                }
+                Err(failure) => {
+                    fail(common, self.origin, failure);
+                    common.end();
+                }
+            };
+        }
+        common.end();
+        self.reading.time_the_silent(common);
+        let found = match outcome {
+            Outcome::Reached => Ok(self.found(common)),
+            Outcome::Impossible | Outcome::TimedOut => Err(match &self.repair {
+                Some(repair) => self.repair_failure(repair, outcome),
+                None => self.reading.failure(common, outcome),
+            }),
+        };
+        match (self.origin, found) {
+            (origin, Err(failure)) => fail(common, origin, failure),
+            (Origin::Write(write), found) => {
+                common.then(Next::Tell(write, Told::Read(found)));
+            }
+            (origin, Ok((newest, replicas))) => {
+                let response = self.response(common, newest, replicas);
+                common.time(RequestPhase::Read, self.reading.asked_at);
+                common.answer(origin, response);
+            }
+        }
+    }
+
+    /// What the replicas hold, and how many of them; who holds less is repaired.
+    fn found(&mut self, common: &mut Common) -> (Option<Record>, Replicas) {
+        common.report_pruned(&self.key, take(&mut self.pruned));
+        self.repair_behind(common);
+        let agreed = self.repair.as_ref().map_or(self.holders, |repair| repair.answered());
+        (self.newest.take(), self.reading.replicas(agreed.len()))
+    }
+
+    fn response(&self, common: &Common, newest: Option<Record>, replicas: Replicas) -> Response {
+        let as_of_ms = common.unix_ms();
+        let context = self.seal_context(common, newest.as_ref());
+        let record = newest.filter(|record| record.is_live(as_of_ms));
+        if record.is_none() && self.reading.tally.answered().is_empty() {
+            let message = "only stand-ins could be asked, and that a key is absent only its \
+                           replicas know. Try again";
+            return Response::Failed(Failure::new(FailureKind::Rejected, message));
+        }
+        Response::Value { record, context, as_of_ms, replicas }
+    }
+
+    /// What a reader of the record has seen, as clients hold it; to have found nothing is something
+    /// too. Empty while the cluster's secret is not known here.
+    fn seal_context(&self, common: &Common, record: Option<&Record>) -> Bytes {
+        let Some(secret) = common.view.catalog.secret() else { return Bytes::new() };
+        let seen = record.map(Record::context).unwrap_or_default();
+        context::seal(secret, &self.key, &seen)
+    }
+}
+
+/// Tells who has asked that nothing can be found.
+fn fail(common: &mut Common, origin: Origin, failure: Failure) {
+    match origin {
+        Origin::Write(write) => common.then(Next::Tell(write, Told::Read(Err(failure)))),
+        origin => common.answer(origin, Response::Failed(failure)),
+    }
+}
+
+impl InFlight for Get {
+    fn begin(&mut self, common: &mut Common, op: Op) {
+        (self.op, self.reading.wake) = (op, Duration::MAX);
+        let decided = core::mem::take(&mut self.decided);
+        self.carry_out(common, decided);
+    }
+
+    fn waits_for(&self, node: NodeId) -> bool {
+        match &self.repair {
+            Some(repair) => {
+                let replica = self.reading.place.position_of(node);
+                replica.is_some_and(|replica| repair.open().contains(replica))
+            }
+            None => self.stand_ins.is_open(node) || self.reading.waits_for(node),
+        }
+    }
+
+    /// It waits until this node has learned of it, too.
+    fn row_is_newer(&mut self, _: &mut Common, _: NodeId) {}
+
+    fn row_may_have_changed(&mut self, common: &mut Common) {
+        if !self.reading.is_outdated(common) {
+            return;
+        }
+        if let Origin::Write(_) = self.origin {
+            return common.end(); // The write begins anew, and asks others.
+        }
+        match self.reading.again(common) {
+            Ok(reading) => {
+                let strict = self.strict.take().map(|strict| *strict);
+                *self = Self::start(self.origin, self.key.clone(), reading, strict);
+                common.begin_anew();
+            }
+            Err(failure) => {
+                fail(common, self.origin, failure);
+                common.end();
+            }
+        }
+    }
+
+    /// This node's own copy takes a while to be read: others are asked meanwhile.
+    fn is_loading(&mut self, common: &mut Common) {
+        if matches!(self.own, Own::Reading) {
+            self.own = Own::Unknown;
+        }
+        self.ask_deferred(common);
+    }
+
+    /// This node's own copy has been read, or cannot be.
+    fn loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+        common.trace(Some(self.origin), TraceEvent::Read, common.me.node);
+        if matches!(self.own, Own::Reading) {
+            self.own = found.as_ref().map_or(Own::Unknown, |record| Own::Known(record.clone()));
+        }
+        self.ask_deferred(common);
+        match found {
+            Ok(record) => self.replica_answered(common, 0, record),
+            Err(_) => self.vote(common, quorum::Input::Error { replica: 0 }),
+        }
+    }
+
+    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+        let replica = self.reading.place.position_of(from);
+        let record = match (answer, &self.own) {
+            (Message::ReadReply { record, .. }, _) => record,
+            (Message::ReadSame { .. }, Own::Known(record)) => record.clone(),
+            (Message::WriteReply { .. }, _) => {
+                if let Some(replica) = replica {
+                    self.repair_voted(common, quorum::Input::Answer { replica });
+                }
+                return;
+            }
+            _ => return,
+        };
+        match replica {
+            Some(replica) => {
+                self.reading.time(common, replica);
+                common.trace(Some(self.origin), TraceEvent::Answered, from);
+                self.replica_answered(common, replica, record);
+            }
+            None => self.stood_in(common, from, record),
+        }
+    }
+
+    fn unanswered(&mut self, common: &mut Common, from: NodeId, _: NoAnswer) {
+        match self.reading.place.position_of(from) {
+            Some(replica) if self.repair.is_some() => {
+                self.repair_voted(common, quorum::Input::Error { replica });
+            }
+            Some(replica) => self.vote(common, quorum::Input::Error { replica }),
+            None => self.stood_in(common, from, None),
+        }
+    }
+
+    /// This node's own copy is repaired, or cannot be.
+    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+        self.repair_voted(
+            common,
+            match result {
+                Ok(()) => quorum::Input::Answer { replica: 0 },
+                Err(_) => quorum::Input::Error { replica: 0 },
+            },
+        );
+    }
+
+    fn is_due(&mut self, common: &mut Common) {
+        self.is_loading(common);
+        let decisions = match &mut self.repair {
+            Some(repair) => {
+                self.reading.wake = Duration::MAX;
+                let mut decisions = common.decisions();
+                repair.handle_timeout(common.now.elapsed, &mut decisions);
+                decisions
+            }
+            None => self.reading.is_due(common),
+        };
+        self.carry_out(common, decisions);
+    }
+}

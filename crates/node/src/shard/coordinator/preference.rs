@@ -1,0 +1,391 @@
+//! The preference list of one operation: the replicas of its partition by position - this node
+//! first if it is one, then those of its data centre, the faster before the slower - and behind
+//! them the fallbacks that may stand in for them. It keeps the view it began with, so a position
+//! means the same replica until the operation takes over a newer one, and begins anew.
+//!
+//! While the row gets a newcomer, that one comes last: it takes writes, and is asked for a read
+//! only where others do not suffice.
+
+use core::num::NonZeroU8;
+use std::sync::Arc;
+
+use kvorum_quorum::{self as quorum, Level, QuorumSet, ReplicaSet, Requirement};
+use kvorum_ring::PartitionId;
+
+use crate::cluster::view::Replica;
+use crate::shard::Common;
+use crate::{Consistency, Failure, FailureKind, NodeId, RowVersion, View};
+
+/// The most replicas that a row may have for its order to be chosen; longer ones keep the row's.
+const ORDERED: usize = 16;
+
+/// What a client wants of the replicas. What that is exactly depends on how they stand.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::shard) struct Terms {
+    /// The level that it named.
+    pub(in crate::shard) level: Option<Level>,
+    /// That of the keyspace, and the least that this allows.
+    pub(in crate::shard) own: Option<Level>,
+    pub(in crate::shard) least: u8,
+}
+
+#[derive(Clone, Debug)]
+pub(in crate::shard) struct Preference {
+    view: Arc<View>,
+    partition: PartitionId,
+    len: usize,
+    /// The row's index of position 0, where the order is not chosen.
+    first: usize,
+    /// The row's index of each position.
+    order: [u8; ORDERED],
+    contains_me: bool,
+    /// Those that are down, and those that are asked for no read while others suffice.
+    down: ReplicaSet,
+    unreadable: ReplicaSet,
+    /// Those that may lack acknowledged writes.
+    silent: ReplicaSet,
+    /// Whether one of them comes or goes.
+    is_changing: bool,
+}
+
+impl Preference {
+    /// `spread` chooses where a node that is no replica starts, so that its requests do not all
+    /// meet the same one. `slowness` ranks the others: the lower the better, equals stay in the
+    /// order of the row.
+    pub(in crate::shard) fn new(
+        view: Arc<View>,
+        partition: PartitionId,
+        spread: usize,
+        slowness: impl Fn(NodeId) -> u32,
+    ) -> Self {
+        let len = view.replicas(partition).count();
+        let is_mine = |it: &Replica| it.id == view.me && !it.joins && !it.removed;
+        let mine = view.replicas(partition).position(|replica| is_mine(&replica));
+        let first = mine.unwrap_or(spread % len.max(1));
+        let mut order = [0; ORDERED];
+        if len <= ORDERED {
+            let mut ranked = [(false, false, false, 0, 0, 0); ORDERED];
+            for (index, replica) in view.replicas(partition).enumerate() {
+                let turn = (index + len - first) % len;
+                let (is_other, is_far) =
+                    (!is_mine(&replica), replica.centre != view.local_centre());
+                let slow = if is_other { slowness(replica.id) } else { 0 };
+                ranked[index] = (is_other, replica.joins, is_far, slow, turn, index as u8);
+            }
+            ranked[..len].sort_unstable();
+            for (place, (.., index)) in order.iter_mut().zip(&ranked[..len]) {
+                *place = *index;
+            }
+        }
+        let mut it = Self {
+            view,
+            partition,
+            len,
+            first,
+            order,
+            contains_me: mine.is_some(),
+            down: ReplicaSet::EMPTY,
+            unreadable: ReplicaSet::EMPTY,
+            silent: ReplicaSet::EMPTY,
+            is_changing: false,
+        };
+        it.judge();
+        it
+    }
+
+    /// Notes how each replica stands.
+    fn judge(&mut self) {
+        (self.down, self.unreadable) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);
+        (self.silent, self.is_changing) = (ReplicaSet::EMPTY, false);
+        for position in 0..self.len {
+            let Replica { up, silent, joins, leaves, .. } = self.replica(position);
+            self.is_changing |= joins || leaves;
+            if silent {
+                self.silent.insert(position);
+            }
+            if !up {
+                self.down.insert(position);
+            }
+            if !up || silent {
+                self.unreadable.insert(position);
+            }
+        }
+    }
+
+    /// The row's index of a position.
+    fn index(&self, position: usize) -> usize {
+        if self.len <= ORDERED {
+            usize::from(self.order[position])
+        } else {
+            (self.first + position) % self.len
+        }
+    }
+
+    pub(in crate::shard) fn partition(&self) -> PartitionId {
+        self.partition
+    }
+
+    pub(in crate::shard) fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Whether this node is a replica; its position is then 0.
+    pub(in crate::shard) fn contains_me(&self) -> bool {
+        self.contains_me
+    }
+
+    pub(in crate::shard) fn is_me(&self, position: usize) -> bool {
+        self.contains_me && position == 0
+    }
+
+    pub(in crate::shard) fn replica(&self, position: usize) -> Replica {
+        assert!(position < self.len, "a position lies within the preference list");
+        self.view.replica(self.partition, self.index(position)).expect("the row does not change")
+    }
+
+    /// Whether a replica is in this node's data centre.
+    pub(in crate::shard) fn is_local(&self, position: usize) -> bool {
+        self.replica(position).centre == self.view.local_centre()
+    }
+
+    /// Where a request to it goes, and under which version of the row it is sent.
+    pub(in crate::shard) fn address(&self, position: usize) -> (NodeId, RowVersion) {
+        (self.replica(position).id, self.version())
+    }
+
+    /// The version of the row that it goes by.
+    pub(in crate::shard) fn version(&self) -> RowVersion {
+        self.view.row_version(self.partition)
+    }
+
+    /// Takes over how the replicas stand by now. If the row is another one, positions have another
+    /// meaning, and something else may be required of them. Says whether anything may have changed.
+    pub(in crate::shard) fn refresh(&mut self, common: &Common) -> bool {
+        let view = &common.view;
+        if Arc::ptr_eq(view, &self.view) {
+            return false;
+        }
+        if view.row_version(self.partition) == self.version() {
+            self.view = Arc::clone(view);
+            self.judge();
+            return true;
+        }
+        let slowness = |node| common.peers.slowness(node);
+        *self = Self::new(Arc::clone(view), self.partition, self.first, slowness);
+        true
+    }
+
+    pub(in crate::shard) fn position_of(&self, node: NodeId) -> Option<usize> {
+        (0..self.len).find(|position| self.replica(*position).id == node)
+    }
+
+    /// Those that may stand in for a replica: this node if it holds none itself, then the
+    /// fallbacks, clockwise, that are up; those in the replica's data centre first.
+    pub(in crate::shard) fn stand_ins(&self, position: usize) -> impl Iterator<Item = NodeId> + '_ {
+        let centre = self.replica(position).centre;
+        let near = self.candidates().filter(move |candidate| candidate.centre == centre);
+        near.chain(self.candidates().filter(move |candidate| candidate.centre != centre))
+            .map(|candidate| candidate.id)
+    }
+
+    /// How many may stand in for absent replicas, if the client does not insist on replicas.
+    pub(in crate::shard) fn stand_in_count(&self, consistency: Consistency) -> usize {
+        if consistency == Consistency::Sloppy { self.candidates().count() } else { 0 }
+    }
+
+    fn candidates(&self) -> impl Iterator<Item = Replica> + '_ {
+        let usable = |candidate: &Replica| {
+            candidate.up && (candidate.id != self.view.me || !self.contains_me)
+        };
+        // A node that coordinates what it holds no replica of is the nearest that there is.
+        let is_outside = !self.view.holds(self.partition);
+        let me = is_outside.then(|| self.view.standing_of(self.view.me)).flatten();
+        let others =
+            self.view.fallbacks(self.partition).filter(|candidate| candidate.id != self.view.me);
+        me.into_iter().chain(others).filter(usable)
+    }
+
+    /// The centres' replicas that are not in this node's centre, one set for each centre.
+    pub(in crate::shard) fn remote_centres(&self) -> Vec<ReplicaSet> {
+        let mut centres: Vec<(u8, ReplicaSet)> = Vec::new();
+        for position in 0..self.len {
+            let centre = self.replica(position).centre;
+            if centre == self.view.local_centre() {
+                continue;
+            }
+            match centres.iter_mut().find(|(known, _)| *known == centre) {
+                Some((_, members)) => drop(members.insert(position)),
+                None => centres.push((centre, ReplicaSet::single(position))),
+            }
+        }
+        centres.into_iter().map(|(_, members)| members).collect()
+    }
+
+    pub(in crate::shard) fn all(&self) -> ReplicaSet {
+        ReplicaSet::first(self.len)
+    }
+
+    pub(in crate::shard) fn down(&self) -> ReplicaSet {
+        self.down
+    }
+
+    /// Whether a replica comes or goes.
+    pub(in crate::shard) fn is_changing(&self) -> bool {
+        self.is_changing
+    }
+
+    /// Who is asked for no read while others suffice.
+    pub(in crate::shard) fn unreadable(&self) -> ReplicaSet {
+        self.unreadable
+    }
+
+    /// What is asked of these replicas; a majority, if no level is named. While the row changes,
+    /// that must be met among the places as they are, and as they will be: then every later answer
+    /// meets it, whether it is given before the change or after.
+    pub(in crate::shard) fn requirement(&self, asked: Terms) -> Result<Requirement, Failure> {
+        let level = asked.level.or(asked.own).unwrap_or_else(|| self.view.default_level());
+        let resolve = |is_counted: fn(&Replica) -> bool| self.resolve_for(level, asked, is_counted);
+        let requirement = if self.is_changing {
+            resolve(|replica| !replica.joins).and_then(|before| {
+                let after = resolve(|replica| !replica.leaves)?;
+                let new = after.sets().iter().filter(|set| !before.sets().contains(set));
+                Requirement::from_sets(
+                    &before.sets().iter().chain(new).copied().collect::<Vec<_>>(),
+                )
+            })
+        } else {
+            resolve(|_| true)
+        };
+        let requirement = requirement.map_err(|error| match error {
+            quorum::Error::TooFewReplicas { .. } => {
+                Failure::new(FailureKind::Invalid, format!("{error}; ask for less"))
+            }
+            error => Failure::new(FailureKind::Invalid, error.to_string()),
+        })?;
+        if requirement.minimum() < usize::from(asked.least) {
+            let message = format!(
+                "level `{level}` asks for {} of the replicas, and the keyspace demands at least \
+                 {}; use a higher one",
+                requirement.minimum(),
+                asked.least
+            );
+            return Err(Failure::new(FailureKind::Invalid, message));
+        }
+        Ok(requirement)
+    }
+
+    /// Resolves a level, and raises a default that is too weak while replicas are still missing. A
+    /// data centre that is being added or removed, or lacks nodes, then uses the global quorum.
+    fn resolve_for(
+        &self,
+        level: Level,
+        asked: Terms,
+        is_counted: fn(&Replica) -> bool,
+    ) -> Result<Requirement, quorum::Error> {
+        let resolve = |level| self.resolve(level, is_counted);
+        let is_default = asked.level.or(asked.own).is_none();
+        let mut requirement = match resolve(level) {
+            Err(quorum::Error::NoLocalReplica) if is_default || self.is_changing => {
+                resolve(Level::Quorum)?
+            }
+            resolved => resolved?,
+        };
+        if asked.level.is_some() {
+            return Ok(requirement);
+        }
+        let least = usize::from(asked.least);
+        if level == Level::LocalQuorum {
+            let is_one_copy = is_default && requirement.minimum() == 1;
+            if requirement.minimum() < least || is_one_copy && self.local_factor() > 1 {
+                requirement = resolve(Level::Quorum)?;
+            }
+        }
+        Ok(match NonZeroU8::new(asked.least).filter(|_| requirement.minimum() < least) {
+            Some(least) => resolve(Level::Number(least)).unwrap_or(requirement),
+            None => requirement,
+        })
+    }
+
+    /// The replication factor of this node's data centre.
+    fn local_factor(&self) -> u8 {
+        let Some(layout) = &self.view.layout else { return 0 };
+        let me = layout.index_of(self.view.me).map(|me| &layout.members()[usize::from(me)]);
+        me.map_or(0, |me| layout.replication().factor(&me.dc))
+    }
+
+    /// What a level asks of some of the replicas.
+    fn resolve(
+        &self,
+        level: Level,
+        is_counted: impl Fn(&Replica) -> bool,
+    ) -> Result<Requirement, quorum::Error> {
+        let (mut centres, mut positions, mut len) = ([0; 64], [0; 64], 0);
+        for position in 0..self.len.min(centres.len()) {
+            let replica = self.replica(position);
+            if is_counted(&replica) {
+                (centres[len], positions[len]) = (replica.centre, position as u8);
+                len += 1;
+            }
+        }
+        let local = self.view.local_centre();
+        let requirement = Requirement::resolve(level, &centres[..len], local)?;
+        if len == self.len {
+            return Ok(requirement);
+        }
+        let sets: Vec<QuorumSet> = requirement
+            .sets()
+            .iter()
+            .map(|set| QuorumSet {
+                members: set.members.iter().map(|place| usize::from(positions[place])).collect(),
+                ..*set
+            })
+            .collect();
+        Requirement::from_sets(&sets)
+    }
+
+    /// The requirement of a write that must not lose against a version which was acknowledged
+    /// before. A silent replica stores the write, but its word on what is newest is worth nothing:
+    /// N - W + 1 others must answer, too, for one of these holds each such version. A sloppy write
+    /// is content with those that are up. Where two writes need not meet (W + W <= N), nobody's
+    /// word is worth anything.
+    ///
+    /// # Errors
+    /// So few others are left that nobody can tell.
+    pub(in crate::shard) fn with_knowing(
+        &self,
+        requirement: &Requirement,
+        consistency: Consistency,
+    ) -> Result<Requirement, Failure> {
+        let silent = self.silent;
+        if silent.is_empty() {
+            return Ok(requirement.clone());
+        }
+        let mut sets = requirement.sets().to_vec();
+        for set in requirement.sets() {
+            let (of, need) = (set.members.len(), usize::from(set.need));
+            let mut members = set.members.difference(silent);
+            let mut known = of + 1 - need;
+            if consistency == Consistency::Sloppy {
+                members = members.difference(self.down);
+                known = known.min(members.len());
+            }
+            if 2 * need <= of || members == set.members || known == 0 {
+                continue;
+            }
+            if known > members.difference(self.down).len() {
+                let message = format!(
+                    "{}: what is newest {known} others must tell. Try again when it has fetched \
+                     what it may lack, or write with consistency `sloppy`",
+                    self.who_is_silent(silent)
+                );
+                return Err(Failure::new(FailureKind::Rejected, message));
+            }
+            sets.push(QuorumSet { members, need: u8::try_from(known).unwrap_or(u8::MAX) });
+        }
+        Ok(Requirement::from_sets(&sets).unwrap_or_else(|_| requirement.clone()))
+    }
+
+    pub(in crate::shard) fn name(&self, position: usize) -> String {
+        self.view.name_of(self.replica(position).id)
+    }
+}

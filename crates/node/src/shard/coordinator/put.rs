@@ -1,0 +1,438 @@
+//! Coordinating a write: put and delete.
+//!
+//! 1. The stored record is read, unless the overlay knows it (an operation waits only for that).
+//! 2. A version is minted above it. The record goes to the log of this node and to the other
+//!    replicas at the same time (`spread.rs`).
+//! 3. Each replica answers when it is durable there, with the newest version it holds (`votes.rs`).
+//!    If one of W answers exceeds the minted one, the write has lost against a version that may
+//!    have been acknowledged before it began: the coordinator mints again above the newest of them,
+//!    once, and sends again before it acknowledges. In a `causal` keyspace nothing is lost against:
+//!    the version is added to the siblings that its context does not cover, and replicas keep both.
+//! 4. Reached: the client is told. Not reached: it is *indeterminate*, for a version was minted;
+//!    *rejected* is said only before that.
+//! 5. A replica that missed it gets a hint, kept here, and the write is not forgotten before each
+//!    has answered or is hinted. Where too few replicas can be reached, and the client does not
+//!    insist on them, other nodes stand in and keep the hints (a sloppy quorum; Dynamo, section
+//!    4.6).
+
+mod attempt;
+mod copy;
+mod intent;
+mod spread;
+mod votes;
+
+use core::time::Duration;
+
+use kvorum_quorum::{self as quorum, ReplicaSet, Requirement};
+use kvorum_vclock::{Context, Dot, Timestamp};
+
+use super::fallbacks::StandIns;
+use super::preference::Terms;
+use super::shortage::facts;
+use crate::shard::clock::Minted;
+use crate::shard::common::{Common, NoAnswer, Origin};
+use crate::shard::in_flight::{InFlight, Told};
+use crate::shard::repair::trees::Before;
+use crate::shard::store::overlay::Waiter;
+use crate::shard::trace::TraceEvent;
+use crate::shard::{Preference, READ_FIRST, StoreError};
+use crate::{
+    ActorId, Attempt, Consistency, Failure, FailureKind, Message, Mode, NodeId, Op, Record,
+    RequestPhase, Response,
+};
+
+use intent::Intent;
+pub(in crate::shard) use intent::{Lifetime, NewValue};
+
+/// How long replicas may be silent before others stand in for them, if the write needs that.
+const COVER_AFTER: Duration = Duration::from_millis(250);
+/// How long a write that is done waits for silent replicas before it keeps hints for them.
+const SETTLE_AFTER: Duration = Duration::from_millis(500);
+
+const LATE_DISK: &str = "the disk of the node that was asked did not answer in time. Try again";
+
+#[derive(Debug)]
+pub(in crate::shard) struct Put {
+    op: Op,
+    /// None once it is answered.
+    origin: Option<Origin>,
+    place: Preference,
+    intent: Intent,
+    asked: Terms,
+    /// What that comes to, as the replicas stand.
+    requirement: Requirement,
+    consistency: Consistency,
+    deadline: Duration,
+    begun: Duration,
+    /// Whether a record was sent before, if only in vain: then nobody can say that the write is
+    /// certainly not applied.
+    was_sent: bool,
+    /// What it must stand above besides what this node holds.
+    above: Option<Timestamp>,
+    /// Whether replicas have said that.
+    has_surveyed: bool,
+    /// The newest version that the first try lost against, once there is a second.
+    lost_to: Option<Timestamp>,
+    stage: Stage,
+    stand_ins: StandIns,
+    /// Who was asked to hand it on in a remote data centre, to whom.
+    relays: Vec<(usize, ReplicaSet)>,
+    /// Until when they have time.
+    relays_until: Duration,
+    /// When it is looked at next.
+    wake: Duration,
+}
+
+#[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "every write comes to the large one")]
+enum Stage {
+    /// A write that may be asked for again: what it must stand above, or what became of it before,
+    /// is being found out.
+    Checking,
+    /// The stored record is being read. Nothing has been minted; of a second try, nothing since the
+    /// first.
+    Loading,
+    /// Its record is sent once more, as it is.
+    Resending(Minting),
+    Writing(Writing),
+}
+
+/// A version that was minted.
+#[derive(Clone, Debug)]
+struct Minting {
+    dot: Dot<ActorId>,
+    /// Its time, if replicas hold that against their clocks.
+    minted: Option<Timestamp>,
+    record: Record,
+    /// What it replaces on this node; none if it was stored here before, and something may have
+    /// replaced it since.
+    before: Option<Before>,
+}
+
+/// A version is on its way to the replicas.
+#[derive(Debug)]
+struct Writing {
+    tally: quorum::Write,
+    version: Minting,
+    /// When it was sent.
+    since: Duration,
+    /// The newest version above the record that a replica or stand-in has told of, and which
+    /// replicas have one.
+    newer: Option<Timestamp>,
+    ahead: ReplicaSet,
+}
+
+impl Put {
+    /// # Errors
+    /// What the client is told if nothing need be tried.
+    pub(in crate::shard) fn new(
+        common: &Common,
+        origin: Origin,
+        place: Preference,
+        wanted: NewValue,
+        deadline: Duration,
+    ) -> Result<Box<Self>, Failure> {
+        let consistency = common.consistency_of(wanted.key.keyspace(), wanted.consistency);
+        let asked = wanted.asked(common);
+        let requirement = place.requirement(asked)?;
+        let stand_ins = place.stand_in_count(consistency);
+        place.enough_are_up(&requirement, stand_ins, Some(asked.least))?;
+        let intent = Intent::new(common, wanted)?;
+        Ok(Box::new(Self {
+            op: Op::UNNAMED,
+            origin: Some(origin),
+            place,
+            intent,
+            asked,
+            requirement,
+            consistency,
+            deadline,
+            begun: common.now.elapsed,
+            was_sent: false,
+            above: None,
+            has_surveyed: false,
+            lost_to: None,
+            stage: Stage::Checking,
+            stand_ins: StandIns::default(),
+            relays: Vec::new(),
+            relays_until: Duration::MAX,
+            wake: Duration::MAX,
+        }))
+    }
+
+    /// Goes on as soon as the stored record is known.
+    fn load(&mut self, common: &mut Common) {
+        self.stage = Stage::Loading;
+        if let Some(error) = common.log.failure() {
+            let why = format!("cannot write: {error}");
+            return self.reject(common, why);
+        }
+        if let Err(failure) = self.look_again(common) {
+            return self.refuse(common, failure);
+        }
+        let (now, until) = (common.now.elapsed, Some(self.deadline));
+        common.deadlines.watch(now, until, &mut self.wake, self.op);
+        if !self.place.contains_me() {
+            // It holds nothing that the write could merge into.
+            return self.write_above(common, None);
+        }
+        let waiter = || Waiter::Operation(self.op);
+        if let Some((stored, _)) = common.newest_or_wait(&self.intent.key, waiter, false) {
+            self.write_above(common, stored.as_ref());
+        }
+    }
+
+    /// Mints a version above what is stored, and sends the record everywhere at once.
+    fn write_above(&mut self, common: &mut Common, stored: Option<&Record>) {
+        let now = common.now;
+        common.trace(self.origin, TraceEvent::Read, common.me.node);
+        if now.elapsed >= self.deadline {
+            return self.reject(common, LATE_DISK.to_owned());
+        }
+        let requirement = match self.requirement_now(common) {
+            Ok(requirement) => requirement,
+            Err(failure) => return self.refuse(common, failure),
+        };
+        let seen = self.intent.context.iter().flat_map(Context::iter).map(|(_, time)| time).max();
+        let above = stored.map(Record::time).max(self.above).max(self.lost_to).max(seen);
+        let above = above.unwrap_or(Timestamp::MIN);
+        let Minted { time, is_fresh } = match common.mint(above, self.intent.mode) {
+            Ok(minted) => minted,
+            Err(why) => {
+                return self.reject(common, format!("cannot write: this node's clock: {why}"));
+            }
+        };
+        if let Err(failure) = common.begun.begin(self.intent.attempt, now.elapsed) {
+            return self.refuse(common, failure);
+        }
+        let since_left = common.left.get(&self.place.partition()).copied();
+        let actor = since_left.unwrap_or(common.actor);
+        let actor = self.place.contains_me().then_some(actor);
+        let name = self.intent.name;
+        let dot = name.unwrap_or_else(|| common.clock.name(time, stored, actor));
+        let max_bytes = common.view.layout.as_ref().map_or(0, |layout| layout.sibling_bytes());
+        let record = match self.intent.record(stored, dot, max_bytes, now.unix_ms) {
+            Ok((record, pruned)) => {
+                common.report_pruned(&self.intent.key, pruned);
+                record
+            }
+            Err(error) => {
+                common.begun.undo(self.intent.attempt);
+                let failure = Failure::new(FailureKind::Precondition, error.to_string());
+                return self.refuse(common, failure);
+            }
+        };
+        let minted = is_fresh.then_some(time);
+        let before = Some(common.trees.before(&self.intent.key, stored));
+        self.send_everywhere(common, requirement, Minting { dot, minted, record, before });
+    }
+
+    /// Takes over how the replicas stand by now, and what that asks of them.
+    ///
+    /// # Errors
+    /// Too few of them are up.
+    fn look_again(&mut self, common: &Common) -> Result<(), Failure> {
+        if self.place.refresh(common) {
+            self.requirement = self.place.requirement(self.asked)?;
+            let stand_ins = self.place.stand_in_count(self.consistency);
+            self.place.enough_are_up(&self.requirement, stand_ins, Some(self.asked.least))?;
+        }
+        Ok(())
+    }
+
+    /// What replicas must answer, as they stand now.
+    ///
+    /// # Errors
+    /// Too few of them are up, or can tell what is newest.
+    fn requirement_now(&mut self, common: &Common) -> Result<Requirement, Failure> {
+        self.look_again(common)?;
+        match self.intent.mode {
+            Mode::Lww => self.place.with_knowing(&self.requirement, self.consistency),
+            Mode::Causal => Ok(self.requirement.clone()),
+        }
+    }
+
+    /// The row has changed since the record was sent: it is sent again, and counted anew.
+    fn resend(&mut self, common: &mut Common) {
+        let Stage::Resending(version) = core::mem::replace(&mut self.stage, Stage::Loading) else {
+            return;
+        };
+        if let Some(error) = common.log.failure() {
+            let why = error.to_string();
+            return self.reject(common, why);
+        }
+        match self.requirement_now(common) {
+            Ok(requirement) => self.send_everywhere(common, requirement, version),
+            Err(failure) => self.refuse(common, failure),
+        }
+    }
+
+    fn send_everywhere(&mut self, common: &mut Common, requirement: Requirement, version: Minting) {
+        let now = common.now;
+        let config = quorum::WriteConfig {
+            requirement,
+            replicas: self.place.all(),
+            down: self.place.down(),
+            stand_ins: self.place.stand_in_count(self.consistency),
+            deadline: self.deadline,
+            cover_after: COVER_AFTER,
+            settle_after: SETTLE_AFTER,
+        };
+        let mut decisions = common.decisions();
+        let tally = quorum::Write::start(now.elapsed, config, &mut decisions);
+        self.stand_ins.clear();
+        self.relays.clear();
+        let (since, newer, ahead) = (now.elapsed, None, ReplicaSet::EMPTY);
+        common.trace(self.origin, TraceEvent::Sent, common.me.node);
+        self.stage = Stage::Writing(Writing { tally, version, since, newer, ahead });
+        self.carry_out(common, decisions);
+    }
+
+    fn reject(&mut self, common: &mut Common, why: String) {
+        self.refuse(common, Failure::new(FailureKind::Rejected, why));
+    }
+
+    /// Ends a write that is not under way. It is certainly not applied, unless it was sent before.
+    fn refuse(&mut self, common: &mut Common, failure: Failure) {
+        assert!(
+            matches!(self.stage, Stage::Loading),
+            "a write that was sent is not refused any more"
+        );
+        let failure = if !self.was_sent {
+            failure
+        } else {
+            let why = facts(&failure.message);
+            let message = format!(
+                "indeterminate: it had to be sent again and could not: {why}. {READ_FIRST}"
+            );
+            Failure::new(FailureKind::Indeterminate, message)
+        };
+        self.answer(common, Response::Failed(failure));
+        common.end();
+    }
+
+    /// Answers the client, once.
+    fn answer(&mut self, common: &mut Common, response: Response) {
+        if let Some(origin) = self.origin.take() {
+            common.time(RequestPhase::Write, self.begun);
+            common.answer(origin, response);
+        }
+    }
+}
+
+impl InFlight for Put {
+    fn begin(&mut self, common: &mut Common, op: Op) {
+        (self.op, self.wake) = (op, Duration::MAX);
+        match (&self.stage, self.intent.attempt) {
+            (Stage::Resending(_), _) => self.resend(common),
+            (Stage::Checking, Some(Attempt { retried_after_ms: Some(_), .. })) => {
+                self.find_earlier_attempts(common);
+            }
+            (Stage::Checking, Some(_)) if self.intent.mode == Mode::Lww => self.survey(common),
+            _ => self.load(common),
+        }
+    }
+
+    fn waits_for(&self, node: NodeId) -> bool {
+        let Stage::Writing(Writing { tally, .. }) = &self.stage else { return false };
+        self.stand_ins.is_open(node)
+            || self.place.position_of(node).is_some_and(|replica| tally.open().contains(replica))
+    }
+
+    fn told(&mut self, common: &mut Common, told: Told) {
+        if let (Told::Read(found), Stage::Checking) = (told, &self.stage) {
+            self.has_read_first(common, found);
+        }
+    }
+
+    fn found(&mut self, common: &mut Common, stored: Result<Option<Record>, StoreError>) {
+        match (&self.stage, stored) {
+            (Stage::Loading, Ok(stored)) => self.write_above(common, stored.as_ref()),
+            (Stage::Loading, Err(error)) => {
+                // A damaged stored record may hide an acknowledged version.
+                self.reject(common, format!("cannot write: {error}"));
+            }
+            _ => {}
+        }
+    }
+
+    /// This node's own replica.
+    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+        if let Stage::Writing(Writing { since, .. }) = &self.stage {
+            common.time(RequestPhase::OwnWrite, *since);
+            common.trace(self.origin, TraceEvent::Answered, common.me.node);
+        }
+        self.vote(
+            common,
+            match result {
+                Ok(()) => quorum::Input::Answer { replica: 0 },
+                Err(_) => quorum::Input::Error { replica: 0 },
+            },
+        );
+    }
+
+    /// A replica, or who stands in for one, holds the record or a newer one durably.
+    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+        let Message::WriteReply { newest, .. } = answer else { return };
+        if let Some(replica) = self.place.position_of(from) {
+            if let Stage::Writing(Writing { since, .. }) = &self.stage {
+                common.time(RequestPhase::PeerWrite, *since);
+                common.trace(self.origin, TraceEvent::Answered, from);
+            }
+            self.notice(replica, newest);
+            self.vote(common, quorum::Input::Answer { replica });
+        } else if let Some(replica) = self.stand_ins.close(from) {
+            self.notice(replica, newest);
+            self.vote(common, quorum::Input::StoodIn { replica });
+        }
+    }
+
+    fn unanswered(&mut self, common: &mut Common, from: NodeId, _: NoAnswer) {
+        if let Some(replica) = self.place.position_of(from) {
+            self.relay_failed(common, replica);
+            self.vote(common, quorum::Input::Error { replica });
+        } else if let Some(replica) = self.stand_ins.close(from) {
+            self.ask_stand_in(common, replica);
+        }
+    }
+
+    /// It waits until this node has learned of it, too; one that is answered keeps a hint.
+    fn row_is_newer(&mut self, _: &mut Common, _: NodeId) {}
+
+    fn row_may_have_changed(&mut self, common: &mut Common) {
+        let row = common.view.row_version(self.place.partition());
+        if self.origin.is_none() || self.place.version() == row {
+            return;
+        }
+        match &self.stage {
+            Stage::Writing(Writing { version, .. }) => {
+                let version = Minting { before: None, ..version.clone() };
+                (self.stage, self.was_sent) = (Stage::Resending(version), true);
+                common.begin_anew();
+            }
+            // Others are to be asked what it must stand above.
+            Stage::Checking => match self.look_again(common) {
+                Ok(()) => common.begin_anew(),
+                Err(failure) => self.end(common, Response::Failed(failure)),
+            },
+            Stage::Loading | Stage::Resending(_) => {}
+        }
+    }
+
+    fn is_due(&mut self, common: &mut Common) {
+        self.wake = Duration::MAX;
+        let now = common.now.elapsed;
+        match &self.stage {
+            // The read that finds it out has the same deadline.
+            Stage::Checking | Stage::Resending(_) => {}
+            Stage::Loading if now < self.deadline => {
+                common.deadlines.watch(now, Some(self.deadline), &mut self.wake, self.op);
+            }
+            Stage::Loading => {
+                common.overlay.forget_waiter(&self.intent.key, self.op);
+                self.reject(common, LATE_DISK.to_owned());
+            }
+            Stage::Writing(_) => self.writing_is_due(common),
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! What is to be written: as the client asked for it, and as the record that replicas store.
+
+use bytes::Bytes;
+use kvorum_quorum::Level;
+use kvorum_vclock::{Context, Dot};
+
+use super::copy;
+use crate::data::context;
+use crate::data::record::{Attempted, Pruned};
+use crate::shard::Common;
+use crate::shard::coordinator::preference::Terms;
+use crate::{
+    ActorId, Attempt, Consistency, Copied, Failure, FailureKind, Keyspace, Mode, Record, StoredKey,
+    Unwritable,
+};
+
+/// What this node holds need not be what the deletion is meant for: it would be acknowledged, and
+/// the value stand.
+const BLIND_DELETE: &str = "a delete in a causal keyspace must say what it deletes: read the key, \
+                            and delete with the context of that read";
+
+/// What a client wants written.
+#[derive(Debug)]
+pub(in crate::shard) struct NewValue {
+    pub(in crate::shard) key: StoredKey,
+    /// `None` deletes.
+    pub(in crate::shard) value: Option<Bytes>,
+    pub(in crate::shard) lifetime: Lifetime,
+    /// As the client holds it.
+    pub(in crate::shard) context: Bytes,
+    pub(in crate::shard) level: Option<Level>,
+    pub(in crate::shard) consistency: Option<Consistency>,
+    pub(in crate::shard) attempt: Option<Attempt>,
+    pub(in crate::shard) copy: Option<Copied>,
+}
+
+/// How long a value lives.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::shard) enum Lifetime {
+    /// A deletion has no end.
+    None,
+    /// In milliseconds; as long as the keyspace says when none is given, for ever when 0.
+    Asked(Option<u64>),
+    /// Milliseconds since the Unix epoch.
+    Until(u64),
+}
+
+impl Lifetime {
+    fn expires_at_ms(self, keyspace: &Keyspace, unix_ms: u64) -> Option<u64> {
+        let asked = match self {
+            Self::None => return None,
+            Self::Until(unix_ms) => return Some(unix_ms),
+            Self::Asked(asked) => asked,
+        };
+        let ttl_ms = asked.or(keyspace.settings.ttl_ms).filter(|ttl_ms| *ttl_ms > 0);
+        ttl_ms.map(|ttl_ms| unix_ms.saturating_add(ttl_ms))
+    }
+}
+
+impl NewValue {
+    /// What replicas are asked for.
+    pub(super) fn asked(&self, common: &Common) -> Terms {
+        let settings = keyspace(common, &self.key).settings;
+        Terms { level: self.level, own: settings.write, least: settings.min_write }
+    }
+
+    /// Reads the context as the client holds it.
+    fn open_context(&self, common: &Common) -> Result<Option<Context<u64>>, Failure> {
+        match common.view.catalog.secret() {
+            _ if self.context.is_empty() => Ok(None),
+            Some(secret) => context::open(secret, &self.key, &self.context)
+                .map(Some)
+                .map_err(|bad| Failure::new(FailureKind::Invalid, bad.to_string())),
+            None => {
+                let message = format!(
+                    "{} has not learned the cluster's secret yet, by which it knows a context; \
+                     retry",
+                    common.my_name()
+                );
+                Err(Failure::new(FailureKind::Rejected, message))
+            }
+        }
+    }
+}
+
+fn keyspace<'a>(common: &'a Common, key: &StoredKey) -> &'a Keyspace {
+    let keyspace = common.view.keyspace(key.keyspace());
+    keyspace.expect("a request is admitted only for a keyspace there is")
+}
+
+/// What is to be written.
+#[derive(Debug)]
+pub(super) struct Intent {
+    pub(super) key: StoredKey,
+    pub(super) mode: Mode,
+    /// `None` deletes.
+    value: Option<Bytes>,
+    pub(super) expires_at_ms: Option<u64>,
+    /// What the client has seen; none if it writes blindly.
+    pub(super) context: Option<Context<u64>>,
+    pub(super) attempt: Option<Attempt>,
+    /// The version's name, if it does not get one here: see `copy.rs`.
+    pub(super) name: Option<Dot<ActorId>>,
+}
+
+impl Intent {
+    /// # Errors
+    /// Why nobody could write that.
+    pub(super) fn new(common: &Common, wanted: NewValue) -> Result<Self, Failure> {
+        let context = wanted.open_context(common)?;
+        let (keyspace, now) = (keyspace(common, &wanted.key), common.now);
+        let mode = keyspace.mode;
+        let NewValue { key, value, lifetime, attempt, copy, .. } = wanted;
+        if mode == Mode::Causal && value.is_none() && context.is_none() {
+            return Err(Failure::new(FailureKind::Precondition, BLIND_DELETE));
+        }
+        let expires_at_ms = lifetime.expires_at_ms(keyspace, now.unix_ms);
+        let copy = copy.filter(|_| mode == Mode::Causal).zip(value.as_deref());
+        let name =
+            copy.map(|(copy, value)| copy::name(now, value, expires_at_ms, copy)).transpose()?;
+        Ok(Self { key, mode, value, expires_at_ms, context, attempt, name })
+    }
+
+    /// The record to store, and what was pruned from it. The value then lives
+    /// in it, and the slice of the receive buffer is let go.
+    pub(super) fn record(
+        &mut self,
+        stored: Option<&Record>,
+        dot: Dot<ActorId>,
+        max_bytes: usize,
+        unix_ms: u64,
+    ) -> Result<(Record, Pruned), Unwritable> {
+        let (record, pruned) = self.bare_record(stored, dot, max_bytes, unix_ms)?;
+        let own = self.attempt.map(|attempt| Attempted { dot, id: attempt.id });
+        let before = stored.into_iter().flat_map(Record::attempts);
+        let mut attempts = own.into_iter().chain(before).peekable();
+        let is_plain = attempts.peek().is_none();
+        Ok((if is_plain { record } else { record.remembering(attempts) }, pruned))
+    }
+
+    fn bare_record(
+        &mut self,
+        stored: Option<&Record>,
+        dot: Dot<ActorId>,
+        max_bytes: usize,
+        unix_ms: u64,
+    ) -> Result<(Record, Pruned), Unwritable> {
+        match self.mode {
+            Mode::Lww => {
+                let record = Record::lww(dot, self.value.as_deref(), self.expires_at_ms);
+                self.value = record.versions().next().and_then(|version| version.value);
+                Ok((record, Pruned::new()))
+            }
+            Mode::Causal => {
+                // Nothing is lost if a blind write replaces what nobody can see: deletions and
+                // expired values.
+                let is_hidden = |stored: &&Record| !stored.is_live(unix_ms);
+                let here = || stored.filter(is_hidden).map(Record::context);
+                let mut context = self.context.take().or_else(here).unwrap_or_default();
+                if let Some(name) = self.name {
+                    if let Some(stored) = copy::absorbed(stored, name) {
+                        return Ok((stored, Pruned::new()));
+                    }
+                    copy::replace_earlier(&mut context, name);
+                }
+                let value = self.value.take();
+                Record::causal(
+                    stored,
+                    &context,
+                    dot,
+                    value.as_deref(),
+                    self.expires_at_ms,
+                    max_bytes,
+                )
+            }
+        }
+    }
+}

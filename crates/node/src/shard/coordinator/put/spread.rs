@@ -1,0 +1,125 @@
+//! How a write reaches the replicas, and what becomes of it where it does not: one copy to each
+//! remote data centre, whose replica hands it on to the others there; stand-ins in the places of
+//! absent replicas; hints for those that have missed it.
+
+use core::time::Duration;
+
+use kvorum_hints::Kind;
+use kvorum_quorum::{self as quorum, ReplicaSet};
+
+use super::{Minting, Put, Stage, Writing};
+use crate::Message;
+use crate::shard::Common;
+use crate::shard::common::{Asker, Next};
+use crate::shard::hints::Missed;
+use crate::shard::store::log::AfterDurable;
+use crate::shard::store::overlay::Merged;
+
+/// How long a remote data centre's replica may be silent that was to hand the write on there.
+const RELAY_PATIENCE: Duration = Duration::from_millis(250);
+
+impl Put {
+    /// One replica of each remote data centre gets the write for all there.
+    pub(super) fn choose_relays(&mut self, common: &Common, sent: ReplicaSet) {
+        for centre in self.place.remote_centres() {
+            let mut members = centre.intersection(sent);
+            if members.len() > 1
+                && let Some(relay) = members.iter().next()
+            {
+                members.remove(relay);
+                self.relays.push((relay, members));
+                self.relays_until = common.now.elapsed.saturating_add(RELAY_PATIENCE);
+            }
+        }
+    }
+
+    /// Sends the record to a replica, unless another is to hand it on to that one.
+    pub(super) fn send_by_relay(&mut self, common: &mut Common, replica: usize) {
+        if !self.relays.iter().any(|(_, others)| others.contains(replica)) {
+            let others = self.relays.iter().find(|(relay, _)| *relay == replica);
+            self.send(common, replica, others.map_or(ReplicaSet::EMPTY, |(_, others)| *others));
+        }
+    }
+
+    fn send(&self, common: &mut Common, replica: usize, others: ReplicaSet) {
+        let Stage::Writing(Writing { version, .. }) = &self.stage else { return };
+        let Minting { minted, record, before, .. } = version.clone();
+        let key = &self.intent.key;
+        if self.place.is_me(replica) {
+            // A copy that is written again may be on its way to the disk already.
+            let is_copy = self.intent.name.is_some();
+            let then = AfterDurable::Stored(self.op);
+            let held = common.overlay.newest(key).filter(|(held, _)| *held == Some(&record));
+            match (held, before) {
+                (Some((_, seq)), Some(_)) if is_copy => common.log.wait(seq, then),
+                (_, Some(before)) => common.append(key, before, &record, then),
+                (_, None) => common.merge(key, record, Merged::Tell(self.op)),
+            }
+        } else {
+            let (node, row) = self.place.address(replica);
+            let relay = others.iter().map(|other| self.place.replica(other).id).collect();
+            let (op, key) = (self.op, key.clone());
+            let message = Message::Write { op, key, record, minted, stand_in_for: None, relay };
+            common.ask(node, row, Duration::MAX, message);
+        }
+    }
+
+    /// Who was to hand the write on has had its time: those who have not answered get it from here.
+    pub(super) fn relays_are_due(&mut self, common: &mut Common) {
+        if common.now.elapsed >= self.relays_until {
+            let relays: Vec<usize> = self.relays.iter().map(|(relay, _)| *relay).collect();
+            relays.into_iter().for_each(|relay| self.relay_failed(common, relay));
+        }
+    }
+
+    /// Who was to hand the write on in its data centre does not, as far as is known: the others
+    /// there get it from here.
+    pub(super) fn relay_failed(&mut self, common: &mut Common, relay: usize) {
+        let Stage::Writing(Writing { tally, .. }) = &self.stage else { return };
+        let Some(at) = self.relays.iter().position(|(replica, _)| *replica == relay) else {
+            return;
+        };
+        let open = tally.open();
+        let (_, others) = self.relays.swap_remove(at);
+        for replica in others.intersection(open).iter() {
+            self.send(common, replica, ReplicaSet::EMPTY);
+        }
+    }
+
+    /// Has the next node that may stand in for a replica keep the write: perhaps this one.
+    pub(super) fn ask_stand_in(&mut self, common: &mut Common, replica: usize) {
+        let Stage::Writing(Writing { version, .. }) = &self.stage else { return };
+        let mut candidates = self.place.stand_ins(replica);
+        let Some(node) = candidates.find(|node| !self.stand_ins.was_asked(*node)) else {
+            drop(candidates);
+            return self.vote(common, quorum::Input::NoStandIn { replica });
+        };
+        let Minting { record, minted, .. } = version.clone();
+        let (op, key) = (self.op, self.intent.key.clone());
+        let (target, row) = self.place.address(replica);
+        drop(candidates);
+        self.stand_ins.ask(node, replica);
+        if node == common.me.node {
+            // It was chosen and minted here: what a replica checks of others' writes holds already.
+            let then = Merged::Answer(Asker { shard: common.me, op, row });
+            let missed = Missed { target, key, record, kind: Kind::Owed, then };
+            return common.then(Next::KeepHint(missed));
+        }
+        let (stand_in_for, relay) = (Some(target), Vec::new());
+        let message = Message::Write { op, key, record, minted, stand_in_for, relay };
+        common.ask(node, row, Duration::MAX, message);
+    }
+
+    /// Keeps what a replica has missed, until it can be told.
+    pub(super) fn keep_hint(&self, common: &mut Common, replica: usize) {
+        let Stage::Writing(Writing { version: Minting { record, .. }, .. }) = &self.stage else {
+            return;
+        };
+        if self.place.is_me(replica) {
+            return; // What this node cannot store it cannot keep for itself.
+        }
+        let (target, key) = (self.place.replica(replica).id, self.intent.key.clone());
+        let (record, kind, then) = (record.clone(), Kind::Spare, Merged::Quietly);
+        common.then(Next::KeepHint(Missed { target, key, record, kind, then }));
+    }
+}

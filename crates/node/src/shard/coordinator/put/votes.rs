@@ -1,0 +1,163 @@
+//! Counting the answers to a write, and telling the client.
+
+use core::time::Duration;
+
+use kvorum_quorum::{self as quorum, Outcome, ReplicaSet};
+use kvorum_vclock::Dot;
+
+use super::{Minting, Put, Stage, Writing};
+use crate::shard::coordinator::shortage::{Standing, lower_level};
+use crate::shard::{Common, READ_FIRST};
+use crate::{ActorId, Failure, FailureKind, Mode, Replicas, Response};
+
+/// How many writes that are done may wait for silent replicas, and what they may hold, of what all
+/// in flight may; the rest keep hints at once.
+const SETTLING_PART: usize = 2;
+
+impl Put {
+    /// Notes what a replica, or who stands in for it, holds by now.
+    pub(super) fn notice(&mut self, replica: usize, newest: Dot<ActorId>) {
+        let Stage::Writing(Writing { version, newer, ahead, .. }) = &mut self.stage else { return };
+        if newest > version.dot && self.intent.mode == Mode::Lww {
+            *newer = (*newer).max(Some(newest.time));
+            ahead.insert(replica);
+        }
+    }
+
+    pub(super) fn vote(&mut self, common: &mut Common, vote: quorum::Input) {
+        let Stage::Writing(Writing { tally, .. }) = &mut self.stage else { return };
+        let mut decisions = common.decisions();
+        tally.handle(common.now.elapsed, vote, &mut decisions);
+        self.carry_out(common, decisions);
+    }
+
+    pub(super) fn writing_is_due(&mut self, common: &mut Common) {
+        self.relays_are_due(common);
+        self.tally_is_due(common, common.now.elapsed);
+    }
+
+    fn tally_is_due(&mut self, common: &mut Common, now: Duration) {
+        let Stage::Writing(Writing { tally, .. }) = &mut self.stage else { return };
+        let mut decisions = common.decisions();
+        tally.handle_timeout(now, &mut decisions);
+        self.carry_out(common, decisions);
+    }
+
+    pub(super) fn carry_out(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
+        // What is decided of the others may end the write, or have it go on in a second try.
+        decisions.sort_by_key(|decision| match decision {
+            quorum::Effect::Send { .. } => 0,
+            quorum::Effect::Hint { .. } => 1,
+            quorum::Effect::StandIn { .. } | quorum::Effect::Repair { .. } => 2,
+            quorum::Effect::Done(_) => 3,
+        });
+        let sent = decisions.iter().filter_map(|decision| match decision {
+            quorum::Effect::Send { replica } => Some(*replica),
+            _ => None,
+        });
+        let sent: ReplicaSet = sent.collect();
+        if sent.len() > 1 {
+            self.choose_relays(common, sent);
+        }
+        for decision in decisions.drain(..) {
+            match decision {
+                quorum::Effect::Send { replica } => self.send_by_relay(common, replica),
+                quorum::Effect::StandIn { replica } => self.ask_stand_in(common, replica),
+                quorum::Effect::Hint { replica } => self.keep_hint(common, replica),
+                quorum::Effect::Done(outcome) => self.finish(common, outcome),
+                quorum::Effect::Repair { .. } => unreachable!("a write repairs nobody"),
+            }
+        }
+        common.keep_decisions(decisions);
+        self.settle(common);
+    }
+
+    fn finish(&mut self, common: &mut Common, outcome: Outcome) {
+        let Stage::Writing(writing) = &self.stage else { unreachable!("a tally is done once") };
+        let Writing { tally, newer, version: Minting { dot, record, .. }, ahead, .. } = writing;
+        // One that may be asked for again has read first, so what it loses against is concurrent.
+        let may_have_lost = self.intent.attempt.is_none() && self.lost_to.is_none();
+        if outcome == Outcome::Reached && newer.is_some() && may_have_lost {
+            // Some hold a newer version, which may have been acknowledged before this write began:
+            // it tries once more, above the newest of them. Each version acknowledged by then is
+            // known to one of these replicas (W + W > N), so what a second try loses against is
+            // concurrent.
+            (self.lost_to, self.was_sent) = (*newer, true);
+            self.stage = Stage::Loading;
+            return common.begin_anew();
+        }
+        let wanted = tally.requirement().minimum();
+        let answered = tally.answered().union(tally.stood_in());
+        let (failed, silent) = (tally.failed(), tally.open());
+        let standing = Standing { answered, failed, silent, outcome };
+        let too_few = || self.place.too_few_answered(wanted, standing);
+        let is_unsent = tally.is_unsent() && !self.was_sent;
+        let response = match outcome {
+            Outcome::Reached
+                if newer.is_some() && self.intent.attempt.is_some() && !self.has_surveyed =>
+            {
+                let message = format!(
+                    "indeterminate: a newer value is stored, which may have been there before. \
+                     {READ_FIRST}"
+                );
+                Response::Failed(Failure::new(FailureKind::Indeterminate, message))
+            }
+            Outcome::Reached => {
+                let count = |n: usize| u8::try_from(n).unwrap_or(u8::MAX);
+                let replicas = Replicas {
+                    wanted: count(wanted),
+                    answered: count(answered.len()),
+                    agreed: count(answered.difference(*ahead).len()),
+                    sloppy: tally.is_sloppy(),
+                };
+                let expires_at_ms = self.intent.expires_at_ms;
+                Response::Written { dot: *dot, expires_at_ms, replicas }
+            }
+            Outcome::Impossible | Outcome::TimedOut if is_unsent => {
+                // It came to nothing: another request may begin it.
+                common.begun.undo(self.intent.attempt);
+                let least = common.settings(self.intent.key.keyspace()).min_write;
+                let level = lower_level(answered.len(), wanted, Some(least));
+                let message = format!("{}. Try again{level}", too_few());
+                Response::Failed(Failure::new(FailureKind::Rejected, message))
+            }
+            Outcome::Impossible | Outcome::TimedOut => {
+                let message = format!("indeterminate: {}. {READ_FIRST}", too_few());
+                Response::Failed(Failure::new(FailureKind::Indeterminate, message))
+            }
+        };
+        // From now on it only keeps hints for those who do not answer.
+        common.settling += 1;
+        common.settling_bytes += record.as_bytes().len();
+        common.report_silent(&self.place, silent, outcome);
+        self.answer(common, response);
+    }
+
+    /// A write that is done stays until each replica has answered or is hinted.
+    fn settle(&mut self, common: &mut Common) {
+        let Stage::Writing(Writing { tally, version, .. }) = &self.stage else { return };
+        if !common.goes_on() {
+            return;
+        }
+        let (now, is_answered) = (common.now.elapsed, self.origin.is_none());
+        let are_many = || {
+            common.settling > common.limits.operations / SETTLING_PART
+                || common.settling_bytes > common.limits.operation_bytes / SETTLING_PART
+        };
+        if tally.is_settled() {
+            if is_answered {
+                common.settling -= 1;
+                common.settling_bytes -= version.record.as_bytes().len();
+            }
+            common.end();
+        } else if is_answered && are_many() {
+            // As if the time for the silent ones were over.
+            let over = tally.next_timeout().unwrap_or(now);
+            self.tally_is_due(common, over);
+        } else {
+            let relays = (!self.relays.is_empty()).then_some(self.relays_until);
+            let next = tally.next_timeout().into_iter().chain(relays).min();
+            common.deadlines.watch(now, next, &mut self.wake, self.op);
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Asking replicas what they hold, and counting their answers: what reads and scans have in common.
+
+use core::time::Duration;
+
+use kvorum_quorum::{self as quorum, Outcome, Requirement};
+
+use super::preference::Terms;
+use super::shortage::{Standing, lower_level};
+use crate::shard::{Common, Preference};
+use crate::{Failure, FailureKind, NodeId, Op, Replicas, RequestPhase};
+
+/// Who must answer.
+#[derive(Clone, Debug)]
+pub(in crate::shard) enum Need {
+    /// As many as a client wants.
+    Terms(Terms),
+    /// These, as a write found them to be.
+    Exactly(Box<Requirement>),
+}
+
+impl Need {
+    pub(in crate::shard) fn of(&self, place: &Preference) -> Result<Requirement, Failure> {
+        match self {
+            Self::Terms(asked) => place.requirement(*asked),
+            Self::Exactly(requirement) => Ok((**requirement).clone()),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(in crate::shard) struct Reading {
+    pub(in crate::shard) place: Preference,
+    pub(in crate::shard) tally: quorum::Read,
+    pub(in crate::shard) deadline: Duration,
+    need: Need,
+    /// The lowest level to offer if it fails, if a lower one helps.
+    least: Option<u8>,
+    /// How many nodes may stand in for absent replicas.
+    stand_ins: usize,
+    pub(in crate::shard) asked_at: Duration,
+    /// When it is looked at next.
+    pub(in crate::shard) wake: Duration,
+}
+
+impl Reading {
+    /// Begins to count; what is decided first comes with it, to be carried out.
+    ///
+    /// # Errors
+    /// There are too few replicas, or too few of them are up.
+    pub(in crate::shard) fn new(
+        common: &mut Common,
+        place: Preference,
+        (need, least): (Need, Option<u8>),
+        stand_ins: usize,
+        deadline: Duration,
+    ) -> Result<(Self, Vec<quorum::Effect>), Failure> {
+        let requirement = need.of(&place)?;
+        place.enough_are_up(&requirement, stand_ins, least)?;
+        let first = 0..requirement.minimum().min(place.len());
+        let others = first.filter(|position| !place.is_me(*position));
+        let hedge = common.peers.hedge(others.map(|position| place.replica(position).id));
+        let config = quorum::ReadConfig {
+            requirement,
+            replicas: place.all(),
+            down: place.unreadable(),
+            stand_ins,
+            deadline,
+            hedge: Some(hedge),
+        };
+        common.peers.hedges.earn();
+        let mut decisions = common.decisions();
+        let asked_at = common.now.elapsed;
+        let tally = quorum::Read::start(asked_at, config, &mut decisions);
+        let wake = Duration::MAX;
+        Ok((Self { place, tally, deadline, need, least, stand_ins, asked_at, wake }, decisions))
+    }
+
+    /// Whether the row has changed that it goes by.
+    pub(in crate::shard) fn is_outdated(&self, common: &Common) -> bool {
+        self.place.version() != common.view.row_version(self.place.partition())
+    }
+
+    /// The same reading from its begin, as the replicas stand now.
+    ///
+    /// # Errors
+    /// Too few replicas are up.
+    pub(in crate::shard) fn again(
+        &self,
+        common: &mut Common,
+    ) -> Result<(Self, Vec<quorum::Effect>), Failure> {
+        let (mut place, need) = (self.place.clone(), self.need.clone());
+        place.refresh(common);
+        Self::new(common, place, (need, self.least), self.stand_ins, self.deadline)
+    }
+
+    /// Whether something was sent to that node and not answered.
+    pub(in crate::shard) fn waits_for(&self, node: NodeId) -> bool {
+        let waiting = self.tally.asked().intersection(self.tally.open());
+        self.place.position_of(node).is_some_and(|replica| waiting.contains(replica))
+    }
+
+    /// Counts a vote, and tells what is decided then.
+    pub(in crate::shard) fn vote(
+        &mut self,
+        common: &mut Common,
+        vote: quorum::Input,
+    ) -> Vec<quorum::Effect> {
+        let mut decisions = common.decisions();
+        self.tally.handle(common.now.elapsed, vote, &mut decisions);
+        decisions
+    }
+
+    /// Looks at the votes again when a moment has come at which they wanted it.
+    pub(in crate::shard) fn is_due(&mut self, common: &mut Common) -> Vec<quorum::Effect> {
+        self.wake = Duration::MAX;
+        let mut decisions = common.decisions();
+        let (now, hedges) = (common.now.elapsed, &mut common.peers.hedges);
+        self.tally.handle_timeout(now, hedges, &mut decisions);
+        decisions
+    }
+
+    /// Has the operation looked at when the next moment comes.
+    pub(in crate::shard) fn watch(&mut self, common: &mut Common, op: Op, next: Option<Duration>) {
+        common.deadlines.watch(common.now.elapsed, next, &mut self.wake, op);
+    }
+
+    /// A replica has answered: how long it took is remembered, if it was asked in the first place.
+    pub(in crate::shard) fn time(&self, common: &mut Common, replica: usize) {
+        if self.tally.open().contains(replica) && !self.tally.hedged().contains(replica) {
+            let took = common.now.elapsed.saturating_sub(self.asked_at);
+            common.peers.latency_of(self.place.replica(replica).id).sample(took);
+            common.phases.add(RequestPhase::PeerRead, took);
+        }
+    }
+
+    /// Who was asked in the first place and has not answered is at least so slow.
+    pub(in crate::shard) fn time_the_silent(&self, common: &mut Common) {
+        let waited = common.now.elapsed.saturating_sub(self.asked_at);
+        for replica in self.tally.open().difference(self.tally.hedged()).iter() {
+            if !self.place.is_me(replica) {
+                common.peers.latency_of(self.place.replica(replica).id).waited(waited);
+            }
+        }
+    }
+
+    /// Who took part, for the client; so many agreed.
+    pub(in crate::shard) fn replicas(&self, agreed: usize) -> Replicas {
+        let count = |n: usize| u8::try_from(n).unwrap_or(u8::MAX);
+        let wanted = count(self.tally.requirement().minimum());
+        let answered = self.tally.answered().union(self.tally.stood_in()).len().max(agreed);
+        let sloppy = self.tally.is_sloppy();
+        Replicas { wanted, answered: count(answered), agreed: count(agreed), sloppy }
+    }
+
+    /// What it says when too few replicas answered.
+    pub(in crate::shard) fn failure(&self, common: &mut Common, outcome: Outcome) -> Failure {
+        let tally = &self.tally;
+        let silent = tally.open().intersection(tally.asked());
+        common.report_silent(&self.place, silent, outcome);
+        let is_late = outcome == Outcome::TimedOut;
+        let kind = if is_late { FailureKind::TimedOut } else { FailureKind::Rejected };
+        let (need, answered) = (tally.requirement().minimum(), tally.answered());
+        let standing = Standing { answered, failed: tally.failed(), silent, outcome };
+        let level = lower_level(answered.len(), need, self.least);
+        let account = self.place.too_few_answered(need, standing);
+        Failure::new(kind, format!("{account}. Try again{level}"))
+    }
+}

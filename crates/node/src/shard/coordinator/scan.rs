@@ -1,0 +1,298 @@
+//! Coordinating one page of a scan: the same range is read at R replicas and merged key by key, as
+//! far as every page reaches. Any node may coordinate it, replica or not.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use kvorum_quorum::{self as quorum, Outcome};
+
+use super::preference::Terms;
+use super::reading::{Need, Reading};
+use crate::data::record;
+use crate::data::record::Pruned;
+use crate::shard::common::{Common, NoAnswer, Origin};
+use crate::shard::in_flight::InFlight;
+use crate::shard::{Effect, Page, Preference, StoreError};
+use crate::{
+    Failure, KeyRange, KeyspaceId, Message, NodeId, Op, Record, Response, StoredKey, request,
+    row_weight,
+};
+
+/// The most bytes a page may be asked to hold, so that it fits a message however it is asked.
+pub(in crate::shard) const PAGE_BYTES: u32 = 256 << 10;
+
+#[derive(Debug)]
+pub(in crate::shard) struct Scan {
+    op: Op,
+    origin: Origin,
+    reading: Reading,
+    /// What is decided and not carried out, until it begins.
+    decided: Vec<quorum::Effect>,
+    range: KeyRange,
+    limit_bytes: u32,
+    limit_rows: Option<u32>,
+    keys_only: bool,
+    pages: Vec<Page>,
+}
+
+impl Scan {
+    /// # Errors
+    /// What the client is told if nothing need be tried.
+    pub(in crate::shard) fn new(
+        common: &mut Common,
+        origin: Origin,
+        place: Preference,
+        keyspace: KeyspaceId,
+        scan: &request::Scan,
+        deadline: Duration,
+    ) -> Result<Self, Failure> {
+        let settings = common.settings(keyspace);
+        let (own, least) = (settings.read, settings.min_read);
+        let need = Need::Terms(Terms { level: scan.level, own, least });
+        let (reading, decided) = Reading::new(common, place, (need, Some(least)), 0, deadline)?;
+        let after = scan.after.as_deref();
+        Ok(Self {
+            op: Op::UNNAMED,
+            origin,
+            reading,
+            decided,
+            range: KeyRange::of_partition(keyspace, scan.partition, &scan.prefix, after),
+            limit_bytes: scan.limit_bytes.clamp(1, PAGE_BYTES),
+            limit_rows: scan.limit_rows,
+            keys_only: scan.keys_only,
+            pages: Vec::new(),
+        })
+    }
+
+    fn carry_out(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
+        for decision in decisions.drain(..) {
+            match decision {
+                quorum::Effect::Send { replica } => self.send(common, replica),
+                quorum::Effect::Done(outcome) => self.finish(common, outcome),
+                quorum::Effect::StandIn { .. }
+                | quorum::Effect::Hint { .. }
+                | quorum::Effect::Repair { .. } => {
+                    unreachable!("a scan asks replicas and changes nothing")
+                }
+            }
+        }
+        common.keep_decisions(decisions);
+        if common.goes_on() {
+            let next = self.reading.tally.next_timeout();
+            self.reading.watch(common, self.op, next);
+        }
+    }
+
+    fn send(&mut self, common: &mut Common, replica: usize) {
+        let (op, range, limit_bytes) = (self.op, self.range.clone(), self.limit_bytes);
+        let Reading { place, deadline: until, .. } = &self.reading;
+        if !place.is_me(replica) {
+            let (node, row) = place.address(replica);
+            let message = Message::Scan { op, range, limit_bytes, fetches: false };
+            common.ask(node, row, *until, message);
+        } else if common.view.is_silent(place.partition()) {
+            self.vote(common, quorum::Input::Error { replica });
+        } else {
+            common.emit(Effect::Scan { op, range, limit_bytes, until: *until });
+        }
+    }
+
+    fn replica_answered(&mut self, common: &mut Common, replica: usize, mut page: Page) {
+        if self.reading.tally.answered().contains(replica) {
+            return;
+        }
+        page.rows.retain(|(key, _)| self.range.contains(key.as_bytes()));
+        if page.more && page.rows.is_empty() {
+            // It says that there is more, but not from where on: nothing can be concluded from
+            // that.
+            return self.vote(common, quorum::Input::Error { replica });
+        }
+        self.pages.push(page);
+        self.vote(common, quorum::Input::Answer { replica });
+    }
+
+    fn vote(&mut self, common: &mut Common, vote: quorum::Input) {
+        let decisions = self.reading.vote(common, vote);
+        self.carry_out(common, decisions);
+    }
+
+    fn finish(&mut self, common: &mut Common, outcome: Outcome) {
+        common.end();
+        let response = match outcome {
+            Outcome::Reached => {
+                let (partition, as_of_ms) = (self.reading.place.partition(), common.unix_ms());
+                let replicas = self.reading.replicas(self.pages.len());
+                let most_rows = self.limit_rows.map_or(usize::MAX, |rows| rows as usize);
+                let limits = (self.limit_bytes as usize, most_rows);
+                let pages = core::mem::take(&mut self.pages);
+                let tell = |key: &StoredKey, pruned| common.report_pruned(key, pruned);
+                let (rows, next) = merge_pages(pages, as_of_ms, self.keys_only, limits, tell);
+                Response::Page { partition, rows, as_of_ms, next, replicas }
+            }
+            Outcome::Impossible | Outcome::TimedOut => {
+                Response::Failed(self.reading.failure(common, outcome))
+            }
+        };
+        common.answer(self.origin, response);
+    }
+}
+
+impl InFlight for Scan {
+    fn begin(&mut self, common: &mut Common, op: Op) {
+        self.op = op;
+        let decided = core::mem::take(&mut self.decided);
+        self.carry_out(common, decided);
+    }
+
+    fn waits_for(&self, node: NodeId) -> bool {
+        self.reading.waits_for(node)
+    }
+
+    fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+        match page {
+            Ok(page) => self.replica_answered(common, 0, page),
+            Err(_) => self.vote(common, quorum::Input::Error { replica: 0 }),
+        }
+    }
+
+    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+        if let Message::ScanReply { rows, more, .. } = answer
+            && let Some(replica) = self.reading.place.position_of(from)
+        {
+            self.replica_answered(common, replica, Page { rows, more });
+        }
+    }
+
+    fn unanswered(&mut self, common: &mut Common, from: NodeId, _: NoAnswer) {
+        if let Some(replica) = self.reading.place.position_of(from) {
+            self.vote(common, quorum::Input::Error { replica });
+        }
+    }
+
+    /// It waits until this node has learned of it, too.
+    fn row_is_newer(&mut self, _: &mut Common, _: NodeId) {}
+
+    fn row_may_have_changed(&mut self, common: &mut Common) {
+        if !self.reading.is_outdated(common) {
+            return;
+        }
+        match self.reading.again(common) {
+            Ok((reading, decided)) => {
+                (self.reading, self.decided) = (reading, decided);
+                self.pages.clear();
+                common.begin_anew();
+            }
+            Err(failure) => {
+                common.answer(self.origin, Response::Failed(failure));
+                common.end();
+            }
+        }
+    }
+
+    fn is_due(&mut self, common: &mut Common) {
+        let decisions = self.reading.is_due(common);
+        self.carry_out(common, decisions);
+    }
+}
+
+/// Merges the replicas' pages, up to so many bytes and rows. Beyond the shortest page's last key
+/// that replica's word is missing, so nothing there may be told yet: the next page begins behind
+/// it.
+fn merge_pages(
+    pages: Vec<Page>,
+    unix_ms: u64,
+    keys_only: bool,
+    (limit_bytes, limit_rows): (usize, usize),
+    mut tell: impl FnMut(&StoredKey, Pruned),
+) -> (Vec<(Bytes, Record)>, Option<Bytes>) {
+    let reach = pages
+        .iter()
+        .filter(|page| page.more)
+        .filter_map(|page| page.rows.last())
+        .map(|(key, _)| key)
+        .min();
+    let reach = reach.cloned();
+    let mut merged: BTreeMap<StoredKey, Record> = BTreeMap::new();
+    for (key, found) in pages.into_iter().flat_map(|page| page.rows) {
+        if reach.as_ref().is_none_or(|reach| key <= *reach) {
+            let (newest, pruned) = record::merge_telling(merged.remove(&key), Some(found));
+            tell(&key, pruned);
+            merged.extend(newest.map(|newest| (key, newest)));
+        }
+    }
+    let live = merged.into_iter().filter(|(_, record)| record.is_live(unix_ms));
+    let mut live = live
+        .map(|(key, record)| (key, if keys_only { record.without_values() } else { record }))
+        .peekable();
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    while let Some((key, record)) = live.next() {
+        bytes += row_weight(&key, &record);
+        rows.push((key.key(), record));
+        if live.peek().is_some() && (bytes >= limit_bytes || rows.len() >= limit_rows) {
+            return (rows, Some(key.key()));
+        }
+    }
+    (rows, reach.map(|key| key.key()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ActorId;
+    use kvorum_ring::PartitionId;
+    use kvorum_vclock::{Dot, Timestamp};
+
+    fn row(key: &str, time: u64, value: Option<&str>) -> (StoredKey, Record) {
+        let dot = Dot { time: Timestamp::from_bits(time), actor: ActorId(1) };
+        (
+            StoredKey::new(KeyspaceId(1), PartitionId(0), key.as_bytes()),
+            Record::lww(dot, value.map(str::as_bytes), None),
+        )
+    }
+
+    fn merged(pages: Vec<Page>) -> (Vec<String>, Option<Bytes>) {
+        let (rows, next) = merge_pages(pages, 0, false, (usize::MAX, usize::MAX), |_, _| {});
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        (
+            rows.iter()
+                .map(|(key, record)| {
+                    format!(
+                        "{}={}",
+                        text(key),
+                        text(&record.versions().next().unwrap().value.unwrap())
+                    )
+                })
+                .collect(),
+            next,
+        )
+    }
+
+    #[test]
+    fn the_newest_version_of_each_key_wins_and_deleted_ones_are_left_out() {
+        let (rows, next) = merged(vec![
+            Page {
+                rows: vec![
+                    row("a", 1, Some("old")),
+                    row("b", 1, Some("b")),
+                    row("c", 1, Some("c")),
+                ],
+                more: false,
+            },
+            Page { rows: vec![row("a", 2, Some("new")), row("c", 2, None)], more: false },
+        ]);
+        assert_eq!(rows, ["a=new", "b=b"]);
+        assert_eq!(next, None);
+    }
+
+    #[test]
+    fn nothing_is_told_beyond_the_shortest_page() {
+        // The second replica has a newer `c`, but its page ends before it.
+        let (rows, next) = merged(vec![
+            Page { rows: vec![row("a", 1, Some("a")), row("c", 1, Some("old"))], more: false },
+            Page { rows: vec![row("a", 1, Some("a")), row("b", 2, None)], more: true },
+        ]);
+        assert_eq!(rows, ["a=a"]);
+        assert_eq!(next.as_deref(), Some(&b"b"[..]));
+    }
+}

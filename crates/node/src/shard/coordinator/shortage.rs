@@ -1,0 +1,155 @@
+//! What a request says when too few replicas take part in it: how many it needs, who is missing and
+//! why, and what helps. People read it, at night too: each thing is said once. How the outcome is
+//! called, the failure's kind says.
+
+use core::num::NonZeroU8;
+
+use kvorum_quorum::{Level, Outcome, ReplicaSet, Requirement};
+
+use crate::shard::Preference;
+use crate::{Failure, FailureKind};
+
+/// Where the replicas of a request stand that failed.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::shard) struct Standing {
+    pub(in crate::shard) answered: ReplicaSet,
+    /// Those that refused, or could not be reached.
+    pub(in crate::shard) failed: ReplicaSet,
+    /// Those that were asked and said nothing.
+    pub(in crate::shard) silent: ReplicaSet,
+    pub(in crate::shard) outcome: Outcome,
+}
+
+impl Preference {
+    /// Whether a level can be met by the replicas that are up, and by so many stand-ins; nothing is
+    /// sent otherwise.
+    ///
+    /// # Errors
+    /// Which of them are not, and what helps; `least` is the lowest level that may be asked for
+    /// instead, if one helps.
+    pub(in crate::shard) fn enough_are_up(
+        &self,
+        requirement: &Requirement,
+        stand_ins: usize,
+        least: Option<u8>,
+    ) -> Result<(), Failure> {
+        let up = self.all().difference(self.down());
+        if requirement.is_met(up) {
+            return Ok(());
+        }
+        let lacking = requirement.missing(up);
+        if lacking <= stand_ins {
+            return Ok(());
+        }
+        let message = self.too_few_are_up(requirement.minimum(), lacking - stand_ins, least);
+        Err(Failure::new(FailureKind::Rejected, message))
+    }
+
+    /// For a request that needs `need` replicas and lacks `lacking` of those that are up. `least`
+    /// is the lowest level that may be asked for instead, if a lower one helps.
+    fn too_few_are_up(&self, need: usize, lacking: usize, least: Option<u8>) -> String {
+        let down = self.down();
+        let up = self.all().difference(down);
+        let start = match (down.len(), lacking) {
+            (0 | 1, _) => "Start it".to_owned(),
+            (_, 0 | 1) => "Start one".to_owned(),
+            (all, lacking) if lacking >= all => "Start them".to_owned(),
+            (_, lacking) => format!("Start {lacking} of them"),
+        };
+        let level = lower_level(up.len(), need, least);
+        format!("needs {need} of {} replicas; {}. {start}{level}", self.len(), self.who_is_down())
+    }
+
+    /// Why an operation that was sent failed: `needs 2 of 3 replicas; n2 is down, n3 did not answer
+    /// in time`.
+    pub(in crate::shard) fn too_few_answered(&self, need: usize, standing: Standing) -> String {
+        let missing = self.missing(standing);
+        let separator = if missing.is_empty() { "" } else { "; " };
+        format!("needs {need} of {} replicas{separator}{missing}", self.len())
+    }
+
+    /// `n1 and n2 are down`.
+    pub(in crate::shard) fn who_is_down(&self) -> String {
+        let down = self.down();
+        format!("{} {} down", self.names(down), are(down))
+    }
+
+    /// `n1 and n2 are in doubt`.
+    pub(in crate::shard) fn who_is_silent(&self, silent: ReplicaSet) -> String {
+        format!("{} {} in doubt", self.names(silent), are(silent))
+    }
+
+    /// Who has not answered, by the reason: `n2 and n3 are down, n4 failed`.
+    pub(in crate::shard) fn missing(&self, standing: Standing) -> String {
+        let Standing { answered, failed, silent, outcome } = standing;
+        let down = self.down().difference(answered);
+        let failed = failed.difference(answered.union(down));
+        let in_doubt: ReplicaSet =
+            failed.iter().filter(|position| self.replica(*position).silent).collect();
+        let failed = failed.difference(in_doubt);
+        // Those that are left when the others have failed had no time to answer.
+        let is_late = outcome == Outcome::TimedOut;
+        let silent = if is_late {
+            silent.difference(answered.union(down).union(failed))
+        } else {
+            ReplicaSet::EMPTY
+        };
+        let groups = [
+            (down, format!("{} down", are(down))),
+            (in_doubt, format!("{} in doubt", are(in_doubt))),
+            (failed, "failed".to_owned()),
+            (silent, "did not answer in time".to_owned()),
+        ];
+        let told = groups.iter().filter(|(members, _)| !members.is_empty());
+        told.map(|(members, what)| format!("{} {what}", self.names(*members)))
+            .collect::<Vec<_>>()
+            .join(", ")
+    }
+
+    /// `n1`, `n1 and n2`, `n1, n2 and n3`.
+    fn names(&self, members: ReplicaSet) -> String {
+        let mut names: Vec<String> = members.iter().map(|position| self.name(position)).collect();
+        names.sort_unstable();
+        let last = names.pop().unwrap_or_default();
+        if names.is_empty() { last } else { format!("{} and {last}", names.join(", ")) }
+    }
+}
+
+/// What a failure says, without what it advises: for a message that has other advice.
+pub(in crate::shard) fn facts(message: &str) -> &str {
+    message.split(". ").next().unwrap_or(message)
+}
+
+fn are(members: ReplicaSet) -> &'static str {
+    if members.len() == 1 { "is" } else { "are" }
+}
+
+/// `, or use level one`, where so many can take part, and the keyspace allows it.
+pub(in crate::shard) fn lower_level(able: usize, need: usize, least: Option<u8>) -> String {
+    let able = u8::try_from(able).ok().and_then(NonZeroU8::new);
+    let able = able.filter(|able| {
+        usize::from(able.get()) < need && least.is_some_and(|least| able.get() >= least)
+    });
+    let level = able.map(|able| match able.get() {
+        1 => Level::One,
+        2 => Level::Two,
+        3 => Level::Three,
+        _ => Level::Number(able),
+    });
+    level.map(|level| format!(", or use level `{level}`")).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lower_level_is_offered_only_where_it_helps_and_is_allowed() {
+        assert_eq!(lower_level(1, 2, Some(1)), ", or use level `one`");
+        assert_eq!(lower_level(4, 5, Some(1)), ", or use level `4`");
+        for (able, need, least) in [(0, 2, Some(1)), (1, 2, Some(2)), (1, 2, None), (2, 2, Some(1))]
+        {
+            assert_eq!(lower_level(able, need, least), "", "{able} of {need}, at least {least:?}");
+        }
+    }
+}

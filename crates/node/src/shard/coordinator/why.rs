@@ -1,0 +1,135 @@
+//! What each replica of a key durably holds and what hints wait for it, asked for by an operator.
+//! Every replica is asked once, whether it is thought to be up or not, and members what they keep
+//! as hints (`why/hints.rs`); the answer tells what came within the time given. Any node may ask.
+
+mod hints;
+
+use core::time::Duration;
+
+use crate::shard::common::{Common, NoAnswer, Origin};
+use crate::shard::in_flight::{InFlight, Pending, Told};
+use crate::shard::{Preference, StoreError};
+use crate::{Explanation, Holding, Message, NodeId, Op, Record, Response, StoredKey};
+
+pub(in crate::shard) use hints::{HintsOfKey, WhyHints};
+
+/// What one replica said.
+type Answer = Result<Option<Record>, String>;
+
+#[derive(Debug)]
+pub(in crate::shard) struct Why {
+    op: Op,
+    origin: Origin,
+    place: Preference,
+    key: StoredKey,
+    /// How long who is silent is waited for.
+    until: Duration,
+    /// By position; none while it is waited for.
+    answers: Vec<Option<Answer>>,
+    /// None while members are asked for them.
+    hints: Option<HintsOfKey>,
+}
+
+impl Why {
+    pub(in crate::shard) fn new(
+        common: &Common,
+        origin: Origin,
+        place: Preference,
+        key: StoredKey,
+        deadline: Duration,
+    ) -> Self {
+        // The others' silence must not cost the answer of those who spoke.
+        let now = common.now.elapsed;
+        let until = now.saturating_add(deadline.saturating_sub(now) / 2);
+        let answers = vec![None; place.len()];
+        Self { op: Op::UNNAMED, origin, place, key, until, answers, hints: None }
+    }
+
+    fn ask(&mut self, common: &mut Common, replica: usize) {
+        let (op, key, until) = (self.op, self.key.clone(), self.until);
+        if !self.place.is_me(replica) {
+            let (node, row) = self.place.address(replica);
+            let message = Message::Read { op, key, known: None, stand_in_for: None };
+            common.ask(node, row, until, message);
+        } else if let Err(error) = common.load(op, key, until) {
+            self.loaded(common, Err(error));
+        }
+    }
+
+    /// Notes a replica's word, its first; answers when all is known.
+    fn heard(&mut self, common: &mut Common, replica: Option<usize>, answer: Answer) {
+        if let Some(replica) = replica {
+            self.answers[replica].get_or_insert(answer);
+        }
+        self.finish_if_complete(common);
+    }
+
+    fn finish_if_complete(&mut self, common: &mut Common) {
+        if self.answers.iter().any(Option::is_none) {
+            return;
+        }
+        let Some(hints) = self.hints.take() else { return };
+        let answers = core::mem::take(&mut self.answers).into_iter().flatten().enumerate();
+        let holdings = answers.map(|(position, held)| {
+            let node = self.place.replica(position).id;
+            Holding { node, held, hints: hints.kept_for(node) }
+        });
+        let replicas = holdings.collect();
+        let told = Explanation { replicas, silent: hints.silent(), unasked: hints.unasked() };
+        common.answer(self.origin, Response::Why(told));
+        common.end();
+    }
+}
+
+impl InFlight for Why {
+    fn begin(&mut self, common: &mut Common, op: Op) {
+        self.op = op;
+        common.deadlines.add(common.now.elapsed, self.until, op);
+        let hints = WhyHints::new(common, op, &self.place, self.key.clone(), self.until);
+        common.begin(Pending::WhyHints(hints));
+        for replica in 0..self.place.len() {
+            self.ask(common, replica);
+        }
+    }
+
+    fn waits_for(&self, node: NodeId) -> bool {
+        let replica = self.place.position_of(node);
+        replica.is_some_and(|replica| self.answers.get(replica).is_some_and(Option::is_none))
+    }
+
+    fn loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+        self.heard(common, Some(0), found.map_err(|error| error.to_string()));
+    }
+
+    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+        if let Message::ReadReply { record, .. } = answer {
+            self.heard(common, self.place.position_of(from), Ok(record));
+        }
+    }
+
+    fn unanswered(&mut self, common: &mut Common, from: NodeId, why: NoAnswer) {
+        let why = match why {
+            NoAnswer::Refused(failure) => failure.message,
+            NoAnswer::Unsent | NoAnswer::Lost => "it was not reached, or was lost".to_owned(),
+        };
+        self.heard(common, self.place.position_of(from), Err(why));
+    }
+
+    fn told(&mut self, common: &mut Common, told: Told) {
+        if let Told::Hints(hints) = told {
+            self.hints = Some(hints);
+            self.finish_if_complete(common);
+        }
+    }
+
+    fn is_due(&mut self, common: &mut Common) {
+        let now = common.now.elapsed;
+        if now < self.until {
+            return common.deadlines.add(now, self.until, self.op);
+        }
+        for answer in &mut self.answers {
+            answer.get_or_insert_with(|| Err("it did not answer in time".to_owned()));
+        }
+        self.finish_if_complete(common);
+    }
+}

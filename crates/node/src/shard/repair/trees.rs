@@ -1,0 +1,391 @@
+//! Trees: what this node holds of each partition, summed up for other replicas to compare with
+//! (`kvorum-merkle`). Every keyspace has one for each partition.
+//!
+//! A tree follows each record that is appended. What an earlier process has left is read once, page
+//! by page, while writes go on; until then the tree is not known. Nothing of it is stored, so it is
+//! the same for every engine.
+//!
+//! A record counts by the dots of its versions. What else may differ between replicas that agree,
+//! such as expired values that one has taken away, does not count.
+
+mod slots;
+
+use core::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
+
+use kvorum_merkle::{Item, KeyHash, MAX_LEVEL, Secret, Tree};
+use kvorum_ring::PartitionId;
+
+use crate::shard::{LogSeq, Page};
+use crate::{KeyspaceId, Record, StoredKey, View};
+use slots::{Slot, Slots};
+
+/// What a tree is of.
+pub(in crate::shard) type TreeName = (KeyspaceId, PartitionId);
+
+/// A bucket has so many keys when its tree was just built, at most. Fewer cost memory, and more
+/// cost bytes for each difference. Sixteen times as many make the tree be built anew.
+const BUCKET_KEYS: u64 = 4;
+/// The finest tree that is built: half a megabyte.
+const FINEST: u8 = 8;
+
+#[derive(Debug)]
+pub(in crate::shard) struct Trees {
+    /// None where no trees are kept, or while the cluster is not known.
+    secret: Option<Secret>,
+    limit_bytes: usize,
+    shards: usize,
+    /// By keyspace, and by the partition's number among those of this shard.
+    slots: BTreeMap<KeyspaceId, Slots>,
+    /// That of a partition without data.
+    empty: Tree,
+    /// The partitions that this node holds together with others.
+    partitions: Vec<PartitionId>,
+    /// The keyspace that is searched for a partition with any data, and whether something was
+    /// written meanwhile where no tree follows it.
+    searched: Option<(KeyspaceId, bool)>,
+    /// Where to look for the next tree that is not known.
+    unread_from: Option<TreeName>,
+    /// Trees for which nothing could be read, and when that is tried again.
+    unreadable: BTreeMap<TreeName, Duration>,
+    /// Trees that have outgrown their buckets.
+    crowded: BTreeSet<TreeName>,
+    /// The bytes of all buckets, and how fine a tree may be for them to stay within the limit.
+    bytes: usize,
+    finest: u8,
+}
+
+/// A tree while it is built.
+#[derive(Debug)]
+struct Unfinished {
+    tree: Tree,
+    /// The last key that was read.
+    after: Option<StoredKey>,
+    /// What was appended behind that key since it was last read there.
+    recent: BTreeMap<StoredKey, (LogSeq, Item)>,
+}
+
+/// What a key adds to its tree before it is written to.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::shard) struct Before {
+    key: Option<KeyHash>,
+    item: Option<Item>,
+}
+
+impl Trees {
+    /// Keeps no trees if there is no room for them.
+    pub(in crate::shard) fn new(limit_bytes: usize, shards: usize) -> Self {
+        Self {
+            secret: None,
+            limit_bytes,
+            shards,
+            slots: BTreeMap::new(),
+            empty: Tree::default(),
+            partitions: Vec::new(),
+            searched: None,
+            unread_from: None,
+            unreadable: BTreeMap::new(),
+            crowded: BTreeSet::new(),
+            bytes: 0,
+            finest: FINEST,
+        }
+    }
+
+    /// Takes note of the keyspaces there are, and of the partitions that this shard holds together
+    /// with other nodes.
+    pub(in crate::shard) fn adopt(&mut self, view: &View, partitions: Vec<PartitionId>) {
+        let Some(shared) = view.catalog.secret().filter(|_| self.limit_bytes > 0) else { return };
+        if self.secret.is_none() {
+            let mut hash = blake3::Hasher::new_derive_key("kvorum v1 trees");
+            hash.update(&shared.0);
+            let mut secret = [0; 16];
+            hash.finalize_xof().fill(&mut secret);
+            self.secret = Some(Secret::new(&secret));
+        }
+        let keyspaces = || view.catalog.keyspaces().iter().map(|keyspace| keyspace.id);
+        let is_known = keyspaces().all(|id| self.slots.contains_key(&id));
+        if is_known && self.slots.len() == keyspaces().count() && partitions == self.partitions {
+            return;
+        }
+        // Nothing follows what becomes of a partition while it is not held with others. What was
+        // read of it meanwhile may have been erased since.
+        let before: BTreeSet<PartitionId> = self.partitions.drain(..).collect();
+        let after: BTreeSet<PartitionId> = partitions.iter().copied().collect();
+        self.partitions = partitions;
+        for partition in before.symmetric_difference(&after) {
+            let place = self.place(*partition);
+            self.slots.values_mut().for_each(|slots| slots.forget(place));
+            self.searched = None;
+        }
+        self.slots.retain(|id, _| view.catalog.by_id(*id).is_some());
+        let is_known = |(id, partition): &TreeName| {
+            view.catalog.by_id(*id).is_some() && after.contains(partition)
+        };
+        self.crowded.retain(is_known);
+        for id in keyspaces() {
+            self.slots.entry(id).or_default();
+        }
+        self.unread_from = Some((KeyspaceId(0), PartitionId(0)));
+        self.measure();
+    }
+
+    /// Whether it keeps trees at all.
+    pub(in crate::shard) fn are_kept(&self) -> bool {
+        self.secret.is_some()
+    }
+
+    /// The partitions that are compared with other nodes.
+    pub(in crate::shard) fn partitions(&self) -> &[PartitionId] {
+        &self.partitions
+    }
+
+    fn place(&self, partition: PartitionId) -> usize {
+        usize::from(partition.0) / self.shards
+    }
+
+    fn slot(&mut self, (keyspace, partition): TreeName) -> Option<&mut Slot> {
+        let place = self.place(partition);
+        self.slots.get_mut(&keyspace)?.get_mut(place)
+    }
+
+    /// The tree, once it is whole.
+    pub(in crate::shard) fn tree(&self, (keyspace, partition): TreeName) -> Option<&Tree> {
+        let (slots, place) = (self.slots.get(&keyspace)?, self.place(partition));
+        match slots.get(place) {
+            Some(Slot::Whole(tree)) => Some(tree),
+            Some(Slot::Unfinished(_)) => None,
+            None => slots.is_empty(place).then_some(&self.empty),
+        }
+    }
+
+    /// A key at the version that it has in a record.
+    pub(in crate::shard) fn item(&self, key: &StoredKey, record: &Record) -> Option<Item> {
+        let secret = self.secret.as_ref()?;
+        Some(record.with_dots(|dots| secret.item(secret.key(key.as_bytes()), dots)))
+    }
+
+    /// What a key that is about to be written to adds to its tree.
+    pub(in crate::shard) fn before(&self, key: &StoredKey, stored: Option<&Record>) -> Before {
+        let Some(secret) = &self.secret else { return Before::default() };
+        let place = self.place(key.partition());
+        let is_followed = |slots: &&Slots| slots.get(place).is_some() || slots.is_empty(place);
+        if self.slots.get(&key.keyspace()).filter(is_followed).is_none() {
+            return Before::default();
+        }
+        let hash = secret.key(key.as_bytes());
+        let item = |record: &Record| record.with_dots(|dots| secret.item(hash, dots));
+        Before { key: Some(hash), item: stored.map(item) }
+    }
+
+    /// A record was appended that replaces what was there before.
+    pub(in crate::shard) fn appended(
+        &mut self,
+        key: &StoredKey,
+        Before { key: hash, item: before }: Before,
+        record: &Record,
+        seq: LogSeq,
+    ) {
+        let (Some(secret), Some(hash)) = (&self.secret, hash) else {
+            if let Some((searched, is_written)) = &mut self.searched {
+                *is_written |= *searched == key.keyspace();
+            }
+            return;
+        };
+        let item = record.with_dots(|dots| secret.item(hash, dots));
+        let name = (key.keyspace(), key.partition());
+        let finest = self.finest;
+        let tree = match self.slot(name) {
+            None => return,
+            Some(Slot::Unfinished(reading)) if reading.after.as_ref().is_none_or(|it| key > it) => {
+                reading.recent.insert(key.clone(), (seq, item));
+                return;
+            }
+            Some(Slot::Unfinished(reading)) => &mut reading.tree,
+            Some(Slot::Whole(tree)) => tree,
+        };
+        if let Some(before) = before {
+            tree.remove(before);
+            return tree.insert(item);
+        }
+        let was_empty = tree.is_empty();
+        tree.insert(item);
+        let (level, keys, bytes) = (tree.level(), tree.len(), tree.heap_bytes());
+        if was_empty {
+            self.bytes += bytes;
+        }
+        if keys > (16 * BUCKET_KEYS) << (2 * level) && level < finest {
+            self.crowded.insert(name);
+        }
+        if self.bytes > self.limit_bytes {
+            self.save_memory();
+        }
+    }
+
+    /// The next tree to be read: of a partition if one is named, else of any.
+    pub(in crate::shard) fn next_unread(
+        &mut self,
+        now: Duration,
+        of: Option<PartitionId>,
+    ) -> Option<TreeName> {
+        while let Some(entry) = self.unreadable.first_entry().filter(|entry| *entry.get() <= now) {
+            self.unread_from =
+                self.unread_from.map_or(Some(*entry.key()), |it| Some(it.min(*entry.key())));
+            entry.remove();
+        }
+        let is_unread = |slots: &Slots, name: TreeName| {
+            !slots.is_known(self.place(name.1)) && !self.unreadable.contains_key(&name)
+        };
+        if let Some(partition) = of {
+            let mut slots = self.slots.iter();
+            let found = slots.find(|(id, slots)| is_unread(slots, (**id, partition)));
+            return found.map(|(keyspace, _)| (*keyspace, partition));
+        }
+        if let Some((from, first)) = self.unread_from {
+            for (keyspace, slots) in self.slots.range(from..) {
+                let mut partitions = self.partitions.iter();
+                let found = partitions.find(|partition| {
+                    (*keyspace > from || **partition >= first)
+                        && is_unread(slots, (*keyspace, **partition))
+                });
+                if let Some(partition) = found {
+                    self.unread_from = Some((*keyspace, *partition));
+                    return self.unread_from;
+                }
+            }
+            self.unread_from = None;
+        }
+        self.crowded.first().copied()
+    }
+
+    /// Begins to look for data in a keyspace, if nothing is known of this tree: many partitions may
+    /// be empty. What was appended before must be durable before it is searched.
+    pub(in crate::shard) fn search(&mut self, name: TreeName) -> bool {
+        let place = self.place(name.1);
+        let is_unread = |slots: &Slots| !slots.is_known(place) && slots.get(place).is_none();
+        let is_unread = self.slots.get(&name.0).is_some_and(is_unread);
+        self.searched = is_unread.then_some((name.0, false));
+        is_unread
+    }
+
+    /// The first partition with any data, from this one on, was found, if there is one. Gives
+    /// whether this one is empty; then the tree is known, as are those up to that partition.
+    pub(in crate::shard) fn found(&mut self, name: TreeName, first: Option<PartitionId>) -> bool {
+        let Some((keyspace, false)) = self.searched.take() else { return false };
+        let is_empty = |it: &PartitionId| *it >= name.1 && first.is_none_or(|first| *it < first);
+        let places: Vec<usize> =
+            self.partitions.iter().filter(|it| is_empty(it)).map(|it| self.place(*it)).collect();
+        if let Some(slots) = self.slots.get_mut(&keyspace) {
+            for place in places {
+                if slots.get(place).is_none() {
+                    slots.set_empty(place);
+                }
+            }
+        }
+        self.tree(name).is_some()
+    }
+
+    /// Begins to build a tree, unless that has begun. Gives whether nothing was read for it yet:
+    /// then what was appended before must be durable before the first page is read.
+    pub(in crate::shard) fn begin(&mut self, name: TreeName) -> bool {
+        self.crowded.remove(&name);
+        let finest = self.finest;
+        let place = self.place(name.1);
+        let Some(slots) = self.slots.get_mut(&name.0) else { return false };
+        if let Some(Slot::Unfinished(reading)) = slots.get(place) {
+            return reading.after.is_none();
+        }
+        let tree = Tree::new(finest);
+        let reading = Unfinished { tree, after: None, recent: BTreeMap::new() };
+        slots.set(place, Slot::Unfinished(Box::new(reading)));
+        // Where one outgrew its buckets, it is looked for like any other from now on.
+        self.unread_from = self.unread_from.map_or(Some(name), |from| Some(from.min(name)));
+        self.measure();
+        true
+    }
+
+    /// What a tree is of cannot be read: it is tried again at that moment.
+    pub(in crate::shard) fn give_up(&mut self, name: TreeName, again: Duration) {
+        let place = self.place(name.1);
+        if let Some(slots) = self.slots.get_mut(&name.0) {
+            slots.forget(place);
+            self.unreadable.insert(name, again);
+        }
+    }
+
+    /// The last key that was read for a tree.
+    pub(in crate::shard) fn read_after(&mut self, name: TreeName) -> Option<StoredKey> {
+        match self.slot(name) {
+            Some(Slot::Unfinished(reading)) => reading.after.clone(),
+            _ => None,
+        }
+    }
+
+    /// A page behind the last key was read, while everything up to `durable` was.
+    pub(in crate::shard) fn read(&mut self, name: TreeName, page: &Page, durable: LogSeq) {
+        let rows: Vec<_> = page
+            .rows
+            .iter()
+            .filter_map(|(key, record)| Some((key, self.item(key, record)?)))
+            .collect();
+        let Some(Slot::Unfinished(reading)) = self.slot(name) else { return };
+        let last = page.rows.last().map(|(key, _)| key).filter(|_| page.more);
+        for (key, item) in rows {
+            let newer = reading.recent.remove(key).map(|(_, item)| item);
+            reading.tree.insert(newer.unwrap_or(item));
+        }
+        // What is new within the page, and what the next page may not show yet.
+        let is_within = |key: &StoredKey| last.is_none_or(|last| key <= last);
+        for (key, (_, item)) in &reading.recent {
+            if is_within(key) {
+                reading.tree.insert(*item);
+            }
+        }
+        reading.recent.retain(|key, (seq, _)| !is_within(key) && *seq > durable);
+        if let Some(last) = last {
+            reading.after = Some(last.clone());
+            return;
+        }
+        let mut tree = core::mem::take(&mut reading.tree);
+        tree.coarsen(level_for(tree.len()));
+        let place = self.place(name.1);
+        let Some(slots) = self.slots.get_mut(&name.0) else { return };
+        if tree.is_empty() {
+            return slots.set_empty(place);
+        }
+        self.bytes += tree.heap_bytes();
+        slots.set(place, Slot::Whole(tree));
+        if self.bytes > self.limit_bytes {
+            self.save_memory();
+        }
+    }
+
+    /// How many trees are known, and the bytes they take.
+    pub(in crate::shard) fn count(&self) -> (u64, u64) {
+        let places: usize = self.slots.values().map(Slots::place_bytes).sum();
+        (self.slots.values().map(Slots::count).sum(), (self.bytes + places) as u64)
+    }
+
+    fn whole(&mut self) -> impl Iterator<Item = &mut Tree> {
+        self.slots.values_mut().flat_map(Slots::whole)
+    }
+
+    fn measure(&mut self) {
+        self.bytes = self.whole().map(|tree| tree.heap_bytes()).sum();
+    }
+
+    /// Merges the buckets of the finest trees until all fit. Coarser trees find the same
+    /// differences, at more bytes for each.
+    fn save_memory(&mut self) {
+        while self.bytes > self.limit_bytes && self.finest > 0 {
+            self.finest -= 1;
+            let finest = self.finest;
+            self.whole().for_each(|tree| tree.coarsen(finest));
+            self.measure();
+        }
+    }
+}
+
+/// How fine a tree of so many keys is.
+fn level_for(keys: u64) -> u8 {
+    (0..MAX_LEVEL).find(|level| keys <= BUCKET_KEYS << (2 * level)).unwrap_or(MAX_LEVEL)
+}

@@ -1,0 +1,14 @@
+//! Tests of the coordination of client requests.
+
+mod attempt;
+mod causal;
+mod data_centres;
+mod forward;
+mod get;
+mod put;
+mod read_repair;
+mod remint;
+mod scan;
+mod sloppy;
+mod why;
+mod why_hints;

@@ -1,0 +1,398 @@
+//! Replicas that are compared with each other: what one of them lacks comes by itself, and nothing
+//! else does.
+
+use std::collections::BTreeSet;
+
+use kvorum_quorum::Level;
+use kvorum_ring::PartitionId;
+
+use crate::shard::tests::bench::*;
+use crate::shard::{Agreement, Input, Limits, PullProgress, Report, StoreError};
+use crate::{KeyspaceId, Lane, Message, NodeId, Record, StoredKey};
+
+/// Three nodes that hold the one partition and talk to each other. What clients have them write
+/// reaches only who is named.
+struct Trio {
+    nodes: Vec<Bench>,
+    /// The messages that were exchanged to compare and to fetch, and the rows in them.
+    repairs: usize,
+    rows: Vec<StoredKey>,
+    /// Who has compared itself with whom.
+    asked: Vec<(u64, u64)>,
+    reports: Vec<Report>,
+}
+
+impl Trio {
+    /// `holds`: what each holds at its start.
+    fn new(holds: [Vec<(StoredKey, Record)>; 3], in_doubt: &[u64]) -> Self {
+        let node = |(me, rows): (u64, Vec<(StoredKey, Record)>)| {
+            let setup =
+                Setup { me, repairs: true, in_doubt: in_doubt.to_vec(), ..Setup::default() };
+            let mut bench = Bench::new(setup);
+            bench.store.extend(rows);
+            bench
+        };
+        let nodes: Vec<Bench> = (1..).zip(holds).map(node).collect();
+        let mut trio = Self { nodes, repairs: 0, rows: vec![], asked: vec![], reports: vec![] };
+        for node in &mut trio.nodes {
+            node.tell(Input::Started);
+        }
+        trio.talk();
+        trio
+    }
+
+    /// Delivers all that is said, until nobody has more to say.
+    fn talk(&mut self) {
+        loop {
+            let mut is_quiet = true;
+            for from in 0..self.nodes.len() {
+                self.nodes[from].sync();
+                self.reports.extend(self.nodes[from].reports());
+                for (to, lane, message) in self.nodes[from].sent_in_lanes() {
+                    is_quiet = false;
+                    self.repairs += usize::from(lane == Lane::Bulk);
+                    if let Message::FetchReply { rows, .. } | Message::ScanReply { rows, .. } =
+                        &message
+                    {
+                        self.rows.extend(rows.iter().map(|(key, _)| key.clone()));
+                    }
+                    if matches!(message, Message::Compare { .. }) {
+                        self.asked.push((from as u64 + 1, to));
+                    }
+                    if let Some(node) = self.nodes.get_mut(to as usize - 1) {
+                        node.peer(from as u64 + 1, message);
+                    }
+                }
+            }
+            if is_quiet {
+                return;
+            }
+        }
+    }
+
+    fn wait(&mut self, seconds: u64) {
+        for _ in 0..seconds * 10 {
+            self.nodes.iter_mut().for_each(|node| node.wait(ms(100)));
+            self.talk();
+        }
+    }
+
+    fn assert_equal(&self) {
+        for node in &self.nodes[1..] {
+            assert_eq!(node.pairs(), self.nodes[0].pairs());
+        }
+    }
+
+    /// What a node says of its agreement with others: since when and with whom.
+    fn agreements(&self, of: usize) -> BTreeSet<(u64, bool)> {
+        let mut last = BTreeSet::new();
+        for report in &self.reports {
+            if let Report::Repair { agreements, .. } = report
+                && agreements.iter().all(|Agreement { node, .. }| *node != NodeId(of as u64 + 1))
+            {
+                last = agreements.iter().map(|it| (it.node.0, it.since_ms.is_some())).collect();
+            }
+        }
+        last
+    }
+}
+
+fn row(name: &str, offset: i64) -> (StoredKey, Record) {
+    (key(name), record(offset, name))
+}
+
+fn rows(count: i64) -> Vec<(StoredKey, Record)> {
+    (0..count).map(|n| row(&format!("k{n:04}"), n)).collect()
+}
+
+#[test]
+fn what_one_of_them_missed_comes_by_itself_and_only_that_crosses() {
+    let mut stale = rows(500);
+    stale[100].1 = record(-5, "older");
+    stale.remove(17);
+    let newer = row("k0400", 9000);
+    let mut ahead = rows(500);
+    ahead[400] = newer.clone();
+    let mut trio = Trio::new([rows(500), stale, ahead], &[]);
+    trio.wait(20);
+    trio.assert_equal();
+    assert_eq!(trio.nodes[0].store.get(&newer.0), Some(&newer.1));
+    let crossed: BTreeSet<_> = trio.rows.iter().cloned().collect();
+    assert_eq!(crossed, [17, 100, 400].map(|n| rows(500)[n].0.clone()).into());
+    assert!(trio.rows.len() <= 6, "{:?}", trio.rows);
+    for of in 0..3 {
+        let agreements = trio.agreements(of);
+        assert!(agreements.iter().all(|(_, agrees)| *agrees) && agreements.len() == 2);
+    }
+}
+
+/// A tree of a partition that has left grew too coarse before, and is built anew from what is still
+/// to be erased.
+#[test]
+fn nothing_is_known_of_a_partition_that_comes_back() {
+    use crate::shard::repair::trees::Trees;
+    use crate::shard::{LogSeq, Page};
+
+    let (view, partition) = (view(1, Some(layout(3, false)), &[]), PartitionId(0));
+    let tree = (crate::DEFAULT_KEYSPACE, partition);
+    let mut trees = Trees::new(1 << 20, 1);
+    trees.adopt(&view, vec![partition]);
+    assert!(trees.search(tree) && trees.found(tree, None), "it is empty");
+    trees.adopt(&view, vec![]);
+    assert!(trees.begin(tree));
+    trees.read(tree, &Page { rows: rows(9), more: false }, LogSeq(0));
+    trees.adopt(&view, vec![partition]);
+    assert!(trees.tree(tree).is_none(), "what was read may have been erased");
+}
+
+/// The partition in question comes last by its number.
+#[test]
+fn what_is_known_to_differ_is_compared_first() {
+    let setup = Setup { repairs: true, layout: Some(four_partitions()), ..Setup::default() };
+    let hints = kvorum_hints::Config { bytes: 0, ..kvorum_hints::Config::default() };
+    let limits = Limits { hints, ..Limits::default() };
+    let mut bench = Bench::new(Setup { limits, down: vec![2], ..setup });
+    bench.tell(Input::Started);
+    let view = bench.sight.view();
+    let is_last = |name: &String| view.partition_of(name.as_bytes()) == Some(PartitionId(2));
+    let last = (0..).map(|n| format!("k{n}")).find(is_last);
+    bench.ask(put(&last.unwrap(), "v", Level::One));
+    bench.sync();
+    bench.down(&[]);
+    let mut compared = Vec::new();
+    for _ in 0..4 {
+        for (node, message) in bench.sent() {
+            if let Message::Compare { op, partition, .. } = message {
+                compared.push((node, partition.0));
+                bench.peer(node, Message::CompareReply { op, answers: Vec::new() });
+            }
+        }
+        bench.wait(ms(1000));
+    }
+    assert_eq!(compared[..2], [(3, 0), (2, 2)], "the first was under way already");
+}
+
+#[test]
+fn replicas_that_agree_exchange_a_few_numbers() {
+    let mut trio = Trio::new([rows(500), rows(500), rows(500)], &[]);
+    trio.wait(2);
+    // Each asks both others once.
+    assert_eq!((trio.repairs, trio.rows.len()), (12, 0));
+    trio.wait(60);
+    assert_eq!(trio.repairs, 12 + 12, "and then one of them every 30 seconds");
+}
+
+#[test]
+fn a_rate_that_is_asked_for_holds_from_then_on() {
+    let mut trio = Trio::new([rows(500), rows(500), rows(500)], &[]);
+    let tell = |trio: &mut Trio, rate| {
+        trio.nodes.iter_mut().for_each(|node| node.tell(Input::RepairRate(rate)));
+    };
+    tell(&mut trio, Some(16));
+    trio.wait(2);
+    let before = trio.repairs;
+    assert!(before < 12, "each has read and asked more than 16 bytes: {before}");
+    tell(&mut trio, None);
+    trio.wait(2);
+    assert_eq!(trio.repairs, 12, "as replicas that agree do in two seconds");
+}
+
+#[test]
+fn a_write_that_is_on_its_way_is_not_fetched() {
+    let mut trio = Trio::new([rows(50), rows(50), rows(50)], &[]);
+    trio.wait(2);
+    // Node 1 writes; its replicas get it a second later.
+    trio.nodes[0].ask(put("new", "v", Level::One));
+    let late: Vec<_> = trio.nodes[0].sent();
+    trio.nodes[0].sync();
+    trio.nodes[1].sees(|sight| sight.down = vec![1]);
+    trio.nodes[1].sees(|sight| sight.down = vec![]);
+    trio.wait(1);
+    assert!(trio.repairs > 12, "node 2 has compared itself with node 1");
+    for (to, message) in late {
+        trio.nodes[to as usize - 1].peer(1, message);
+    }
+    trio.wait(10);
+    trio.assert_equal();
+    assert_eq!(trio.rows, []);
+}
+
+#[test]
+fn trees_follow_what_is_written_while_they_are_built() {
+    // A page holds 256 KiB, so this takes several.
+    let large = |n: i64| (key(&format!("k{n:04}")), record(n - 2000, &"x".repeat(2000)));
+    let mut trio = Trio::new([vec![], vec![], vec![]], &[]);
+    trio.wait(1);
+    let all: Vec<_> = (0..600).map(large).collect();
+    let mut late = Bench::new(Setup { me: 3, repairs: true, ..Setup::default() });
+    late.store.extend(all.clone());
+    late.hold_reads = true;
+    late.tell(Input::Started);
+    let mut changed = all.clone();
+    // Before, within and behind the page that is being read; new keys, too; some durable late.
+    for (at, n) in [0, 599, 130, 131, 300, 5, 598].into_iter().enumerate() {
+        let newer = record(n % 400, "newer");
+        let new = row(&format!("k{n:04}a"), 0);
+        for (key, record) in [(changed[n as usize].0.clone(), newer.clone()), new.clone()] {
+            late.peer(1, their_write(7, key, record));
+            while late.held.iter().any(|effect| matches!(effect, crate::shard::Effect::Load { .. }))
+            {
+                late.release();
+            }
+        }
+        changed[n as usize].1 = newer;
+        changed.push(new);
+        if at % 3 == 1 {
+            late.sync();
+        }
+        if !late.held.is_empty() {
+            late.release();
+        }
+    }
+    late.sync();
+    while !late.held.is_empty() {
+        late.release();
+        late.wait(ms(10));
+    }
+    late.hold_reads = false;
+    late.sent();
+    late.reports();
+    changed.sort_by(|a, b| a.0.cmp(&b.0));
+    for node in 0..2 {
+        let mut equal = Bench::new(Setup { me: node + 1, repairs: true, ..Setup::default() });
+        equal.store.extend(changed.clone());
+        equal.tell(Input::Started);
+        trio.nodes[node as usize] = equal;
+    }
+    trio.nodes[2] = late;
+    (trio.repairs, trio.rows) = (0, Vec::new());
+    trio.wait(60);
+    trio.assert_equal();
+    assert!(trio.repairs > 0);
+    assert_eq!(trio.rows, [], "all three came to the same sums");
+}
+
+#[test]
+fn a_node_in_doubt_compares_and_fetches_only_what_differs() {
+    let mut stale = rows(500);
+    stale.truncate(490);
+    let mut trio = Trio::new([stale, rows(500), rows(500)], &[1]);
+    trio.wait(3);
+    trio.assert_equal();
+    let crossed: BTreeSet<_> = trio.rows.iter().cloned().collect();
+    assert_eq!(crossed, rows(500)[490..].iter().map(|(key, _)| key.clone()).collect());
+    let done = trio.reports.iter().any(|report| {
+        matches!(report, Report::Pull { progress, .. }
+            if progress.pulled == progress.of && *progress != PullProgress::default())
+    });
+    assert!(done, "{:?}", trio.reports);
+}
+
+#[test]
+fn an_empty_node_in_doubt_gets_everything_once() {
+    let mut trio = Trio::new([vec![], rows(3000), rows(3000)], &[1]);
+    trio.wait(10);
+    trio.assert_equal();
+    assert!(trio.rows.len() < 3100, "{} rows for 3000", trio.rows.len());
+}
+
+#[test]
+fn others_compare_themselves_with_an_empty_node_when_it_has_everything() {
+    let mut trio = Trio::new([vec![], rows(3000), rows(3000)], &[1]);
+    trio.wait(10);
+    trio.assert_equal();
+    let asked = core::mem::take(&mut trio.asked);
+    assert!(asked.contains(&(1, 2)) && !asked.contains(&(2, 1)), "{asked:?}");
+    trio.nodes.iter_mut().for_each(|node| node.sees(|sight| sight.in_doubt.clear()));
+    trio.wait(1);
+    assert!(trio.asked.contains(&(2, 1)) && trio.asked.contains(&(3, 1)), "{:?}", trio.asked);
+}
+
+#[test]
+fn siblings_come_together() {
+    use kvorum_vclock::{Context, Dot, Timestamp};
+    let cart = StoredKey::new(CARTS, PARTITION, b"cart");
+    let version = |actor: u64, before: Option<&Record>| {
+        let dot =
+            Dot { time: Timestamp::from_parts(WALL + actor, 0), actor: crate::ActorId(actor) };
+        let value = format!("by {actor}");
+        let seen = Context::new();
+        Record::causal(before, &seen, dot, Some(value.as_bytes()), None, usize::MAX).unwrap().0
+    };
+    let one = version(50, None);
+    let holds =
+        [vec![(cart.clone(), one.clone())], vec![(cart.clone(), version(51, None))], vec![]];
+    let mut trio = Trio::new(holds, &[]);
+    trio.wait(40);
+    trio.assert_equal();
+    assert_eq!(trio.nodes[2].store[&cart].versions().count(), 2);
+}
+
+#[test]
+fn a_keyspace_that_is_created_later_is_compared_too() {
+    let mut trio = Trio::new([vec![], vec![], vec![]], &[]);
+    trio.wait(1);
+    let settings = crate::Settings::default();
+    let create =
+        crate::CatalogChange::Create { name: "new".into(), mode: crate::Mode::Lww, settings };
+    for node in &mut trio.nodes {
+        node.sees(|sight| sight.catalog = sight.catalog.changed(&create).unwrap().0.into());
+    }
+    trio.wait(1);
+    let lost = StoredKey::new(KeyspaceId(5), PARTITION, b"k");
+    let write = their_write(1, lost.clone(), record(0, "v"));
+    trio.nodes[1].peer(3, write);
+    trio.wait(100);
+    trio.assert_equal();
+    assert!(trio.nodes[0].store.contains_key(&lost));
+}
+
+#[test]
+fn who_refuses_does_not_keep_others_from_being_compared() {
+    let mut trio = Trio::new([rows(50), rows(50), rows(50)], &[]);
+    trio.wait(2);
+    // Node 3 has lost its disk, and gossip does not know.
+    trio.nodes[2].tell(Input::LogFailed(crate::shard::StoreError::Io("gone".into())));
+    trio.nodes[0].store.remove(&key("k0007"));
+    let mut lacking = Bench::new(Setup { me: 1, repairs: true, ..Setup::default() });
+    lacking.store = core::mem::take(&mut trio.nodes[0].store);
+    lacking.tell(Input::Started);
+    trio.nodes[0] = lacking;
+    trio.wait(10);
+    assert_eq!(trio.nodes[0].pairs(), trio.nodes[1].pairs());
+    let before = trio.repairs;
+    trio.wait(120);
+    assert!((4..200).contains(&(trio.repairs - before)), "{} messages", trio.repairs - before);
+}
+
+#[test]
+fn an_answer_to_nothing_ends_a_comparison() {
+    let mut bench = Bench::new(Setup { repairs: true, ..Setup::default() });
+    bench.tell(Input::Started);
+    bench.wait(ms(10));
+    let mut asked = 0;
+    for _ in 0..100 {
+        for (node, message) in bench.sent() {
+            if let Message::Compare { op, .. } = message {
+                asked += 1;
+                bench.peer(node, Message::CompareReply { op, answers: Vec::new() });
+            }
+        }
+    }
+    assert!((1..=2).contains(&asked), "it asked {asked} times at once");
+}
+
+#[test]
+fn a_node_whose_store_has_failed_has_nothing_to_compare() {
+    let mut trio = Trio::new([rows(9), rows(9), rows(9)], &[]);
+    trio.wait(5);
+    trio.nodes[0].tell(Input::LogFailed(StoreError::Io("no space left".to_owned())));
+    trio.reports.clear();
+    trio.nodes[0].tell(Input::Repair { run: 1 });
+    trio.wait(5);
+    let told = trio.reports.iter().filter_map(|report| match report {
+        Report::Repair { progress, .. } if progress.run == 1 => Some(progress.waiting),
+        _ => None,
+    });
+    assert_eq!(told.last(), Some(0));
+}

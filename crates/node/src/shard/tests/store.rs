@@ -1,0 +1,5 @@
+//! Tests of full, corrupt and failing storage.
+
+mod disk_low;
+mod failure;
+mod lost_log;

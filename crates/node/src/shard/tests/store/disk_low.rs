@@ -1,0 +1,120 @@
+//! A disk that is almost full: nothing more is stored, everything is read, and it goes on when
+//! there is room.
+
+use kvorum_quorum::Level;
+
+use crate::shard::Input;
+use crate::shard::tests::bench::*;
+use crate::{FailureKind, Message, NodeId, Response};
+
+/// Whom a refusal was sent to, and of what kind it is; everything else is none.
+fn refusals(bench: &mut Bench) -> Vec<(u64, FailureKind)> {
+    let refusal = |(node, message)| match message {
+        Message::Refused { failure, .. } => {
+            assert!(failure.message.contains("disk is almost full"), "{}", failure.message);
+            Some((node, failure.kind))
+        }
+        _ => None,
+    };
+    bench.sent().into_iter().filter_map(refusal).collect()
+}
+
+#[test]
+fn with_little_room_writes_are_refused_and_reads_served_until_there_is_room_again() {
+    let mut bench = Bench::node(1);
+    let stored = record(-50, "v");
+    bench.store.insert(key("k"), stored.clone());
+    bench.tell(Input::DiskLow(true));
+
+    for write in [put("k", "w", Level::One), delete("k", Level::One)] {
+        bench.ask(write);
+        let reply = bench.reply();
+        assert_eq!(
+            failure(&reply).kind,
+            FailureKind::Rejected,
+            "it is certain that nothing was done"
+        );
+        assert!(
+            failure(&reply).message.contains("disk is almost full"),
+            "{}",
+            failure(&reply).message
+        );
+    }
+    bench.ask(get("k", Level::One));
+    assert!(
+        matches!(bench.reply(), Response::Value { record: Some(found), .. } if found == stored)
+    );
+
+    let write = their_write(1, key("k"), record(0, "w"));
+    bench.peer(2, write.clone());
+    let relayed = Message::Relayed {
+        coordinator: crate::PeerShard { node: NodeId(3), shard: crate::ShardIndex(0) },
+        op: their_op(2),
+        key: key("k"),
+        record: record(0, "w"),
+        minted: None,
+    };
+    bench.peer(2, relayed);
+    assert_eq!(
+        refusals(&mut bench),
+        [(2, FailureKind::Rejected), (3, FailureKind::Rejected)],
+        "who coordinates"
+    );
+    bench
+        .peer(2, Message::Read { op: their_op(3), key: key("k"), known: None, stand_in_for: None });
+    assert!(matches!(
+        &bench.sent()[..],
+        [(2, Message::ReadReply { record: Some(found), .. })] if *found == stored
+    ));
+    assert_eq!(bench.log.len(), 0, "nothing takes up room");
+
+    bench.tell(Input::DiskLow(false));
+    bench.peer(2, write);
+    bench.ask(put("other", "w", Level::One));
+    assert_eq!(bench.log.len(), 2);
+    bench.sync();
+    assert!(matches!(bench.reply(), Response::Written { .. }));
+}
+
+#[test]
+fn with_little_room_a_node_does_not_repair_itself_and_still_answers_what_others_hold() {
+    let new = record(0, "new");
+    let mut bench = Bench::node(1);
+    bench.store.insert(key("k"), record(-50, "old"));
+    bench.tell(Input::DiskLow(true));
+    let is_new = |reply: Response| {
+        matches!(
+            reply,
+            Response::Value { record: Some(found), .. } if found == new
+        )
+    };
+    bench.ask(get("k", Level::Quorum));
+    let (to, op) = bench.asked();
+    bench.peer(to[0], Message::ReadReply { op, record: Some(new.clone()) });
+    assert!(is_new(bench.reply()));
+    // A strict read is answered when two replicas hold it: the third must, since this one cannot.
+    bench.ask(strict(get("k", Level::Quorum)));
+    let (to, op) = bench.asked();
+    bench.peer(to[0], Message::ReadReply { op, record: Some(new.clone()) });
+    let (repaired, op) = bench.asked();
+    assert!(repaired[0] != to[0] && bench.replies().is_empty());
+    bench.peer(repaired[0], Message::WriteReply { op, newest: new.dot() });
+    assert!(is_new(bench.reply()));
+    assert_eq!(bench.log.len(), 0);
+}
+
+#[test]
+fn a_write_that_a_node_without_room_refuses_is_kept_for_it() {
+    let mut bench = crate::shard::tests::hints::started(Setup::default());
+    bench.ask(put("k", "v", Level::Quorum));
+    let (to, op) = bench.asked();
+    assert_eq!(to, [2, 3]);
+    let newest = bench.log[0].2.dot();
+    let failure = crate::Failure::new(FailureKind::Rejected, "its disk is almost full");
+    bench.peer(2, Message::Refused { op, failure });
+    bench.peer(3, Message::WriteReply { op, newest });
+    bench.sync();
+    assert!(matches!(bench.reply(), Response::Written { .. }));
+    bench.wait(ms(1000));
+    assert_eq!(bench.queues.iter().map(|queue| queue.target).collect::<Vec<_>>(), [NodeId(2)]);
+}
