@@ -1,6 +1,7 @@
 //! `kvbench run` against a cluster that is well, and against one that is not.
 
 mod chaos;
+mod check;
 mod conditions;
 mod files;
 mod others;

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
 
+use crate::cli::mistakes::{OTHER, assert_node_refuses, node};
 use crate::harness::{Cluster, assert_success, kvctl};
-use crate::mistakes::{OTHER, assert_node_refuses, node};
 
 /// The files of a store whose names end so, oldest first.
 fn files(directory: &Path, end: &str) -> Vec<PathBuf> {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::harness::{Cluster, Process, binary, wait_for};
-use crate::health::slow_cluster;
+use crate::observability::health::slow_cluster;
 
 /// Starts `autoscale` with thresholds at which every node is idle.
 fn autoscale(cluster: &Cluster, flags: &[&str]) -> Process {

@@ -79,7 +79,7 @@ fn a_node_says_in_a_line_each_what_about_its_machine_will_hurt() {
     let logs = tempfile::tempdir().unwrap();
     let mut node =
         Node::unready_in(logs.path(), temp.path().join("data"), "n1", &["--memory", "64MiB"]);
-    node.launch_as(|command| crate::descriptors::limited(command, "-n 1000"));
+    node.launch_as(|command| crate::resources::descriptors::limited(command, "-n 1000"));
     node.wait_until_ready();
     for words in ["at most 1000 files may be open", "MiB free, and below 15", "(tmpfs) is memory"] {
         wait_for("it is told", || node.log().contains(words).then_some(()));

@@ -13,11 +13,11 @@ use rustix::process::Signal;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::descriptors::limited;
 use crate::harness::{
     Cluster, Process, SmallDisk, binary, block_on, client, config, for_each, wait_for,
     wait_until_no_hints,
 };
+use crate::resources::descriptors::limited;
 
 /// What goes wrong, and whose clients may notice.
 const TROUBLES: [(&str, Option<&str>); 5] = [

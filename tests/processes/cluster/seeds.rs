@@ -3,8 +3,8 @@
 
 use std::net::TcpListener;
 
+use crate::cli::mistakes::{USAGE, assert_node_refuses, node};
 use crate::harness::{Cluster, Node, wait_for};
-use crate::mistakes::{USAGE, assert_node_refuses, node};
 
 const MEMORY: &[&str] = &["--engine", "memory"];
 

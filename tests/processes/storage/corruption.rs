@@ -9,12 +9,12 @@ use std::process::Output;
 use kvorum_client::{Client, Error, Retry};
 use serde_json::Value;
 
-use crate::doubt::readers::Readers;
-use crate::doubt::{
-    BALLAST, KEYS, assert_holds_all_itself, put_all, put_ballast, wait_until_it_knows,
-};
 use crate::harness::{
     Cluster, Node, assert_equal_replicas, block_on, client, config, wait_for, wait_until_no_hints,
+};
+use crate::storage::data_loss::readers::Readers;
+use crate::storage::data_loss::{
+    BALLAST, KEYS, assert_holds_all_itself, put_all, put_ballast, wait_until_it_knows,
 };
 
 /// The tables of a node, the largest last.

@@ -1,5 +1,6 @@
 //! Writes of stock gRPC clients that wait in a stalled node's sockets until their clients have
-//! given up. The client is `stalls.py`, which explains the cases; `late.rs` tests the Rust client.
+//! given up. The client is `stalls.py`, which explains the cases; `late_writes.rs` tests the Rust
+//! client.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
@@ -7,8 +8,8 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+use crate::clients::python::has_grpc;
 use crate::harness::{Cluster, PausedThreads, Process};
-use crate::python::has_grpc;
 
 const ON_OPEN_CONNECTIONS: &[&str] = &[
     "put/open/deadline",

@@ -1,0 +1,11 @@
+//! `kvctl` and `kvnode` on the command line: commands, messages, exit codes, import and export.
+
+mod autoscale;
+mod conventions;
+mod dev;
+mod files;
+mod first_steps;
+mod messages;
+pub(crate) mod mistakes;
+mod readme;
+mod restoring;

@@ -1,0 +1,8 @@
+//! Nodes that are killed, paused, stopped and restarted.
+
+mod combined;
+mod failures;
+mod killing;
+mod pausing;
+mod restarting;
+mod stopping;

@@ -1,0 +1,12 @@
+//! Consistency between replicas: levels, ordering of writes, hinted handoff and repair.
+
+mod causality;
+mod clock;
+mod data_centres;
+mod hints;
+mod late_writes;
+mod levels;
+mod network_partition;
+mod repair;
+mod retries;
+mod stalls;

@@ -1,0 +1,7 @@
+//! Data on disk: engines, corruption, data loss, full disks and data of released versions.
+
+mod corruption;
+mod data_loss;
+mod disk;
+mod engines;
+mod released;
