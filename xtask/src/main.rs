@@ -1,14 +1,16 @@
 //! The build's own checks: `cargo xtask ci` is what CI runs.
 
+mod api;
+mod cargo;
 mod columns;
 mod layers;
 mod purity;
+mod release;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Instant;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 
 /// The build's own checks.
@@ -18,7 +20,8 @@ use clap::{Parser, Subcommand};
     after_help = "\
 Examples:
   cargo xtask ci          everything that CI runs
-  cargo xtask layers      only the layer table
+  cargo xtask layers      only the layers and the size of folders
+  cargo xtask api         only the public API of the libraries
   cargo xtask columns     only the length of lines"
 )]
 struct Args {
@@ -26,16 +29,25 @@ struct Args {
     task: Task,
 }
 
-#[derive(Clone, Copy, Debug, Subcommand)]
+#[derive(Debug, Subcommand)]
 enum Task {
-    /// Everything: format, layers, purity, columns, clippy, docs, tests with doc tests.
+    /// Everything: format, layers, purity, columns, clippy, docs, API, tests with doc tests.
     Ci,
-    /// Imports between crates point down, as ARCHITECTURE.md says.
+    /// Imports point down between crates and inside the server, and no folder is crowded.
     Layers,
     /// Pure crates ban clocks, threads and sockets, and forbid unsafe code.
     Purity,
     /// No line is longer than 100 characters, unless it cannot be broken.
     Columns,
+    /// The library crates still offer the public API of every release in tests/released.
+    Api {
+        /// Check this commit instead of the working tree.
+        #[arg(long, value_name = "COMMIT")]
+        of: Option<String>,
+        /// Record the API of this released commit instead of checking.
+        #[arg(long, value_name = "COMMIT", conflicts_with = "of")]
+        record: Option<String>,
+    },
     /// Every publishable crate packages, and builds from its package.
     PublishCheck,
 }
@@ -56,12 +68,17 @@ const STANDALONE: [&str; 10] = [
 ];
 
 fn main() -> Result<()> {
+    if let Some(result) = api::rustdoc::run_as_wrapper() {
+        return result;
+    }
     let root = root()?;
     match Args::parse().task {
         Task::Ci => ci(&root),
         Task::Layers => layers::check(&root),
         Task::Purity => purity::check(&root),
         Task::Columns => columns::check(&root),
+        Task::Api { record: Some(commit), .. } => api::record(&root, &commit),
+        Task::Api { of, record: None } => api::check(&root, of.as_deref()),
         Task::PublishCheck => publish_check(&root),
     }
 }
@@ -90,6 +107,8 @@ fn ci(root: &Path) -> Result<()> {
             &[("RUSTDOCFLAGS", "-D warnings")],
         )
     })?;
+    // After the docs, whose checked dependencies it reuses.
+    step("api", || api::check(root, None))?;
     step("tests", || cargo(root, &["test", "--workspace", "--locked"], &[]))?;
     // Those that stand in modules called so, which `cargo test` leaves out. They keep processors
     // busy, so no more of them run at a time than there are.
@@ -119,12 +138,5 @@ fn step(name: &str, run: impl FnOnce() -> Result<()>) -> Result<()> {
 }
 
 fn cargo(root: &Path, arguments: &[&str], variables: &[(&str, &str)]) -> Result<()> {
-    let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(program);
-    command.current_dir(root).args(arguments).envs(variables.iter().copied());
-    let status = command.status().context("cannot start cargo")?;
-    if !status.success() {
-        bail!("`cargo {}` ended with {status}", arguments.join(" "));
-    }
-    Ok(())
+    cargo::run(cargo::command(root).args(arguments).envs(variables.iter().copied()))
 }
