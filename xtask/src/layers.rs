@@ -1,11 +1,15 @@
 //! The layer table: which crate of the workspace may import which. Imports point down and only
-//! down.
+//! down. `server` checks the same inside that crate, and `folders` limits the size of folders.
+
+mod folders;
+mod imports;
+mod server;
 
 use std::path::Path;
-use std::process::Command;
 
-use anyhow::{Context, Result, bail};
-use serde::Deserialize;
+use anyhow::{Result, bail};
+
+use crate::cargo::{self, Package};
 
 /// A crate, and the crates of the workspace it may import; tests may import what they like.
 const TABLE: &[(&str, &[&str])] = &[
@@ -79,44 +83,12 @@ const CONCEPTS: &[&str] = &[
     "kvorum-paxos",
 ];
 
-#[derive(Deserialize)]
-struct Metadata {
-    packages: Vec<Package>,
-}
-
-#[derive(Deserialize)]
-struct Package {
-    name: String,
-    dependencies: Vec<Dependency>,
-}
-
-#[derive(Deserialize)]
-struct Dependency {
-    name: String,
-    /// `dev`, `build`, or none for a normal one.
-    kind: Option<String>,
-    /// Set for crates of the workspace.
-    path: Option<String>,
-}
-
 pub(crate) fn check(root: &Path) -> Result<()> {
-    let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let output = Command::new(program)
-        .current_dir(root)
-        .args(["metadata", "--no-deps", "--format-version", "1", "--locked"])
-        .output();
-    let output = output.context("cannot start cargo")?;
-    if !output.status.success() {
-        bail!("`cargo metadata` failed: {}", String::from_utf8_lossy(&output.stderr));
-    }
-    let metadata: Metadata = serde_json::from_slice(&output.stdout)
-        .context("`cargo metadata` printed something else")?;
-    let wrong = violations(&metadata.packages);
+    let mut wrong = violations(&cargo::metadata(root)?.packages);
+    wrong.extend(server::violations(&root.join("crates/server/src"))?);
+    wrong.extend(folders::violations(root)?);
     if !wrong.is_empty() {
-        bail!(
-            "imports that the layer table (xtask/src/layers.rs) does not allow:\n  {}",
-            wrong.join("\n  ")
-        );
+        bail!("the layer rules (xtask/src/layers.rs) do not allow:\n  {}", wrong.join("\n  "));
     }
     Ok(())
 }
@@ -142,6 +114,7 @@ fn violations(packages: &[Package]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cargo::Dependency;
 
     fn package(name: &str, dependency: &str, kind: Option<&str>) -> Package {
         let dependency = Dependency {
@@ -149,7 +122,7 @@ mod tests {
             kind: kind.map(ToOwned::to_owned),
             path: Some("x".to_owned()),
         };
-        Package { name: name.to_owned(), dependencies: vec![dependency] }
+        Package { name: name.to_owned(), dependencies: vec![dependency], ..Package::default() }
     }
 
     #[test]
