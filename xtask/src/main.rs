@@ -1,5 +1,6 @@
 //! The build's own checks: `cargo xtask ci` is what CI runs.
 
+mod acceptance;
 mod api;
 mod cargo;
 mod columns;
@@ -22,7 +23,8 @@ Examples:
   cargo xtask ci          everything that CI runs
   cargo xtask layers      only the layers and the size of folders
   cargo xtask api         only the public API of the libraries
-  cargo xtask columns     only the length of lines"
+  cargo xtask columns     only the length of lines
+  cargo xtask acceptance  the checks that are too slow for CI"
 )]
 struct Args {
     #[command(subcommand)]
@@ -48,6 +50,8 @@ enum Task {
         #[arg(long, value_name = "COMMIT", conflicts_with = "of")]
         record: Option<String>,
     },
+    /// Checks that are too slow for CI, such as a rolling upgrade from a released commit.
+    Acceptance(acceptance::Args),
     /// Every publishable crate packages, and builds from its package.
     PublishCheck,
 }
@@ -79,6 +83,7 @@ fn main() -> Result<()> {
         Task::Columns => columns::check(&root),
         Task::Api { record: Some(commit), .. } => api::record(&root, &commit),
         Task::Api { of, record: None } => api::check(&root, of.as_deref()),
+        Task::Acceptance(args) => acceptance::run(&root, &args),
         Task::PublishCheck => publish_check(&root),
     }
 }

@@ -1,0 +1,81 @@
+//! Checks that are too slow for CI, to be run before a release.
+//!
+//! To add a part, write a module with a function `run(&Context)`, and give it a variant in `Part`.
+//! `cluster` and `process` start real programs for it.
+
+mod cluster;
+mod process;
+mod upgrade;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result};
+use clap::ValueEnum;
+
+use self::process::Programs;
+use crate::release::{self, Checkout};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The part to run [default: all]
+    part: Option<Part>,
+    /// The released commit to start from; it is built once, in target/released.
+    #[arg(long, value_name = "COMMIT", default_value = release::LATEST)]
+    from: String,
+    /// Take the released kvnode, kvctl and kvbench from this directory instead of building them.
+    #[arg(long, value_name = "DIR", conflicts_with = "from")]
+    old_programs: Option<PathBuf>,
+    /// Test the programs in this directory instead of a debug build of the working tree.
+    #[arg(long, value_name = "DIR")]
+    new_programs: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Part {
+    /// Upgrades a cluster of the released commit node by node, under `kvbench verify`.
+    Upgrade,
+}
+
+/// What a part works with.
+struct Context<'a> {
+    root: &'a Path,
+    args: &'a Args,
+    /// An empty directory for data and logs. It is kept until the part runs again.
+    directory: PathBuf,
+}
+
+impl Context<'_> {
+    fn old_programs(&self) -> Result<Programs> {
+        match &self.args.old_programs {
+            Some(directory) => Programs::in_directory(directory),
+            None => Programs::build(&Checkout::of(self.root, &self.args.from)?),
+        }
+    }
+
+    fn new_programs(&self) -> Result<Programs> {
+        match &self.args.new_programs {
+            Some(directory) => Programs::in_directory(directory),
+            None => Programs::build(&Checkout::current(self.root)?),
+        }
+    }
+}
+
+pub(crate) fn run(root: &Path, args: &Args) -> Result<()> {
+    let parts = args.part.as_ref().map_or(Part::value_variants(), std::slice::from_ref);
+    for part in parts {
+        let name = part.to_possible_value().context("every part has a name")?;
+        let directory = Checkout::current(root)?.target.join("acceptance").join(name.get_name());
+        if directory.exists() {
+            fs::remove_dir_all(&directory)?;
+        }
+        fs::create_dir_all(&directory)?;
+        let context = Context { root, args, directory };
+        let run = match part {
+            Part::Upgrade => upgrade::run,
+        };
+        println!("data and logs: {}", context.directory.display());
+        crate::step(name.get_name(), || run(&context))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,102 @@
+//! A local cluster in which each node may run another version of `kvnode`.
+
+use std::net::TcpListener;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use super::process::{Process, Programs, retry};
+use crate::cargo;
+
+/// Above the ports of the process tests and below the ephemeral ones, so that a restarted node
+/// finds its ports free.
+const PORTS: std::ops::Range<u16> = 30_000..32_000;
+
+pub(super) struct Cluster {
+    directory: PathBuf,
+    nodes: Vec<Node>,
+}
+
+struct Node {
+    client: String,
+    peer: String,
+    http: String,
+    process: Option<Process>,
+}
+
+impl Cluster {
+    /// Starts nodes named `n1`, `n2` and so on, and waits until the cluster is healthy.
+    pub(super) fn start(programs: &Programs, size: usize, directory: &Path) -> Result<Self> {
+        let addresses = PORTS.map(|port| format!("127.0.0.1:{port}"));
+        let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
+        let mut next = || free.next().with_context(|| format!("no port in {PORTS:?} is free"));
+        let mut cluster = Self { directory: directory.to_owned(), nodes: Vec::new() };
+        for _ in 0..size {
+            cluster.nodes.push(Node {
+                client: next()?,
+                peer: next()?,
+                http: next()?,
+                process: None,
+            });
+        }
+        for node in 0..size {
+            cluster.start_node(node, programs)?;
+        }
+        cluster.wait_until_settled(programs)?;
+        Ok(cluster)
+    }
+
+    /// Starts the node at this index on its ports and data, and waits until it is ready.
+    pub(super) fn start_node(&mut self, index: usize, programs: &Programs) -> Result<()> {
+        let (name, node) = (format!("n{}", index + 1), &self.nodes[index]);
+        let data = self.directory.join(&name);
+        let mut command = programs.command("kvnode");
+        command.args(["run", "--name", &name, "--memory", "256MiB", "--listen", &node.client]);
+        command.args(["--peer-listen", &node.peer, "--http-listen", &node.http]);
+        command.arg("--data-dir").arg(&data);
+        match index {
+            0 => command.args(["--initial-nodes", &self.nodes.len().to_string()]),
+            _ => command.args(["--seeds", &self.nodes[0].peer]),
+        };
+        let mut process = Process::start(&mut command, &data)?;
+        retry(&format!("{name} to start"), || {
+            let is_ready = process.output()?.lines().any(|line| line.starts_with("ready "));
+            ensure!(is_ready || process.ensure_running().is_err(), "it is not ready");
+            Ok(())
+        })?;
+        process.ensure_running()?;
+        self.nodes[index].process = Some(process);
+        Ok(())
+    }
+
+    pub(super) fn stop_node(&mut self, index: usize) -> Result<()> {
+        self.nodes[index].process.take().context("the node is not running")?.stop().map(drop)
+    }
+
+    /// The client addresses, as `--endpoint` takes them.
+    pub(super) fn endpoints(&self) -> String {
+        self.nodes.iter().map(|node| node.client.as_str()).collect::<Vec<_>>().join(",")
+    }
+
+    /// The output of a `kvctl` command that must succeed, sent to the node at this index.
+    pub(super) fn kvctl(&self, programs: &Programs, index: usize, args: &[&str]) -> Result<String> {
+        let mut command = programs.command("kvctl");
+        command.args(["--timeout", "30s", "--endpoint", &self.nodes[index].client]).args(args);
+        Ok(String::from_utf8(cargo::output(&mut command)?)?)
+    }
+
+    /// Waits until every node reports a healthy cluster and all hints are delivered.
+    pub(super) fn wait_until_settled(&self, programs: &Programs) -> Result<()> {
+        retry("a healthy cluster without hints", || {
+            for index in 0..self.nodes.len() {
+                self.kvctl(programs, index, &["health"])?;
+            }
+            let hints: Value =
+                serde_json::from_str(&self.kvctl(programs, 0, &["hints", "-o", "json"])?)?;
+            let is_empty = |field: &str| hints[field].as_array().is_some_and(Vec::is_empty);
+            ensure!(is_empty("hints") && is_empty("silent"), "hints remain: {hints}");
+            Ok(())
+        })
+    }
+}

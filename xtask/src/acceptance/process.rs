@@ -1,0 +1,110 @@
+//! The programs of one version, and processes that run in the background.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::cargo;
+use crate::release::Checkout;
+
+const NAMES: [&str; 3] = ["kvnode", "kvctl", "kvbench"];
+/// How long anything may take, with debug builds on a busy machine.
+const DEADLINE: Duration = Duration::from_secs(120);
+
+/// A directory with `kvnode`, `kvctl` and `kvbench`.
+pub(super) struct Programs(PathBuf);
+
+impl Programs {
+    pub(super) fn in_directory(directory: &Path) -> Result<Self> {
+        for name in NAMES {
+            ensure!(directory.join(name).is_file(), "{} has no {name}", directory.display());
+        }
+        Ok(Self(directory.canonicalize()?))
+    }
+
+    pub(super) fn build(checkout: &Checkout) -> Result<Self> {
+        let programs = NAMES.map(|name| format!("--bin={name}"));
+        cargo::run(checkout.cargo().args(["build", "--locked", "--workspace"]).args(programs))?;
+        Self::in_directory(&checkout.target.join("debug"))
+    }
+
+    /// One of the programs, without the user's `KVORUM_*` settings.
+    pub(super) fn command(&self, name: &str) -> Command {
+        let mut command = Command::new(self.0.join(name));
+        for (variable, _) in std::env::vars_os() {
+            if variable.to_string_lossy().starts_with("KVORUM_") {
+                command.env_remove(variable);
+            }
+        }
+        command.stdin(Stdio::null());
+        command
+    }
+}
+
+/// A background process. Dropping it kills the process.
+pub(super) struct Process {
+    child: Child,
+    /// The path of its output files, without the extensions `out` and `log`.
+    files: PathBuf,
+}
+
+impl Process {
+    /// Standard output replaces `files.out`, and standard error is appended to `files.log`.
+    pub(super) fn start(command: &mut Command, files: &Path) -> Result<Self> {
+        command.stdout(File::create(files.with_extension("out"))?);
+        command
+            .stderr(File::options().create(true).append(true).open(files.with_extension("log"))?);
+        let child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
+        Ok(Self { child, files: files.to_owned() })
+    }
+
+    pub(super) fn output(&self) -> Result<String> {
+        Ok(fs::read_to_string(self.files.with_extension("out"))?)
+    }
+
+    pub(super) fn ensure_running(&mut self) -> Result<()> {
+        match self.child.try_wait()? {
+            Some(status) => bail!("{}.log: the process ended with {status}", self.files.display()),
+            None => Ok(()),
+        }
+    }
+
+    /// Sends SIGTERM, requires exit code 0, and returns the standard output.
+    pub(super) fn stop(mut self) -> Result<String> {
+        self.ensure_running()?;
+        kill_process(Pid::from_child(&self.child), Signal::TERM)?;
+        let name = self.files.display().to_string();
+        let status = retry(&format!("{name} to stop"), || {
+            self.child.try_wait()?.context("it is still running")
+        })?;
+        let output = self.output()?;
+        ensure!(status.success(), "{name}.log: the process ended with {status}\n{output}");
+        Ok(output)
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Both fail only if the process has ended already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Repeats `attempt` until it succeeds. After the deadline, returns its last error.
+pub(super) fn retry<T>(what: &str, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    let start = Instant::now();
+    loop {
+        match attempt() {
+            Ok(value) => return Ok(value),
+            Err(error) if start.elapsed() > DEADLINE => {
+                return Err(error.context(format!("timed out waiting for {what}")));
+            }
+            Err(_) => std::thread::sleep(Duration::from_millis(200)),
+        }
+    }
+}

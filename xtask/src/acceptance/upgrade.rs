@@ -1,0 +1,170 @@
+//! A rolling upgrade from a released commit, as docs/operating.md describes it.
+//!
+//! The old and the new `kvbench verify` run throughout. Each node also misses writes and deletes
+//! while it is down, so that hints cross between the versions.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, ensure};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::Context;
+use super::cluster::Cluster;
+use super::process::{Process, Programs, retry};
+
+const NODES: usize = 3;
+/// The keyspaces for this check's own data, each named after its mode.
+const KEYSPACES: [&str; 2] = ["lww", "causal"];
+const IMPORTED_KEYS: usize = 500;
+/// How many operations of each load must succeed in every stage of the upgrade.
+const OPERATIONS_PER_STAGE: usize = 500;
+
+/// What each of the keyspaces must hold.
+type Pairs = BTreeMap<String, String>;
+
+pub(super) fn run(context: &Context<'_>) -> Result<()> {
+    let (old, new) = (&context.old_programs()?, &context.new_programs()?);
+    let directory = &context.directory;
+    println!("starting {NODES} nodes of the old version");
+    let mut cluster = Cluster::start(old, NODES, directory)?;
+    let mut expected = import(&cluster, old, directory)?;
+    let mut loads = [
+        Load::start(&cluster, old, "register", &directory.join("old-kvbench"))?,
+        Load::start(&cluster, new, "set", &directory.join("new-kvbench"))?,
+    ];
+    loads.iter_mut().try_for_each(Load::wait_for_progress)?;
+
+    for node in 0..NODES {
+        println!("upgrading n{}", node + 1);
+        cluster.stop_node(node)?;
+        let (other, added, deleted) = ((node + 1) % NODES, format!("missed{node}"), key(node));
+        for keyspace in KEYSPACES {
+            cluster.kvctl(old, other, &["-k", keyspace, "put", &added, "value"])?;
+            cluster.kvctl(new, other, &["-k", keyspace, "del", &deleted])?;
+        }
+        expected.insert(added, "value".to_owned());
+        expected.remove(&deleted);
+        loads.iter_mut().try_for_each(Load::wait_for_progress)?;
+
+        cluster.start_node(node, new)?;
+        cluster.wait_until_settled(new)?;
+        loads.iter_mut().try_for_each(Load::wait_for_progress)?;
+        check_data(&cluster, old, node, &expected)?;
+    }
+
+    retry("the newest common peer protocol", || check_protocol(&cluster, new))?;
+    loads.iter_mut().try_for_each(Load::wait_for_progress)?;
+    loads.into_iter().try_for_each(Load::finish)?;
+    cluster.wait_until_settled(old)?;
+    cluster.kvctl(new, 0, &["verify"])?;
+    (0..NODES).try_for_each(|node| check_data(&cluster, new, node, &expected))?;
+    println!("the cluster is healthy, and every node returns all {} keys", expected.len());
+    (0..NODES).try_for_each(|node| cluster.stop_node(node))
+}
+
+fn key(number: usize) -> String {
+    format!("key{number}")
+}
+
+fn import(cluster: &Cluster, programs: &Programs, directory: &Path) -> Result<Pairs> {
+    let pairs: Pairs = (0..IMPORTED_KEYS).map(|n| (key(n), format!("value{n}"))).collect();
+    let line = |(key, value)| format!("{}\n", json!({ "key": key, "value": value }));
+    let file = directory.join("pairs.jsonl");
+    fs::write(&file, pairs.iter().map(line).collect::<String>())?;
+    for keyspace in KEYSPACES {
+        cluster.kvctl(programs, 0, &["keyspace", "create", keyspace, "--mode", keyspace])?;
+        cluster.kvctl(programs, 0, &["-k", keyspace, "import", &file.to_string_lossy()])?;
+    }
+    Ok(pairs)
+}
+
+fn check_data(cluster: &Cluster, programs: &Programs, node: usize, expected: &Pairs) -> Result<()> {
+    for keyspace in KEYSPACES {
+        let export = ["-k", keyspace, "export", "--format", "jsonl", "-r", "all"];
+        compare(&cluster.kvctl(programs, node, &export)?, expected)
+            .with_context(|| format!("n{} exports wrong data for `{keyspace}`", node + 1))?;
+    }
+    Ok(())
+}
+
+fn compare(export: &str, expected: &Pairs) -> Result<()> {
+    #[derive(Deserialize)]
+    struct Pair {
+        key: String,
+        value: String,
+    }
+    let mut missing = expected.clone();
+    for line in export.lines() {
+        let pair: Pair =
+            serde_json::from_str(line).with_context(|| format!("unexpected {line}"))?;
+        ensure!(missing.remove(&pair.key) == Some(pair.value), "unexpected {line}");
+    }
+    ensure!(missing.is_empty(), "missing keys: {:?}", missing.keys());
+    Ok(())
+}
+
+fn check_protocol(cluster: &Cluster, programs: &Programs) -> Result<()> {
+    let state: Value =
+        serde_json::from_str(&cluster.kvctl(programs, 0, &["cluster", "show", "-o", "json"])?)?;
+    let members = state["members"].as_array().context("`cluster show` lists no members")?;
+    let in_use = &state["protocol"];
+    ensure!(in_use.is_u64() && members.iter().all(|m| m["protocol"] == *in_use), "{state}");
+    Ok(())
+}
+
+/// A running `kvbench verify`.
+struct Load {
+    process: Process,
+    history: PathBuf,
+}
+
+impl Load {
+    fn start(cluster: &Cluster, programs: &Programs, mode: &str, files: &Path) -> Result<Self> {
+        let history = files.with_extension("jsonl");
+        let mut command = programs.command("kvbench");
+        command.args(["verify", "--mode", mode, "--clients", "3", "--duration", "1h"]);
+        command.args(["-o", "json", "-e", &cluster.endpoints(), "--record"]).arg(&history);
+        Ok(Self { process: Process::start(&mut command, files)?, history })
+    }
+
+    /// Waits for successful operations: a load that only gets errors would verify nothing.
+    fn wait_for_progress(&mut self) -> Result<()> {
+        let successes = || {
+            let history = fs::read(&self.history).unwrap_or_default();
+            String::from_utf8_lossy(&history).matches(r#""type":"ok""#).count()
+        };
+        let target = successes() + OPERATIONS_PER_STAGE;
+        retry(&format!("progress in {}", self.history.display()), || {
+            let has_ended = self.process.ensure_running().is_err();
+            ensure!(has_ended || successes() >= target, "too few operations succeed");
+            Ok(())
+        })?;
+        self.process.ensure_running()
+    }
+
+    fn finish(self) -> Result<()> {
+        let verdict: Value = serde_json::from_str(&self.process.stop()?)?;
+        ensure!(verdict["clean"] == true, "`kvbench verify` is not clean: {verdict:#}");
+        println!("kvbench verify: {verdict}");
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lost_changed_and_resurrected_pairs_are_found() {
+        let expected = Pairs::from([("a".to_owned(), "1".to_owned())]);
+        let good = r#"{"key":"a","value":"1"}"#;
+        compare(good, &expected).unwrap();
+        let resurrected = format!("{good}\n{}", good.replace("\"a\"", "\"b\""));
+        for bad in ["", &good.replace('1', "2"), &resurrected] {
+            assert!(compare(bad, &expected).is_err(), "{bad}");
+        }
+    }
+}
