@@ -1,19 +1,74 @@
-//! What released versions stored is opened by the nodes of today, whole. `tests/released` holds it.
+//! Today's nodes open the data of released commits with nothing lost. `tests/released` holds the
+//! data, and its README describes the state in which each cluster was stopped.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::Value;
+use flate2::read::GzDecoder;
+use serde_json::{Value, json};
 
-use crate::harness::{Cluster, Node, block_on, client, wait_for};
+use crate::harness::{Cluster, Node, block_on, client, missing, wait_for};
 
-/// The nodes know each other by these ports.
-const FIRST_PORT: u16 = 19_700;
+/// The cluster that a released commit stored.
+struct Release {
+    commit: &'static str,
+    nodes: u16,
+    /// The client port of n1. The stored cluster state names the nodes by their ports.
+    first_port: u16,
+    flags: &'static [&'static str],
+}
 
-/// The pairs of an export, concurrent values in order. That a value never ends is said now, and was
-/// left away.
+impl Release {
+    fn file(&self, name: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(self.commit).join(name)
+    }
+
+    /// The nodes on a copy of their data, not yet started; none if one of their ports is taken.
+    fn unpack(&self) -> Option<Cluster> {
+        let address =
+            |node: u16, offset| format!("127.0.0.1:{}", self.first_port + 10 * node + offset);
+        let mut addresses = (0..self.nodes).flat_map(|node| [0, 1, 2].map(|n| address(node, n)));
+        if let Some(taken) = addresses.find(|address| TcpListener::bind(address).is_err()) {
+            missing(&format!("the address {taken}, by which these nodes know each other"));
+            return None;
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let mut unpack = Command::new("tar");
+        unpack.arg("-xzf").arg(self.file("cluster.tar.gz")).arg("-C").arg(directory.path());
+        assert!(unpack.status().unwrap().success());
+        let seed = address(0, 1);
+        let node = |index: u16| {
+            // The stored hints are as old as the release.
+            let mut flags = [&["--hint-age", "36500d"], self.flags].concat();
+            if index > 0 {
+                flags.extend(["--seeds", &seed]);
+            }
+            let mut node = Node::unready(directory.path(), &format!("n{}", index + 1), &flags);
+            [node.client, node.peer, node.http] = [0, 1, 2].map(|offset| address(index, offset));
+            node
+        };
+        let nodes = (0..self.nodes).map(node).collect();
+        Some(Cluster::of_nodes(nodes, directory))
+    }
+
+    fn assert_exports(&self, cluster: &Cluster, keyspace: &str, nodes: &[&str]) {
+        let stored = match File::open(self.file(&format!("{keyspace}.jsonl.gz"))) {
+            Ok(file) => std::io::read_to_string(GzDecoder::new(file)),
+            Err(_) => std::fs::read_to_string(self.file(&format!("{keyspace}.jsonl"))),
+        };
+        let stored = pairs(&stored.unwrap());
+        for node in nodes {
+            let found = pairs(&cluster.run(node, &["-k", keyspace, "export", "--format", "jsonl"]));
+            let different: Vec<_> = found.symmetric_difference(&stored).collect();
+            assert!(different.is_empty(), "{keyspace} through {node} differs in {different:?}");
+        }
+    }
+}
+
+/// The lines of an export, with siblings sorted. Older exports omit `"expires_at": null`.
 fn pairs(export: &str) -> BTreeSet<String> {
     let in_order = |line: &str| {
         let mut pair: Value = serde_json::from_str(line).unwrap();
@@ -26,53 +81,109 @@ fn pairs(export: &str) -> BTreeSet<String> {
     export.lines().map(in_order).collect()
 }
 
-#[test]
-fn data_directories_of_commit_632ad12_open_whole() {
-    let ports = FIRST_PORT..FIRST_PORT + 23;
-    if let Some(taken) = ports.clone().find(|port| TcpListener::bind(("127.0.0.1", *port)).is_err())
-    {
-        crate::harness::missing(&format!("port {taken}, by which these nodes know each other"));
-        return;
-    }
-    let released = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/released/632ad12"));
-    let directory = tempfile::tempdir().unwrap();
-    let mut unpack = Command::new("tar");
-    unpack.arg("-xzf").arg(released.join("cluster.tar.gz")).arg("-C").arg(directory.path());
-    assert!(unpack.status().unwrap().success());
-    let node = |number: u16| {
-        // Its hints are as old as it is, and count all the same.
-        let mut flags = vec!["--hint-age", "36500d"];
-        if number > 1 {
-            flags.extend(["--seeds", "127.0.0.1:19701"]);
-        }
-        let mut node = Node::unready(directory.path(), &format!("n{number}"), &flags);
-        let port = |offset| format!("127.0.0.1:{}", FIRST_PORT + 10 * (number - 1) + offset);
-        (node.client, node.peer, node.http) = (port(0), port(1), port(2));
-        node.launch();
-        node
-    };
-    let mut nodes: Vec<Node> = (1..=3).map(node).collect();
-    nodes.iter_mut().for_each(Node::wait_until_ready);
-    let cluster = Cluster::of_nodes(nodes, directory);
-    cluster.wait_until_up(3);
-    for n in 1..=50 {
-        let key = format!("missed{n}");
-        // The hints of an earlier process are counted first, then sent.
-        wait_for("n3 has what it missed", || {
-            let why = block_on(async { client(&cluster, &["n1"]).why(key.clone()).await }).unwrap();
-            let held = why
+/// Starts the nodes that are not running, except those named, and waits until they are ready.
+fn start_all_but(cluster: &mut Cluster, except: &[&str]) {
+    let is_due = |node: &&mut Node| node.process.is_none() && !except.contains(&&*node.name);
+    let mut nodes: Vec<&mut Node> = cluster.nodes.iter_mut().filter(is_due).collect();
+    nodes.iter_mut().for_each(|node| node.launch());
+    nodes.iter_mut().for_each(|node| node.wait_until_ready());
+}
+
+/// Waits until the three replicas agree on each of the keys `{prefix}1` to `{prefix}50`.
+fn wait_until_replicas_agree(cluster: &Cluster, prefix: &str) {
+    for key in (1..=50).map(|number| format!("{prefix}{number}")) {
+        wait_for(&format!("the replicas of {key} agree"), || {
+            let why = block_on(async { client(cluster, &["n1"]).why(key.clone()).await }).unwrap();
+            let agreeing = why
                 .replicas
                 .iter()
                 .filter(|replica| replica.found && replica.versions == why.replicas[0].versions);
-            (held.count() == 3).then_some(())
+            (agreeing.count() == 3).then_some(())
         });
     }
+}
+
+fn report(cluster: &Cluster, command: &[&str]) -> Value {
+    serde_json::from_str(&cluster.run("n1", &[command, &["-o", "json"]].concat())).unwrap()
+}
+
+#[test]
+fn data_directories_of_commit_632ad12_open_whole() {
+    let release = Release { commit: "632ad12", nodes: 3, first_port: 19_700, flags: &[] };
+    let Some(mut cluster) = release.unpack() else { return };
+    start_all_but(&mut cluster, &[]);
+    cluster.wait_until_up(3);
+    wait_until_replicas_agree(&cluster, "missed");
     for keyspace in ["default", "carts", "sessions"] {
-        let stored = std::fs::read_to_string(released.join(format!("{keyspace}.jsonl"))).unwrap();
-        for node in ["n1", "n3"] {
-            let found = cluster.run(node, &["-k", keyspace, "export", "--format", "jsonl"]);
-            assert_eq!(pairs(&found), pairs(&stored), "{keyspace} through {node}");
-        }
+        release.assert_exports(&cluster, keyspace, &["n1", "n3"]);
         cluster.run("n2", &["-k", keyspace, "put", "new", "value", "-w", "all"]);
+    }
+}
+
+/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+mod long {
+    use super::*;
+
+    #[test]
+    #[ignore = "cargo xtask ci runs it"]
+    fn data_directories_of_commit_2819341_open_whole() {
+        let flags = &["--memory", "64MiB"];
+        let release = Release { commit: "2819341", nodes: 5, first_port: 19_800, flags };
+        let Some(mut cluster) = release.unpack() else { return };
+
+        // Anti-entropy would hide lost hints, so look at them before n3 is back. Without n5, the
+        // join cannot finish meanwhile.
+        start_all_but(&mut cluster, &["n3", "n5"]);
+        wait_for("the stored hints are listed", || {
+            let output = cluster.kvctl("n1", &["hints", "-o", "json"]);
+            let hints: Value = serde_json::from_slice(&output.stdout).ok()?;
+            hints["hints"].as_array()?.iter().any(|queue| queue["target"] == "n3").then_some(())
+        });
+        assert_ne!(report(&cluster, &["status"])["phase"], "stable");
+
+        start_all_but(&mut cluster, &[]);
+        cluster.wait_until_up(5);
+        let status = wait_for("n5 has joined", || {
+            Some(report(&cluster, &["status"])).filter(|status| status["phase"] == "stable")
+        });
+        assert_eq!(status["partitions"], 16);
+        let members = status["members"].as_array().unwrap();
+        let replicas: Vec<_> = members.iter().map(|member| member["partitions"].clone()).collect();
+        assert_eq!(replicas, [10, 10, 9, 10, 9]);
+        wait_for("the hints are delivered", || {
+            let hints = report(&cluster, &["hints"]);
+            (hints["hints"] == json!([]) && hints["silent"] == json!([])).then_some(())
+        });
+        wait_until_replicas_agree(&cluster, "missed");
+        wait_until_replicas_agree(&cluster, "deleted");
+        for key in (1..=50).map(|number| format!("deleted{number}")) {
+            let read = cluster.kvctl("n3", &["get", &key, "-r", "all"]);
+            assert_eq!(read.status.code(), Some(1), "{key}: {read:?}");
+        }
+
+        let keyspaces = report(&cluster, &["keyspace", "list"]);
+        let settings = |keyspace: &Value| {
+            let fields = ["name", "mode", "replication", "consistency", "min_write", "ttl_ms"];
+            Value::from_iter(fields.map(|field| keyspace[field].clone()))
+        };
+        assert_eq!(
+            Value::from_iter(keyspaces["keyspaces"].as_array().unwrap().iter().map(settings)),
+            json!([
+                ["default", "lww", "3", "sloppy", 1, null],
+                ["carts", "causal", "3", "sloppy", 1, null],
+                ["sessions", "lww", "3", "sloppy", 2, 315_360_000_000_u64],
+                ["accounts", "lww", "3", "strict", 1, null],
+            ])
+        );
+        for keyspace in ["default", "carts", "sessions", "accounts"] {
+            release.assert_exports(&cluster, keyspace, &["n1", "n3", "n5"]);
+            cluster.run("n2", &["-k", keyspace, "put", "new", "value", "-w", "all", "--retry"]);
+        }
+        // The dropped keyspace is absent above, and its data does not return with its name.
+        cluster.run("n1", &["keyspace", "create", "gone"]);
+        assert_eq!(cluster.run("n1", &["-k", "gone", "export", "--format", "jsonl"]), "");
+        wait_for("the cluster is healthy", || {
+            cluster.kvctl("n1", &["health"]).status.success().then_some(())
+        });
     }
 }
