@@ -65,10 +65,19 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-client", &["kvorum-wire", "kvorum-ring", "kvorum-quorum"]),
     // What the programs' command lines have in common.
     ("kvorum-cli", &["kvorum-client"]),
+    // Local clusters, and load tests, which inject faults into them.
+    ("kvorum-devcluster", &["kvorum-client", "kvorum-textfile"]),
+    (
+        "kvorum-loadgen",
+        &["kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],
+    ),
     // The programs.
-    ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-client", "kvorum-ring", "kvorum-textfile"]),
+    (
+        "kvnode",
+        &["kvorum-server", "kvorum-cli", "kvorum-devcluster", "kvorum-ring", "kvorum-textfile"],
+    ),
     ("kvctl", &["kvorum-cli", "kvorum-client", "kvorum-textfile"]),
-    ("kvbench", &["kvorum-cli", "kvorum-client", "kvorum-history", "kvorum-textfile"]),
+    ("kvbench", &["kvorum-cli", "kvorum-client", "kvorum-history", "kvorum-loadgen"]),
     ("kvorum-tests", &["kvorum-client", "kvorum-wire"]),
     ("xtask", &[]),
 ];

@@ -1,5 +1,5 @@
 //! Owns the command line: names, flags, help, and their validated values. The flags of each command
-//! are in a file of their own, and so is what it does with them.
+//! are in a file of their own.
 
 mod check;
 mod cluster;
@@ -14,6 +14,7 @@ use std::ffi::OsString;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand, ValueEnum};
+use kvorum_loadgen::driver::Rate;
 
 pub(crate) use check::{CheckArgs, Model};
 pub(crate) use cluster::{Cluster, LoadArgs, Target};
@@ -21,9 +22,7 @@ pub(crate) use compare::CompareArgs;
 pub(crate) use merge::MergeArgs;
 pub(crate) use plot::PlotArgs;
 pub(crate) use run::RunArgs;
-pub(crate) use verify::{Mode, VerifyArgs};
-
-use crate::schedule::Rate;
+pub(crate) use verify::VerifyArgs;
 
 /// Measures a Kvorum cluster: loads records, and runs a workload against them. Verifies that it
 /// loses nothing, and checks recorded histories.
@@ -166,7 +165,7 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
         Command::Load(load) if load.target.value_size.is_none() => {
             missing("say with --value-size how long the values are, such as 100 or 4KiB")
         }
-        Command::Run(run) if run.duration.is_none() && run.rate.is_some_and(Rate::changes) => {
+        Command::Run(run) if run.duration.is_none() && run.rate.is_some_and(Rate::is_ramp) => {
             missing("say with --duration over which time --rate changes")
         }
         _ => Ok(args),

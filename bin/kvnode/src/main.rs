@@ -3,7 +3,6 @@
 
 mod address;
 mod args;
-mod called;
 mod config;
 mod dev;
 mod effective;

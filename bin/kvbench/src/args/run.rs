@@ -4,17 +4,14 @@ use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::ArgGroup;
+use clap::{ArgGroup, ValueEnum};
 use kvorum_cli::duration;
 use kvorum_client::Level;
+use kvorum_loadgen::driver::{ChaosPlan, Rate};
+use kvorum_loadgen::report::Condition;
+use kvorum_loadgen::workload::{self, Workload};
 
 use super::Target;
-use crate::chaos::Plan;
-use crate::condition::Condition;
-use crate::distribution::Kind;
-use crate::schedule::Rate;
-use crate::sizes::Sizes;
-use crate::workload::Workload;
 
 #[derive(Debug, Clone, clap::Args)]
 #[command(group(ArgGroup::new("length").args(["duration", "ops"])))]
@@ -31,7 +28,7 @@ pub(crate) struct RunArgs {
     pub(crate) workload: Workload,
     /// Which records they choose [default: zipfian; latest for d; or what the file says]
     #[arg(long, value_enum)]
-    pub(crate) distribution: Option<Kind>,
+    pub(crate) distribution: Option<Distribution>,
     /// How many clients there are, each with one operation at a time
     #[arg(long, value_name = "C", default_value = "64")]
     pub(crate) clients: NonZeroUsize,
@@ -72,7 +69,7 @@ pub(crate) struct RunArgs {
     /// Break a `kvnode dev` cluster meanwhile, such as 'kill n2 at 10s; start n2 at 20s' or 'pause
     /// n3 at 30s for 5s'
     #[arg(long, value_name = "PLAN", conflicts_with = "find_rate")]
-    pub(crate) chaos: Option<Plan>,
+    pub(crate) chaos: Option<ChaosPlan>,
     /// Report the first error of each operation; by default it is retried as by any client
     #[arg(long, conflicts_with = "retry")]
     pub(crate) no_retries: bool,
@@ -103,18 +100,27 @@ impl RunArgs {
         if self.ops.is_none() {
             self.duration.get_or_insert(Duration::from_secs(10));
         }
-        if self.value_size().is_none() {
-            self.target.value_size = Some(Sizes { shortest: 100, longest: 100 });
+        self.target.value_size = self.target.value_size.or(self.workload.value_size());
+    }
+}
+
+/// The values of `--distribution`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Distribution {
+    /// All alike
+    Uniform,
+    /// Few are chosen often, as in YCSB: constant 0.99, the popular ones scattered over the records
+    Zipfian,
+    /// The newest are chosen most often, with the same constant
+    Latest,
+}
+
+impl From<Distribution> for workload::Distribution {
+    fn from(distribution: Distribution) -> Self {
+        match distribution {
+            Distribution::Uniform => Self::Uniform,
+            Distribution::Zipfian => Self::Zipfian,
+            Distribution::Latest => Self::Latest,
         }
-    }
-
-    /// Which records are chosen.
-    pub(crate) fn distribution(&self) -> Kind {
-        self.distribution.unwrap_or(self.workload.distribution)
-    }
-
-    /// How long values are.
-    pub(crate) fn value_size(&self) -> Option<Sizes> {
-        self.target.value_size.or(self.workload.value_size)
     }
 }

@@ -26,13 +26,13 @@ fn the_flags_of_a_run_are_understood() {
     let Command::Run(run) = parse(&words.join(" ")).unwrap().command else { panic!("it is a run") };
     assert_eq!(run.target.cluster.endpoints, ["a:1", "b:2"]);
     assert_eq!(
-        (run.target.records, run.value_size().unwrap().longest, run.clients.get()),
-        (1000, 1024, 64)
+        (run.target.records, run.target.to_dataset().value_size, run.clients.get()),
+        (1000, "1024".parse().unwrap(), 64)
     );
     assert_eq!((run.duration, run.warm_up), (Some(Duration::from_secs(5)), Duration::ZERO));
     assert_eq!(
         (run.rate, run.read, run.target.cluster.write),
-        (Some(Rate::constant(5000)), Some(Level::One), Some(Level::All))
+        (Some("5000".parse().unwrap()), Some(Level::One), Some(Level::All))
     );
     assert!(run.own_connections && run.connections.is_none() && run.ops.is_none());
 }
@@ -45,7 +45,10 @@ fn a_run_has_defaults_and_loads_only_records_that_were_not_named() {
     };
     let plain = run("kvbench run");
     assert_eq!((plain.load, plain.duration), (true, Some(Duration::from_secs(10))));
-    assert_eq!((plain.target.records, plain.value_size().unwrap().longest), (10_000, 100));
+    assert_eq!(
+        (plain.target.records, plain.target.to_dataset().value_size),
+        (10_000, "100".parse().unwrap())
+    );
     let named = run("kvbench run --records 10000 --ops 5");
     assert_eq!((named.load, named.duration), (false, None));
 }

@@ -7,10 +7,10 @@ use std::time::Duration;
 use clap::ValueEnum;
 use kvorum_cli::duration;
 use kvorum_client::Level;
-use serde::Serialize;
+use kvorum_loadgen::driver::ChaosPlan;
+use kvorum_loadgen::verify;
 
 use super::{Cluster, Output};
-use crate::chaos::Plan;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct VerifyArgs {
@@ -39,7 +39,7 @@ pub(crate) struct VerifyArgs {
     /// Break a `kvnode dev` cluster meanwhile, such as 'kill n2 at 10s; start n2 at 20s' or 'pause
     /// n3 at 30s for 5s'
     #[arg(long, value_name = "PLAN")]
-    pub(crate) chaos: Option<Plan>,
+    pub(crate) chaos: Option<ChaosPlan>,
     /// What the clients choose is drawn from this; the same seed draws the same
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub(crate) seed: u64,
@@ -52,8 +52,7 @@ pub(crate) struct VerifyArgs {
 }
 
 /// What the clients write, and so what may go wrong.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Mode {
     /// Each client overwrites a key of its own, and reads those of all
     Register,
@@ -63,12 +62,12 @@ pub(crate) enum Mode {
     Counter,
 }
 
-impl Mode {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Mode::Register => "register",
-            Mode::Set => "set",
-            Mode::Counter => "counter",
+impl From<Mode> for verify::Mode {
+    fn from(mode: Mode) -> Self {
+        match mode {
+            Mode::Register => Self::Register,
+            Mode::Set => Self::Set,
+            Mode::Counter => Self::Counter,
         }
     }
 }

@@ -1,0 +1,25 @@
+//! `kvbench load`: writes every record once.
+
+use std::num::NonZeroUsize;
+
+use kvorum_loadgen::driver;
+use kvorum_loadgen::target::Target;
+use kvorum_loadgen::workload::Dataset;
+
+use crate::Error;
+use crate::args::LoadArgs;
+use crate::terminal::Progress;
+
+pub(crate) async fn load(args: &LoadArgs) -> Result<(), Error> {
+    load_dataset(&args.target.to_target(), args.target.to_dataset(), args.clients).await
+}
+
+/// Also the first step of `kvbench run --load`.
+pub(super) async fn load_dataset(
+    target: &Target,
+    dataset: Dataset,
+    clients: NonZeroUsize,
+) -> Result<(), Error> {
+    let print = |loaded: driver::Loaded| Ok(kvorum_cli::print(loaded.to_string())?);
+    driver::load(target, dataset, clients, &Progress::default(), print).await
+}

@@ -1,0 +1,77 @@
+//! `kvbench run`: measures a workload once, repeatedly, or at one rate after another.
+
+use std::sync::Arc;
+
+use kvorum_loadgen::driver::{Benchmark, Run, RunOptions};
+use kvorum_loadgen::report::{self, Comparison, SavedReport};
+use kvorum_loadgen::target::Connections;
+
+use super::load::load_dataset;
+use crate::Error;
+use crate::args::RunArgs;
+use crate::terminal::{Progress, print};
+
+pub(crate) async fn run(args: &RunArgs) -> Result<(), Error> {
+    let options = options(args);
+    if args.load {
+        load_dataset(&options.target, options.dataset, options.clients).await?;
+    }
+    let benchmark = Benchmark::new(options, Arc::new(Progress::default()))?;
+    if let Some(condition) = &args.find_rate {
+        let (mut best, result) = benchmark.find_rate(condition, print).await?;
+        return print(format_args!("{best}{result}")).and(finish(&mut best));
+    }
+    let baseline = args.against.as_deref().map(SavedReport::read).transpose()?;
+
+    // From here on, a failed step does not prevent the later ones.
+    let (run, written) = if args.repeat.get() == 1 {
+        let mut run = benchmark.run().await?;
+        let written = print(&run).and(finish(&mut run));
+        (run, written)
+    } else {
+        let times = args.repeat;
+        let print_run = |number, run: &Run| print(format_args!("run {number} of {times}\n{run}"));
+        let mut median = benchmark.repeat(times, print_run).await?;
+        let written = finish(&mut median).and(print(median.report().repeat_summary()));
+        (median, written)
+    };
+    let plotted = args.html.as_deref().map_or(Ok(()), |page| {
+        Ok(report::plot(page, &[(format!("workload {}", run.workload()), run.report())])?)
+    });
+    let compared = baseline.map_or(Ok(()), |baseline| {
+        let names = ["before".into(), "now".into()];
+        print(format_args!("\n{}", Comparison::new(names, &baseline, &run.report())))
+    });
+    written.and(plotted).and(compared)?;
+    Ok(run.check(&args.assert)?)
+}
+
+fn finish(run: &mut Run) -> Result<(), Error> {
+    Ok(run.finish()?)
+}
+
+fn options(args: &RunArgs) -> RunOptions {
+    let mut workload = args.workload.clone();
+    if let Some(distribution) = args.distribution {
+        workload = workload.with_distribution(distribution.into());
+    }
+    let mut options = RunOptions::new(args.target.to_target(), args.target.to_dataset(), workload);
+    options.target.read_level = args.read;
+    options.clients = args.clients;
+    options.connections = match args.connections {
+        _ if args.own_connections => Connections::PerClient,
+        Some(number) => Connections::Shared(number.get()),
+        None => Connections::PerNode,
+    };
+    options.duration = args.duration;
+    options.ops = args.ops;
+    options.warm_up = args.warm_up;
+    options.rate = args.rate;
+    options.retries = !args.no_retries;
+    options.chaos = args.chaos.clone();
+    options.handle_signals = true;
+    options.report = args.report.clone();
+    options.hdr_log = args.hdr_log.clone();
+    options.history = args.record.clone();
+    options
+}

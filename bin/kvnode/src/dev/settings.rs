@@ -1,0 +1,163 @@
+//! The settings files of `kvnode dev`: the user's settings, combined with those of each node.
+
+use anyhow::{Result, bail};
+use kvorum_devcluster::{Directory, Node};
+use kvorum_server::config::default_memory;
+use kvorum_server::data_dir::{DataDir, DataDirError};
+use kvorum_server::memory::MIN_MEMORY;
+
+use crate::args::DevArgs;
+use crate::effective;
+use crate::layers::{Settings, Source};
+use crate::settings::{SETTINGS, Setting, size};
+
+const DEFAULT_NODES: u16 = 3;
+
+/// Keeps the settings files of a running cluster from being overwritten.
+pub(super) fn refuse_if_running(directory: &Directory) -> Result<()> {
+    Ok(directory
+        .ensure_stopped(|data| matches!(DataDir::open(data), Err(DataDirError::Locked(_))))?)
+}
+
+/// Writes the settings file of every node, including nodes that were added to an earlier run.
+pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> {
+    let known = directory.node_count();
+    let count = args.nodes.unwrap_or(if known == 0 { DEFAULT_NODES } else { known });
+    let given = common(&args.flags, |name| std::env::var_os(name))?;
+    let nodes = directory.plan(count, args.base_port)?;
+    let mut defaults = Settings::default();
+    let seeds: Vec<&str> = nodes.iter().map(Node::peer_address).collect();
+    defaults.set("seeds", seeds.join(","), Source::Default);
+    // A cluster that has grown since its bootstrap would warn about the new count.
+    if known == 0 {
+        defaults.set("initial-nodes", count.to_string(), Source::Default);
+    }
+    // The nodes share the memory that a single node would use.
+    let memory = (default_memory() / u64::from(count)).max(MIN_MEMORY);
+    defaults.set("memory", size(memory), Source::Default);
+    let shared = given.over(defaults);
+    nodes.iter().try_for_each(|node| node.write_settings(&file(shared.clone(), node)))?;
+    Ok(nodes)
+}
+
+/// The settings file of an added node.
+pub(super) fn like_first(directory: &Directory, node: &Node) -> Result<String> {
+    Ok(file(Settings::read(&directory.settings_file(1), "`kvnode dev`")?, node))
+}
+
+fn file(mut settings: Settings, node: &Node) -> String {
+    node.settings().for_each(|(key, value)| settings.set(key, value, Source::Default));
+    let line =
+        |setting: &'static Setting| settings.given(setting).map(|value| value.to_toml() + "\n");
+    let head = "# Written by `kvnode dev` at every start.\n".to_owned();
+    std::iter::once(head).chain(SETTINGS.iter().filter_map(line)).collect()
+}
+
+/// What holds for every node: flags, over variables. A setting that is wrong is told before
+/// anything is started.
+fn common(
+    flags: &Settings,
+    variable: impl Fn(&str) -> Option<std::ffi::OsString>,
+) -> Result<Settings> {
+    let common = flags.clone().over(Settings::from_variables(variable)?);
+    let chosen = SETTINGS.iter().filter(|setting| Node::RESERVED_SETTINGS.contains(&setting.key));
+    if let Some(value) = chosen.into_iter().find_map(|setting| common.given(setting)) {
+        bail!(
+            "{}: `kvnode dev` chooses it for each node; leave it away, or use `kvnode run`",
+            value.place()
+        );
+    }
+    let mut node = common.clone();
+    node.set("name", "n1", Source::Default);
+    effective::log(&node)?;
+    effective::config(&node)?;
+    effective::tuning(&node, None)?;
+    Ok(common)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::args::{Args, Command};
+
+    fn dev_args(line: &[&str]) -> DevArgs {
+        let Command::Dev(args) =
+            Args::try_parse_from(["kvnode", "dev"].iter().chain(line)).unwrap().command
+        else {
+            panic!("{line:?}");
+        };
+        *args
+    }
+
+    fn plan(args: &DevArgs) -> Result<Vec<Node>> {
+        write(args, &Directory::new(&args.dir))
+    }
+
+    fn refuse_if_it_runs(dir: &std::path::Path) -> Result<()> {
+        refuse_if_running(&Directory::new(dir))
+    }
+
+    fn complaint(line: &[&str], variable: Option<(&str, &str)>) -> String {
+        let variable = |name: &str| {
+            variable.filter(|(given, _)| *given == name).map(|(_, value)| value.into())
+        };
+        common(&dev_args(line).flags, variable).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn what_dev_chooses_or_what_is_wrong_is_refused_with_its_place() {
+        let flag = complaint(&["--listen", "127.0.0.1:1"], None);
+        assert!(flag.starts_with("flag --listen: `kvnode dev` chooses it"), "{flag}");
+        let variable = complaint(&[], Some(("KVORUM_NAME", "n7")));
+        assert!(
+            variable.starts_with("variable KVORUM_NAME: `kvnode dev` chooses it"),
+            "{variable}"
+        );
+        let engine = complaint(&[], Some(("KVORUM_ENGINE", "rocks")));
+        assert_eq!(engine, "variable KVORUM_ENGINE: `rocks` is not one of lsm, sled, memory");
+    }
+
+    #[test]
+    fn a_cluster_that_runs_keeps_its_settings() {
+        let directory = tempfile::tempdir().unwrap();
+        let dir = directory.path();
+        assert!(refuse_if_it_runs(dir).is_ok(), "there is none");
+        plan(&dev_args(&["--dir", dir.to_str().unwrap(), "--base-port", "8400"])).unwrap();
+        assert!(refuse_if_it_runs(dir).is_ok(), "it has not begun");
+        let running = DataDir::open(&dir.join("n3")).unwrap();
+        let refused = refuse_if_it_runs(dir).unwrap_err().to_string();
+        assert!(refused.starts_with("n3 runs in ") && refused.contains("--dir"), "{refused}");
+        drop(running);
+        assert!(refuse_if_it_runs(dir).is_ok());
+    }
+
+    #[test]
+    fn each_node_gets_a_file_that_holds_what_was_chosen_and_what_was_given() {
+        let directory = tempfile::tempdir().unwrap();
+        let dir = directory.path().to_str().unwrap();
+        let nodes =
+            plan(&dev_args(&["--dir", dir, "--engine", "memory", "--base-port", "8400"])).unwrap();
+        let read = |node: &Node| {
+            let file = directory.path().join(node.name()).with_extension("toml");
+            effective::config(&Settings::read(&file, "flag --config").unwrap()).unwrap()
+        };
+        let configs: Vec<_> = nodes.iter().map(read).collect();
+        assert_eq!(
+            configs.iter().map(|config| config.name.as_str()).collect::<Vec<_>>(),
+            ["n1", "n2", "n3"]
+        );
+        assert_eq!(configs[1].listen.to_string(), "127.0.0.1:8410");
+        assert_eq!(configs[1].http_listen.to_string(), "127.0.0.1:8412");
+        let seeds = ["127.0.0.1:8401", "127.0.0.1:8411", "127.0.0.1:8421"];
+        assert!(configs.iter().all(|config| config.seeds == seeds), "they found it together");
+        assert!(configs.iter().all(|config| config.founding.nodes == 3));
+        assert_eq!(format!("{:?}", configs[2].engine), "Memory");
+        let together: u64 = configs.iter().map(|config| config.memory).sum();
+        assert!(together <= default_memory().max(3 * MIN_MEMORY), "{together} bytes");
+        let nodes =
+            plan(&dev_args(&["--dir", dir, "--memory", "128MiB", "--base-port", "8400"])).unwrap();
+        assert!(nodes.iter().all(|node| read(node).memory == 128 << 20));
+    }
+}

@@ -1,0 +1,89 @@
+//! Adds a node to a cluster that another process supervises. That process starts the node when it
+//! finds a start request next to the node's settings file.
+
+use std::time::Duration;
+
+use kvorum_client::{Client, Config, Layout, Route};
+use tokio::time::{Instant, sleep};
+
+use crate::directory::{PORT_STEP, ports};
+use crate::node::start_request;
+use crate::readiness::{POLL, not_ready};
+use crate::{Directory, Error, Node, shell_command};
+
+/// How long the supervisor may take to accept a start request.
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the node may take to join.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Directory {
+    /// Assigns a name and addresses to one more node. Writes nothing.
+    ///
+    /// # Errors
+    /// There is no cluster, its settings are unreadable, or there are not enough ports.
+    pub fn next_node(&self) -> Result<Node, Error> {
+        let count = self.node_count();
+        if count == 0 {
+            return Err(self.not_running("start one"));
+        }
+        let client_port = |number| {
+            let client = Node::read(&self.settings_file(number))?.client;
+            let port = client.rsplit(':').next().and_then(|port| port.parse::<u16>().ok());
+            port.ok_or_else(|| Error::Invalid(format!("{client} has no port")))
+        };
+        let base = client_port(1)?;
+        // A cluster that was started on free ports grows on free ports.
+        let is_regular = count == 1 || client_port(2)? == base.saturating_add(PORT_STEP);
+        self.node(count + 1, ports(if is_regular { base } else { 0 }, count + 1)?)
+    }
+
+    /// Writes the settings of the [next node](Directory::next_node), has the supervisor start it,
+    /// and waits up to a minute until it is ready and in the layout. Returns the first node, whose
+    /// address clients usually use.
+    ///
+    /// # Errors
+    /// A file cannot be written, no process supervises the cluster, or the node is not ready in
+    /// time.
+    pub async fn add(&self, node: &Node, toml: &str) -> Result<Node, Error> {
+        let first = Node::read(&self.settings_file(1))?;
+        node.write_settings(toml)?;
+        let request = start_request(&node.settings_file);
+        std::fs::write(&request, "")
+            .map_err(Error::io(format!("cannot write {}", request.display())))?;
+
+        let start = Instant::now();
+        while request.exists() {
+            if start.elapsed() > ACCEPT_TIMEOUT {
+                let _ = std::fs::remove_file(&request)
+                    .and_then(|()| std::fs::remove_file(&node.settings_file));
+                return Err(self.not_running("start it"));
+            }
+            sleep(POLL).await;
+        }
+        while let Some(reason) = not_ready(&node.client, 1).await {
+            if start.elapsed() > JOIN_TIMEOUT {
+                return Err(Error::State(format!(
+                    "{} is not up yet: {reason}; look at {}",
+                    node.name,
+                    node.log_file().display()
+                )));
+            }
+            sleep(POLL).await;
+        }
+        let client = Client::lazy(Config::new([&first.client]).route(Route::Endpoints))
+            .map_err(|error| Error::Invalid(error.to_string()))?;
+        let has_node = |layout: Layout| layout.nodes.iter().any(|it| it.name == node.name);
+        while start.elapsed() < JOIN_TIMEOUT && !client.layout().await.is_ok_and(has_node) {
+            sleep(POLL).await;
+        }
+        Ok(first)
+    }
+
+    fn not_running(&self, advice: &str) -> Error {
+        let kvnode = shell_command("kvnode");
+        Error::State(format!(
+            "no cluster runs in {}: {advice} with {kvnode} dev",
+            self.path.display()
+        ))
+    }
+}

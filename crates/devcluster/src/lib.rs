@@ -1,0 +1,28 @@
+//! A Kvorum cluster as processes on one machine.
+//!
+//! - [`Directory`] assigns names, ports and files to [`Node`]s, and adds nodes later.
+//! - [`Cluster`] starts, supervises and stops them as child processes.
+//! - [`FaultInjector`] finds them from another process, to kill, pause and restart them.
+
+#![forbid(unsafe_code)]
+
+mod add;
+mod cluster;
+mod directory;
+mod error;
+mod faults;
+mod node;
+mod processes;
+mod readiness;
+mod shell;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ReadmeExamples;
+
+pub use cluster::{Cluster, Event};
+pub use directory::Directory;
+pub use error::Error;
+pub use faults::{FaultInjector, Paused};
+pub use node::Node;
+pub use shell::shell_command;

@@ -1,0 +1,116 @@
+//! One node of a local cluster: its name, addresses and files.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use crate::Error;
+
+/// The size limit of a settings file.
+const MAX_SETTINGS_BYTES: u64 = 1 << 20;
+
+/// The name, addresses and files of a node, whether it runs or not. `Display` gives them on one
+/// line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Node {
+    pub(crate) name: String,
+    pub(crate) data_dir: String,
+    pub(crate) client: String,
+    pub(crate) peer: String,
+    pub(crate) http: String,
+    pub(crate) settings_file: PathBuf,
+}
+
+impl Node {
+    /// The settings that depend on the local cluster, and that a user cannot set for all nodes.
+    pub const RESERVED_SETTINGS: &[&str] = &[
+        "name",
+        "data-dir",
+        "listen",
+        "peer-listen",
+        "http-listen",
+        "seeds",
+        "advertise",
+        "peer-advertise",
+    ];
+
+    /// `n1`, `n2` and so on.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The address for clients.
+    pub fn client_address(&self) -> &str {
+        &self.client
+    }
+
+    /// The address for other nodes.
+    pub fn peer_address(&self) -> &str {
+        &self.peer
+    }
+
+    /// The file that receives the node's standard error.
+    pub(crate) fn log_file(&self) -> PathBuf {
+        self.settings_file.with_extension("log")
+    }
+
+    /// The keys and values that the node's settings file must contain.
+    pub fn settings(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        [
+            ("name", &self.name),
+            ("data-dir", &self.data_dir),
+            ("listen", &self.client),
+            ("peer-listen", &self.peer),
+            ("http-listen", &self.http),
+        ]
+        .into_iter()
+        .map(|(key, value)| (key, value.as_str()))
+    }
+
+    /// Replaces the node's settings file. `toml` must include [`Node::settings`].
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn write_settings(&self, toml: &str) -> Result<(), Error> {
+        let path = &self.settings_file;
+        std::fs::write(path, toml).map_err(Error::io(format!("cannot write {}", path.display())))
+    }
+
+    pub(crate) fn read(path: &Path) -> Result<Node, Error> {
+        let name = path.display();
+        let unreadable =
+            |error: &dyn fmt::Display| Error::Invalid(format!("cannot read {name}: {error}"));
+        let text = kvorum_textfile::read_to_string(path, MAX_SETTINGS_BYTES)
+            .map_err(|error| unreadable(&error))?;
+        // As `kvnode run` does, accept any line ending.
+        let table = text.replace('\r', "\n").parse::<toml::Table>();
+        let table = table.map_err(|error| unreadable(&error.message()))?;
+        let value = |key: &str| match table.get(key).and_then(toml::Value::as_str) {
+            Some(value) => Ok(value.to_owned()),
+            None => Err(Error::Invalid(format!("{name} has no {key}"))),
+        };
+        Ok(Node {
+            name: value("name")?,
+            data_dir: value("data-dir")?,
+            client: value("listen")?,
+            peer: value("peer-listen")?,
+            http: value("http-listen")?,
+            settings_file: path.to_owned(),
+        })
+    }
+}
+
+impl fmt::Display for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Node { name, client, peer, http, .. } = self;
+        write!(
+            f,
+            "{name}  client {client}  peer {peer}  http {http}  log {}",
+            self.log_file().display()
+        )
+    }
+}
+
+/// The file whose existence asks the supervisor to start the node with these settings.
+pub(crate) fn start_request(settings_file: &Path) -> PathBuf {
+    settings_file.with_extension("start")
+}

@@ -1,0 +1,265 @@
+//! Sets up a benchmark: files, connections and clients, for one run or several. `measurement.rs`
+//! times a run, and `workers.rs` is the loop of one client.
+
+use std::num::{NonZeroU64, NonZeroUsize};
+use std::sync::Arc;
+use std::time::Instant;
+use std::{fmt, io};
+
+use kvorum_client::{Client, DeleteOptions, GetOptions, PutOptions, ScanOptions};
+use tokio::task::JoinSet;
+
+use super::caller::Caller;
+use super::chaos::Chaos;
+use super::live::Live;
+use super::measurement::Measurement;
+use super::schedule::Schedule;
+use super::signals::Signals;
+use super::turnstile::Turnstile;
+use super::workers::{Job, work};
+use super::{Rate, Run, RunOptions};
+use crate::report::file::ReportFile;
+use crate::report::hdr_log::HdrLog;
+use crate::report::history_file::{Events, HistoryFile};
+use crate::report::schema::{Repeat, State};
+use crate::report::writer::ReportWriter;
+use crate::target::Backend;
+use crate::target::connections::open_stores;
+use crate::target::store::{Manner, Store};
+use crate::workload::Operation;
+use crate::workload::random::Random;
+use crate::workload::records::Records;
+use crate::workload::values::Values;
+use crate::{Error, Observer};
+
+/// A benchmark that is ready to run: once, repeatedly, or in search of the highest rate.
+pub struct Benchmark {
+    options: RunOptions,
+    observer: Arc<dyn Observer>,
+    pub(super) report: Option<ReportFile>,
+    pub(super) history: Option<HistoryFile>,
+    hdr_log: Option<HdrLog>,
+    /// One for each client; empty until `connect` has been called.
+    stores: Vec<Store>,
+    partitions: u32,
+    chaos: Option<Chaos>,
+    /// `None` before the first run, so that a signal still terminates the process during setup.
+    signals: Option<Signals>,
+}
+
+impl Benchmark {
+    /// Validates the options and opens the report and history files. Does not connect yet.
+    ///
+    /// # Errors
+    /// An option is invalid, or a file cannot be created.
+    pub fn new(options: RunOptions, observer: Arc<dyn Observer>) -> Result<Benchmark, Error> {
+        options.validate()?;
+        Ok(Benchmark {
+            report: options.report.as_deref().map(ReportFile::open).transpose()?,
+            history: options.history.as_deref().map(HistoryFile::create).transpose()?,
+            options,
+            observer,
+            hdr_log: None,
+            stores: Vec::new(),
+            partitions: 0,
+            chaos: None,
+            signals: None,
+        })
+    }
+
+    /// Runs once. Failed operations are counted, not returned; see [`Run::check`].
+    ///
+    /// # Errors
+    /// The target is unreachable or does not support an option, or the run cannot be set up.
+    pub async fn run(mut self) -> Result<Run, Error> {
+        self.connect().await?;
+        let file = self.report.take();
+        let mut run = self.measure(self.options.rate, file, Vec::new()).await?;
+        run.history = self.history;
+        Ok(run)
+    }
+
+    /// Runs `times` times or until interrupted, and passes each run to `on_run` with its number,
+    /// from 1. Returns the run with the median throughput, whose report lists all runs.
+    ///
+    /// # Errors
+    /// Those of [`Benchmark::run`]; a file cannot be written; `on_run` fails.
+    pub async fn repeat<E: From<Error>>(
+        mut self,
+        times: NonZeroUsize,
+        mut on_run: impl FnMut(usize, &Run) -> Result<(), E>,
+    ) -> Result<Run, E> {
+        self.connect().await?;
+        let mut runs: Vec<Run> = Vec::new();
+        let mut repeats: Vec<Repeat> = Vec::new();
+        while runs.len() < times.get()
+            && runs.last().is_none_or(|run| run.report.state == State::Done)
+        {
+            let file = self.report.take();
+            let mut run = self.measure(self.options.rate, file, repeats.clone()).await?;
+            let handled = on_run(runs.len() + 1, &run);
+            run.finish()?;
+            handled?;
+            repeats.push(Repeat::from(&run.report));
+            runs.push(run);
+            self.report = self.options.report.as_deref().map(ReportFile::open).transpose()?;
+        }
+        runs.sort_by(|one, other| one.report.throughput.total_cmp(&other.report.throughput));
+        let mut median = runs.swap_remove(runs.len() / 2);
+        median.report.repeats = repeats;
+        median.file = self.report;
+        median.history = self.history;
+        Ok(median)
+    }
+
+    pub(super) async fn connect(&mut self) -> Result<(), Error> {
+        let options = &self.options;
+        self.stores = open_stores(
+            &options.target,
+            options.connections,
+            options.clients.get(),
+            options.retries,
+        )
+        .await?;
+        match self.stores[0].kvorum() {
+            Some(client) => {
+                if options.workload.has(Operation::Scan) {
+                    self.partitions = count_partitions(client).await?;
+                }
+                if let Some(plan) = &options.chaos {
+                    self.chaos = Some(
+                        Chaos::prepare(plan, client, options.duration, &*self.observer).await?,
+                    );
+                }
+            }
+            None => check_other(options, &*self.observer)?,
+        }
+        self.hdr_log = options.hdr_log.as_deref().map(HdrLog::create).transpose()?;
+        Ok(())
+    }
+
+    /// One run, at `rate` or in a closed loop, after the runs in `repeats`. Updates `file`.
+    pub(super) async fn measure(
+        &mut self,
+        rate: Option<Rate>,
+        file: Option<ReportFile>,
+        repeats: Vec<Repeat>,
+    ) -> Result<Run, Error> {
+        let unusual = |error: io::Error| Error::Other(format!("cannot prepare the run: {error}"));
+        let options = RunOptions { rate, ..self.options.clone() };
+        let history = self.history.as_ref().map(|file| file.events.clone());
+        let job = Arc::new(job(&options, self.partitions, history).map_err(unusual)?);
+        let callers = (0..).zip(&self.stores).map(|(number, store)| Caller {
+            job: Arc::clone(&job),
+            store: store.clone(),
+            number,
+        });
+        let callers = if self.history.is_some() {
+            record_what_is_there(callers, &options).await?
+        } else {
+            callers.collect()
+        };
+        let signals = match &mut self.signals {
+            Some(signals) => signals,
+            none => none.insert(Signals::new(options.handle_signals).map_err(unusual)?),
+        };
+        let mut tasks = JoinSet::new();
+        for caller in callers {
+            let random = Random::new(options.dataset.seed, caller.number as u64);
+            tasks.spawn(work(caller, random));
+        }
+        self.observer.start(None);
+        let file = file.map(|file| ReportWriter::start(file, Arc::clone(&self.observer)));
+        let mut measurement =
+            Measurement::new(options, job, Arc::clone(&self.observer), file, repeats);
+        measurement.chaos.clone_from(&self.chaos);
+        measurement.hdr_log = self.hdr_log.take();
+        let report = measurement.measure(tasks, signals).await;
+        Ok(Run { report, measurement, file: None, history: None })
+    }
+}
+
+impl fmt::Debug for Benchmark {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Benchmark").field("options", &self.options).finish_non_exhaustive()
+    }
+}
+
+/// A history needs to know what the first reads may find.
+async fn record_what_is_there(
+    callers: impl Iterator<Item = Caller>,
+    options: &RunOptions,
+) -> Result<Vec<Caller>, Error> {
+    let (records, clients) = (options.dataset.records, options.clients.get());
+    let mut reading = JoinSet::new();
+    for caller in callers {
+        reading.spawn(async move {
+            let read = caller.record_what_is_there(records, clients).await;
+            read.map(|()| caller).map_err(|error| Error::client("read the records", &error))
+        });
+    }
+    let mut callers: Vec<Caller> =
+        reading.join_all().await.into_iter().collect::<Result<_, _>>()?;
+    callers.sort_by_key(|caller| caller.number);
+    Ok(callers)
+}
+
+fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Result<Job> {
+    let consistency = options.target.consistency;
+    // A rate that changes does so over the duration of the run.
+    let length = options.duration.unwrap_or_default();
+    let schedule =
+        options.rate.map(|rate| Schedule::ramp(Instant::now(), rate, options.warm_up, length));
+
+    let (write, ttl) = (options.target.write_level, options.workload.ttl);
+    Ok(Job {
+        workload: options.workload.clone(),
+        records: Records::new(
+            options.workload.distribution,
+            options.dataset.records,
+            options.clients.get(),
+        ),
+        values: Values::new(options.dataset.value_size, options.dataset.seed),
+        manner: Manner {
+            reading: GetOptions::new().level(options.target.read_level).consistency(consistency),
+            writing: PutOptions::new().level(write).consistency(consistency).ttl(ttl),
+            deleting: DeleteOptions::new().level(write).consistency(consistency),
+            scanning: ScanOptions::new().level(options.target.read_level),
+            partitions,
+            ttl,
+        },
+        live: Live::new(options.ops.map(NonZeroU64::get)),
+        turnstile: schedule.map(Turnstile::new).transpose()?,
+        history,
+    })
+}
+
+/// What only Kvorum has cannot be asked of another store.
+fn check_other(options: &RunOptions, observer: &dyn Observer) -> Result<(), Error> {
+    let target = &options.target;
+    let is_levelled = target.read_level.or(target.write_level).is_some()
+        || target.consistency.is_some()
+        || target.retry_indeterminate;
+    let is_split = options.target.backend == Backend::Redis && target.endpoints.len() > 1;
+    if is_split && options.workload.has(Operation::Insert) {
+        observer.warn("note: an insert reaches one Redis server; reads from the others miss it");
+    }
+    let lacks = match options.target.backend {
+        _ if options.chaos.is_some() => "--chaos",
+        _ if is_levelled => "levels, --strict and --retry",
+        Backend::Redis if options.workload.has(Operation::Scan) => "scans in the order of keys",
+        Backend::Etcd if options.workload.ttl.is_some() => "lifetimes without leases",
+        _ => return Ok(()),
+    };
+    let message =
+        format!("--target {} knows no {lacks}; leave them away", options.target.backend.name());
+    Err(Error::Invalid(message))
+}
+
+/// How many partitions there are, for scans to begin in.
+async fn count_partitions(client: &Client) -> Result<u32, Error> {
+    let status = client.status().await;
+    status
+        .map(|status| status.partitions)
+        .map_err(|error| Error::client("ask for the status", &error))
+}

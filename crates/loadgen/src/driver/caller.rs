@@ -1,0 +1,138 @@
+//! Owns how one client asks the store for an operation: the call, the check of what comes back,
+//! and both in the history, if one is recorded.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use kvorum_client::{Error, Outcome};
+
+use crate::driver::workers::Job;
+use crate::report::history_file::{End, Events};
+use crate::target::store::Store;
+use crate::workload::Operation;
+use crate::workload::keys::Keys;
+use crate::workload::random::Random;
+use crate::workload::values::{Finding, identity};
+
+/// One client, and what it asks with.
+pub(crate) struct Caller {
+    pub(crate) job: Arc<Job>,
+    pub(crate) store: Store,
+    pub(crate) number: usize,
+}
+
+/// Why an operation failed.
+pub(crate) enum Problem {
+    Error(Error),
+    /// The value of this key is not what was written.
+    Damaged(Bytes),
+    /// Nobody waits for it any more.
+    GivenUp,
+}
+
+impl Caller {
+    pub(crate) async fn perform(
+        &self,
+        operation: Operation,
+        key: Bytes,
+        random: &mut Random,
+    ) -> Result<Finding, Problem> {
+        match operation {
+            Operation::Read => self.read(key).await,
+            Operation::Update | Operation::Insert => self.write(key, random).await,
+            Operation::Modify => {
+                self.read(key.clone()).await?;
+                self.write(key, random).await
+            }
+            Operation::Delete => self.delete(key).await,
+            Operation::Scan => self.scan(key, random).await,
+        }
+    }
+
+    /// Reads some records, from somewhere on.
+    async fn scan(&self, key: Bytes, random: &mut Random) -> Result<Finding, Problem> {
+        let most = 1 + random.below(self.job.workload.longest_scan);
+        let found = self.store.scan(key, most, &self.job.manner, random).await;
+        for (key, value) in found.map_err(Problem::Error)? {
+            if self.job.values.check(&key, &value) == Finding::Damaged {
+                return Err(Problem::Damaged(key));
+            }
+        }
+        Ok(Finding::Sound)
+    }
+
+    async fn delete(&self, key: Bytes) -> Result<Finding, Problem> {
+        self.record(|events| events.begin(self.number, "write", text(&key), "null"));
+        let deleted = self.store.delete(key, &self.job.manner).await;
+        self.record(|events| events.end(self.number, "write", end(&deleted), "null"));
+        deleted.map(|()| Finding::Sound).map_err(Problem::Error)
+    }
+
+    async fn read(&self, key: Bytes) -> Result<Finding, Problem> {
+        self.record(|events| events.begin(self.number, "read", text(&key), "null"));
+        let got = self.store.get(key.clone(), &self.job.manner).await;
+        self.record(|events| match &got {
+            Ok(value) => events.end(self.number, "read", End::Done, &found(value.as_ref())),
+            Err(_) => events.end(self.number, "read", End::Failed, "null"),
+        });
+        let check = |value: Bytes| self.job.values.check(&key, &value);
+        match got.map_err(Problem::Error)?.map_or(Finding::Nothing, check) {
+            Finding::Damaged => Err(Problem::Damaged(key)),
+            finding => Ok(finding),
+        }
+    }
+
+    async fn write(&self, key: Bytes, random: &mut Random) -> Result<Finding, Problem> {
+        let value = self.job.values.draw(&key, random);
+        let identity = self.job.history.as_ref().map(|_| identity(&value)).unwrap_or_default();
+        self.record(|events| events.begin(self.number, "write", text(&key), &identity));
+        let written = self.store.put(key, value, &self.job.manner).await;
+        self.record(|events| events.end(self.number, "write", end(&written), &identity));
+        written.map(|()| Finding::Sound).map_err(Problem::Error)
+    }
+
+    /// Records what was there before the run as if it were written now: this client's share of the
+    /// records.
+    pub(crate) async fn record_what_is_there(
+        &self,
+        records: u64,
+        clients: usize,
+    ) -> Result<(), Error> {
+        let mut keys = Keys::default();
+        for record in (self.number as u64..records).step_by(clients) {
+            let key = keys.key(record);
+            if let Some(value) = self.store.get(key.clone(), &self.job.manner).await? {
+                let value = identity(&value);
+                self.record(|events| {
+                    events.begin(self.number, "write", text(&key), &value);
+                    events.end(self.number, "write", End::Done, &value);
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn record(&self, event: impl FnOnce(&Events)) {
+        if let Some(events) = &self.job.history {
+            event(events);
+        }
+    }
+}
+
+/// What is known of a write.
+fn end(written: &Result<(), Error>) -> End {
+    match written {
+        Ok(_) => End::Done,
+        Err(error) if error.outcome() == Outcome::NotApplied => End::Failed,
+        Err(_) => End::Unknown,
+    }
+}
+
+fn text(key: &Bytes) -> &str {
+    str::from_utf8(key).expect("keys are letters and digits")
+}
+
+/// What a read found, as JSON.
+fn found(value: Option<&Bytes>) -> String {
+    value.map_or("null".into(), |value| identity(value))
+}

@@ -1,0 +1,65 @@
+//! Executes a chaos plan during a run or a verification. `kvorum-devcluster` signals the processes.
+
+mod plan;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kvorum_client::Client;
+use kvorum_devcluster::FaultInjector;
+use tokio::time::{Instant, sleep_until};
+
+use super::members::Members;
+use crate::{Error, Observer};
+pub use plan::ChaosPlan;
+use plan::{Action, Step};
+
+/// A plan, and the nodes that it concerns.
+#[derive(Debug, Clone)]
+pub(crate) struct Chaos {
+    plan: ChaosPlan,
+    nodes: FaultInjector,
+}
+
+impl Chaos {
+    /// Makes sure that the plan can be carried out in a run of that length, if it has one.
+    pub(crate) async fn prepare(
+        plan: &ChaosPlan,
+        client: &Client,
+        length: Option<Duration>,
+        observer: &dyn Observer,
+    ) -> Result<Chaos, Error> {
+        if let Some(note) = length.and_then(|length| plan.too_late(length)) {
+            observer.warn(&note);
+        }
+        let status = client.status().await;
+        let status = status.map_err(|error| Error::client("ask for the nodes", &error))?;
+        let names = plan.steps().iter().map(|step| step.node.as_str());
+        let nodes = FaultInjector::find(&status.members, names)
+            .map_err(|error| Error::Invalid(format!("--chaos: {error}")))?;
+        Ok(Chaos { plan: plan.clone(), nodes })
+    }
+
+    /// Carries it out from now on. What is paused goes on when this is dropped.
+    pub(crate) async fn carry_out(&self, members: &Members, progress: &dyn Observer) {
+        let (begin, mut paused) = (Instant::now(), BTreeMap::new());
+        for Step { at, node, action } in self.plan.steps() {
+            sleep_until(begin + *at).await;
+            let done = match action {
+                Action::Kill => self.nodes.kill(node).map(|()| Some("killed")),
+                // It is up when the others say so.
+                Action::Start => self.nodes.start(node).map(|()| None),
+                Action::Check => self.nodes.check_started(node).map(|()| None),
+                Action::Pause => self.nodes.pause(node).map(|process| {
+                    paused.insert(node, process);
+                    Some("paused")
+                }),
+                Action::Resume => Ok(paused.remove(node).map(|_| "up")),
+            };
+            match done {
+                Ok(state) => state.into_iter().for_each(|state| members.note(node, state)),
+                Err(error) => progress.warn(&format!("{error:#}")),
+            }
+        }
+    }
+}

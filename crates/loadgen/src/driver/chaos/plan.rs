@@ -1,0 +1,188 @@
+//! Parses the script of `--chaos`.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use crate::Error;
+use crate::duration;
+
+/// The size limit of a script.
+const LONGEST_KIB: usize = 64;
+/// The limit of each time in it.
+const LATEST_DAYS: u64 = 365;
+/// How long it may take until a node's process is there.
+const STARTING: Duration = Duration::from_secs(3);
+
+/// Faults to inject into a `kvnode dev` cluster on this machine. Parse it from text such as
+/// `kill n2 at 10s; start n2 at 20s; pause n3 at 30s for 5s`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChaosPlan(Vec<Step>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Step {
+    pub(crate) at: Duration,
+    pub(crate) node: String,
+    pub(crate) action: Action,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Action {
+    Kill,
+    Start,
+    /// Whether it has started.
+    Check,
+    Pause,
+    /// The end of a pause.
+    Resume,
+}
+
+impl FromStr for ChaosPlan {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<ChaosPlan, Error> {
+        ChaosPlan::parse(text).map_err(Error::Invalid)
+    }
+}
+
+impl ChaosPlan {
+    fn parse(text: &str) -> Result<ChaosPlan, String> {
+        if text.len() > LONGEST_KIB << 10 {
+            return Err(format!("a script may have at most {LONGEST_KIB} KiB"));
+        }
+        let steps = text.split(';').map(str::trim).filter(|step| !step.is_empty());
+        let mut steps = steps.map(steps_of).collect::<Result<Vec<_>, _>>()?.concat();
+        if steps.is_empty() {
+            return Err("write it like kill n2 at 10s; start n2 at 20s".into());
+        }
+        steps.sort_by_key(|step| step.at);
+        Ok(ChaosPlan(steps))
+    }
+}
+
+impl ChaosPlan {
+    pub(crate) fn steps(&self) -> &[Step] {
+        &self.0
+    }
+
+    /// What is said of steps that a run of that length does not come to.
+    pub(crate) fn too_late(&self, length: Duration) -> Option<String> {
+        let is_late = |step: &&Step| {
+            step.at >= length && matches!(step.action, Action::Kill | Action::Start | Action::Pause)
+        };
+        let Step { at, node, .. } = self.0.iter().find(is_late)?;
+        Some(format!(
+            "note: --chaos has something for {node} at {at:?}, but the run ends after {length:?}; \
+             what comes later is not done"
+        ))
+    }
+}
+
+/// A start and a pause are two steps each.
+fn steps_of(text: &str) -> Result<Vec<Step>, String> {
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let (node, at, actions) = match words[..] {
+        ["kill", node, "at", at] => (node, at, vec![(Duration::ZERO, Action::Kill)]),
+        ["start", node, "at", at] => {
+            (node, at, vec![(Duration::ZERO, Action::Start), (STARTING, Action::Check)])
+        }
+        ["pause", node, "at", at, "for", length] => {
+            let length = bounded(duration::parse_positive(length)?)?;
+            (node, at, vec![(Duration::ZERO, Action::Pause), (length, Action::Resume)])
+        }
+        _ => {
+            return Err(format!(
+                "`{text}` is none of: kill NODE at 10s, start NODE at 20s, pause NODE at 30s for 5s"
+            ));
+        }
+    };
+    let at = bounded(duration::parse(at)?)?;
+    let step =
+        |(after, action): (Duration, Action)| Step { at: at + after, node: node.into(), action };
+    Ok(actions.into_iter().map(step).collect())
+}
+
+fn bounded(time: Duration) -> Result<Duration, String> {
+    if time > Duration::from_secs(LATEST_DAYS * 86_400) {
+        return Err(format!("a time may be at most {LATEST_DAYS} days"));
+    }
+    Ok(time)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::random::Random;
+
+    #[test]
+    fn random_scripts_give_ordered_bounded_steps_or_an_error() {
+        let times = ["0s", "1ms", "90s", "365d", "366d", "18446744073709551615s", "-1s", "\u{e9}"];
+        for seed in 0..2000 {
+            let mut random = Random::new(seed, 0);
+            let (mut script, mut steps, mut is_valid) = (String::new(), 0, true);
+            for _ in 0..=random.below(3) {
+                let [at, length] = [(); 2].map(|()| random.below(8) as usize);
+                let (text, count, is_length_valid) = match random.below(3) {
+                    0 => (format!("kill n1 at {};", times[at]), 1, true),
+                    1 => (format!(" start n2  at {} ;", times[at]), 2, true),
+                    _ => (
+                        format!("pause n3 at {} for {};", times[at], times[length]),
+                        2,
+                        (1..4).contains(&length),
+                    ),
+                };
+                script += &text;
+                steps += count;
+                is_valid &= at < 4 && is_length_valid;
+            }
+            let parsed = script.parse::<ChaosPlan>().ok();
+            assert_eq!(parsed.map(|plan| plan.0.len()), is_valid.then_some(steps), "{script}");
+            let mut damaged = script.clone().into_bytes();
+            damaged[random.below(script.len() as u64) as usize] = random.next() as u8;
+            for text in [&script[..], &String::from_utf8_lossy(&damaged)] {
+                let Ok(ChaosPlan(steps)) = text.parse() else { continue };
+                assert!(steps.is_sorted_by_key(|step| step.at), "{text}");
+                assert!(steps.iter().all(|step| step.at.as_secs() <= 730 * 86_400), "{text}");
+            }
+        }
+        assert!(
+            "kill n1 at 1s;"
+                .repeat(5000)
+                .parse::<ChaosPlan>()
+                .unwrap_err()
+                .to_string()
+                .contains("64 KiB")
+        );
+    }
+
+    #[test]
+    fn it_is_said_what_a_run_does_not_come_to() {
+        let plan: ChaosPlan = "pause n3 at 1s for 5s; start n2 at 3s".parse().unwrap();
+        assert_eq!(plan.too_late(Duration::from_secs(4)), None, "the rest is done at the end");
+        let note = plan.too_late(Duration::from_secs(3)).unwrap();
+        assert!(note.contains("for n2 at 3s") && note.contains("after 3s"), "{note}");
+    }
+
+    #[test]
+    fn a_plan_is_carried_out_in_the_order_of_time() {
+        let plan: ChaosPlan =
+            "pause n3 at 30s for 5s; kill n2 at 10s;start n2 at 20s;".parse().unwrap();
+        let second = Duration::from_secs;
+        let expected = [
+            (10, "n2", Action::Kill),
+            (20, "n2", Action::Start),
+            (23, "n2", Action::Check),
+            (30, "n3", Action::Pause),
+            (35, "n3", Action::Resume),
+        ];
+        let expected =
+            expected.map(|(at, node, action)| Step { at: second(at), node: node.into(), action });
+        assert_eq!(plan.0, expected);
+    }
+
+    #[test]
+    fn what_is_no_plan_is_told() {
+        for text in ["", ";", "kill n2", "kill n2 at 10", "burn n2 at 1s", "pause n2 at 1s"] {
+            assert!(text.parse::<ChaosPlan>().is_err(), "{text}");
+        }
+    }
+}

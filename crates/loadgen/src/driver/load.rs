@@ -1,0 +1,208 @@
+//! Writes every record of a dataset once. The first failure ends the load, because a run needs all
+//! records.
+
+use std::fmt;
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use kvorum_client::{Error as ClientError, PutOptions};
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval, sleep};
+
+use crate::report::format::grouped;
+use crate::stats::per_second;
+use crate::target::connections::open_stores;
+use crate::target::store::{Manner, Store};
+use crate::target::{Backend, Connections, Target};
+use crate::workload::Dataset;
+use crate::workload::keys::Keys;
+use crate::workload::random::Random;
+use crate::workload::values::Values;
+use crate::{Error, Observer};
+
+const TICK: Duration = Duration::from_millis(250);
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+
+/// What the clients share.
+struct Job {
+    records: u64,
+    /// The first record that nobody has taken.
+    next: AtomicU64,
+    done: AtomicU64,
+    values: Values,
+    manner: Manner,
+    /// For how long a record is tried again.
+    patience: Duration,
+}
+
+/// A completed load. `Display` gives one line with the size and the throughput.
+#[derive(Debug)]
+pub struct Loaded {
+    dataset: Dataset,
+    time: Duration,
+}
+
+impl fmt::Display for Loaded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Dataset { records, value_size, .. } = self.dataset;
+        writeln!(
+            f,
+            "loaded {} records of {value_size} in {:.1} s ({} per second)",
+            grouped(records),
+            self.time.as_secs_f64(),
+            grouped(per_second(records, self.time).round() as u64)
+        )
+    }
+}
+
+/// Writes the dataset with `clients` concurrent writers. Redis servers share no data, so each gets
+/// its own copy. `on_loaded` is called after each copy.
+///
+/// # Errors
+/// An option is invalid, the target is unreachable, a write fails, or `on_loaded` fails.
+pub async fn load<E: From<Error>>(
+    target: &Target,
+    dataset: Dataset,
+    clients: NonZeroUsize,
+    observer: &dyn Observer,
+    mut on_loaded: impl FnMut(Loaded) -> Result<(), E>,
+) -> Result<(), E> {
+    target.validate()?;
+    dataset.validate()?;
+    if target.backend != Backend::Redis {
+        return on_loaded(load_into(target, dataset, clients, observer).await?);
+    }
+    for endpoint in &target.endpoints {
+        let server = Target { endpoints: vec![endpoint.clone()], ..target.clone() };
+        on_loaded(load_into(&server, dataset, clients, observer).await?)?;
+    }
+    Ok(())
+}
+
+async fn load_into(
+    target: &Target,
+    dataset: Dataset,
+    clients: NonZeroUsize,
+    observer: &dyn Observer,
+) -> Result<Loaded, Error> {
+    let handles = open_stores(target, Connections::PerNode, clients.get(), true).await?;
+    let job = Arc::new(Job {
+        records: dataset.records,
+        next: AtomicU64::new(0),
+        done: AtomicU64::new(0),
+        values: Values::new(dataset.value_size, dataset.seed),
+        patience: target.timeout,
+        manner: Manner {
+            writing: PutOptions::new().level(target.write_level).consistency(target.consistency),
+            ..Manner::default()
+        },
+    });
+    let begin = Instant::now();
+    let mut tasks = JoinSet::new();
+    for (number, store) in (0u64..).zip(handles) {
+        tasks.spawn(write_records(Arc::clone(&job), store, Random::new(dataset.seed, number)));
+    }
+    observer.start(Some(dataset.records));
+    let outcome = watch(&mut tasks, &job, observer, begin).await;
+    observer.finish();
+    outcome.map_err(|(key, source)| {
+        let done = grouped(job.done.load(Ordering::Relaxed));
+        let nodes = target.endpoints.join(",");
+        let context = format!("cannot load {key} into {nodes} ({done} records are in)");
+        Error::Load { context, source }
+    })?;
+    Ok(Loaded { dataset, time: begin.elapsed() })
+}
+
+/// The key that failed, and why.
+type Refused = (String, ClientError);
+
+/// Takes records until none is left.
+async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Result<(), Refused> {
+    let mut keys = Keys::default();
+    loop {
+        let record = job.next.fetch_add(1, Ordering::Relaxed);
+        if record >= job.records {
+            return Ok(());
+        }
+        let key = keys.key(record);
+        let value = job.values.draw(&key, &mut random);
+        let put = || store.put(key.clone(), value.clone(), &job.manner);
+        if let Err(error) = patiently(put, job.patience).await {
+            return Err((String::from_utf8_lossy(&key).into_owned(), error));
+        }
+        job.done.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Writes, and again after ever longer pauses while the cluster is overloaded. Each client that
+/// pauses is one less, so loading goes as fast as the cluster can.
+async fn patiently<F>(put: impl Fn() -> F, patience: Duration) -> Result<(), ClientError>
+where
+    F: Future<Output = Result<(), ClientError>>,
+{
+    let (until, mut pause) = (Instant::now() + patience, FIRST_PAUSE);
+    loop {
+        match put().await {
+            Err(ClientError::Overloaded { .. }) if Instant::now() + pause < until => {
+                sleep(pause).await
+            }
+            outcome => return outcome,
+        }
+        pause *= 2;
+    }
+}
+
+/// Until all clients are done or one has failed.
+async fn watch(
+    tasks: &mut JoinSet<Result<(), Refused>>,
+    job: &Job,
+    progress: &dyn Observer,
+    begin: Instant,
+) -> Result<(), Refused> {
+    let mut ticks = interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    loop {
+        tokio::select! {
+            ended = tasks.join_next() => match ended {
+                None => return Ok(()),
+                Some(ended) => ended.expect("a client does not panic")?,
+            },
+            _ = ticks.tick() => {
+                let done = job.done.load(Ordering::Relaxed);
+                let rate = per_second(done, begin.elapsed());
+                progress.advance(done);
+                let rate = grouped(rate.round() as u64);
+                progress.status(&format!("{} records, {rate}/s", grouped(done)));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// Whether a record gets in that is refused so often, and how often it was tried.
+    async fn tries(refusals: u32, refusal: fn() -> ClientError, patience: Duration) -> (bool, u32) {
+        let tries = Cell::new(0);
+        let put = || async {
+            if tries.replace(tries.get() + 1) < refusals { Err(refusal()) } else { Ok(()) }
+        };
+        (patiently(put, patience).await.is_ok(), tries.get())
+    }
+
+    #[tokio::test]
+    async fn overload_is_waited_out_for_a_while_and_other_refusals_are_not() {
+        let overloaded =
+            || ClientError::Overloaded { endpoint: String::new(), message: String::new() };
+        let invalid = || ClientError::Invalid { endpoint: String::new(), message: String::new() };
+        assert_eq!(tries(2, overloaded, Duration::from_secs(60)).await, (true, 3));
+        assert_eq!(tries(2, invalid, Duration::from_secs(60)).await, (false, 1));
+        assert!(!tries(u32::MAX, overloaded, 2 * FIRST_PAUSE).await.0);
+    }
+}

@@ -1,0 +1,277 @@
+//! Owns the course of one run: warm-up, ticks and end, and what is told and kept meanwhile.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::task::JoinSet;
+use tokio::time::{MissedTickBehavior, interval, sleep};
+
+use crate::driver::RunOptions;
+use crate::driver::chaos::Chaos;
+use crate::driver::results::Measured;
+use crate::{Error, Observer};
+
+use crate::driver::members::Members;
+use crate::driver::signals::Signals;
+use crate::driver::workers::Job;
+use crate::driver::{cpu, lateness};
+use crate::report::format::{grouped, latency};
+use crate::report::hdr_log::{HdrLog, Slice};
+use crate::report::schema::{Interval, Repeat, Report, State};
+use crate::report::writer::ReportWriter;
+use crate::stats::outage::Stretch;
+use crate::stats::per_second;
+use crate::stats::recorder::Recorder;
+use crate::stats::rounded;
+use crate::target::Backend;
+
+/// How often the live line changes and an interval ends.
+const TICK: Duration = Duration::from_secs(1);
+
+/// One run.
+pub(crate) struct Measurement {
+    options: Arc<RunOptions>,
+
+    job: Arc<Job>,
+    members: Arc<Members>,
+    /// What is broken meanwhile.
+    pub(crate) chaos: Option<Chaos>,
+    /// Where the histograms of each interval go.
+    pub(crate) hdr_log: Option<HdrLog>,
+    progress: Arc<dyn Observer>,
+    /// Everything recorded up to the last tick.
+    pub(crate) total: Recorder,
+    /// How many errors have been shown.
+    shown: usize,
+    last_tick: Instant,
+    /// Processor time before the run.
+    cpu_before: Duration,
+    measured: Measured,
+    pub(crate) intervals: Vec<Interval>,
+    /// How many of them the file has got.
+    kept: usize,
+    file: Option<ReportWriter>,
+}
+
+impl Measurement {
+    pub(crate) fn new(
+        options: RunOptions,
+
+        job: Arc<Job>,
+        progress: Arc<dyn Observer>,
+        file: Option<ReportWriter>,
+        repeats: Vec<Repeat>,
+    ) -> Measurement {
+        let begin = Instant::now();
+        let measured = Measured {
+            state: State::Running,
+            begin,
+            time: Duration::ZERO,
+            cpu: Duration::ZERO,
+            stragglers: 0,
+            silence: Stretch { from: begin, length: Duration::ZERO },
+            not_begun: 0,
+            changes: Vec::new(),
+            repeats,
+        };
+        Measurement {
+            options: Arc::new(options),
+
+            job,
+            members: Arc::default(),
+            chaos: None,
+            hdr_log: None,
+            progress,
+            total: Recorder::new(),
+            shown: 0,
+            last_tick: begin,
+            cpu_before: Duration::ZERO,
+            measured,
+            intervals: Vec::new(),
+            kept: 0,
+            file,
+        }
+    }
+
+    /// From the warm-up to the end of the last operation. The first signal ends the measurement
+    /// early; a second one does not wait for operations that hang, and they have failed.
+    pub(crate) async fn measure(
+        &mut self,
+        mut clients: JoinSet<()>,
+        signals: &mut Signals,
+    ) -> Report {
+        let mut beside = self.watch();
+        self.progress.status("warming up");
+        let mut is_cut_short = tokio::select! {
+            () = sleep(self.options.warm_up) => false,
+            () = signals.next() => true,
+        };
+        self.begin();
+        if let Some(chaos) = self.chaos.clone().filter(|_| !is_cut_short) {
+            let (members, progress) = (Arc::clone(&self.members), self.progress.clone());
+            beside.spawn(async move { chaos.carry_out(&members, &*progress).await });
+        }
+        if !is_cut_short {
+            let duration = self.options.duration;
+            is_cut_short = tokio::select! {
+                () = self.tick() => unreachable!("ticks do not end"),
+                () = length(duration, &mut clients) => false,
+                () = signals.next() => true,
+            };
+        }
+        self.end();
+        self.progress.status("waiting for the last operations");
+        tokio::select! {
+            () = all_ended(&mut clients) => {}
+            () = signals.next() => clients.shutdown().await,
+        }
+        // Those that ended after the run are in the log, but make it no longer.
+        self.job.live.recorded(|late| self.log(late, self.measured.time, Duration::ZERO));
+        let in_time = self.total.ops();
+        self.absorb();
+        self.measured.stragglers = self.total.ops() - in_time;
+        self.measured.state = if is_cut_short { State::Interrupted } else { State::Done };
+        self.progress.finish();
+        self.report()
+    }
+
+    /// Starts what looks on. It ends when the result is dropped.
+    fn watch(&self) -> JoinSet<()> {
+        const TIMER: &str = "the kernel's timer works once it is made";
+        let mut watching = JoinSet::new();
+        let job = Arc::clone(&self.job);
+        watching.spawn(async move { lateness::watch(&job.live).await.expect(TIMER) });
+        let job = Arc::clone(&self.job);
+        watching.spawn(async move {
+            if let Some(turnstile) = &job.turnstile {
+                turnstile.watch().await.expect(TIMER);
+            }
+        });
+        if self.options.target.backend == Backend::Kvorum {
+            let (members, progress) = (Arc::clone(&self.members), self.progress.clone());
+            let endpoints = self.options.target.endpoints.clone();
+            watching.spawn(async move { members.watch(&endpoints, &*progress).await });
+        }
+        watching
+    }
+
+    fn begin(&mut self) {
+        let begin = Instant::now();
+        (self.measured.begin, self.last_tick, self.cpu_before) = (begin, begin, cpu::used());
+        self.job.live.start_counting(begin);
+        if let Some(turnstile) = &self.job.turnstile {
+            // What the warm-up left undone would be in the way of what counts.
+            turnstile.drop_arrears(begin);
+        }
+    }
+
+    async fn tick(&mut self) {
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        ticks.tick().await;
+        loop {
+            ticks.tick().await;
+            self.end_interval();
+            if let Some(file) = &self.file
+                && file.offer(&self.intervals[self.kept..], self.report())
+            {
+                self.kept = self.intervals.len();
+            }
+        }
+    }
+
+    /// No more operations begin.
+    fn end(&mut self) {
+        self.job.live.stop();
+        if let Some(turnstile) = &self.job.turnstile {
+            let due = turnstile.schedule.due(Instant::now());
+            let begun = turnstile.close();
+            // Past a number of operations nothing is due any more.
+            self.measured.not_begun =
+                if self.options.ops.is_some() { 0 } else { due.saturating_sub(begun) };
+        }
+        self.end_interval();
+    }
+
+    /// Moves what was recorded since the last tick to the total, and tells of it.
+    fn end_interval(&mut self) {
+        let now = Instant::now();
+        let length = now - self.last_tick;
+        self.last_tick = now;
+        self.measured.time = now - self.measured.begin;
+        self.measured.cpu = cpu::used().saturating_sub(self.cpu_before);
+        self.measured.silence = self.job.live.silence(now).unwrap_or(self.measured.silence);
+        let (all, late) = self.job.live.recorded(|it| {
+            self.log(it, self.measured.time - length, length);
+            (it.all(), it.lateness.quantile(1.0))
+        });
+        self.absorb();
+        let (p50, p99) = (all.quantile(0.5), all.quantile(0.99));
+        let throughput = per_second(all.count(), length);
+        self.progress.status(&format!(
+            "{:.0} s  {} ops/s  p50 {}  p99 {}  {} failed",
+            self.measured.time.as_secs_f64(),
+            grouped(throughput.round() as u64),
+            latency(p50),
+            latency(p99),
+            grouped(self.total.errors())
+        ));
+        if length >= TICK / 10 {
+            self.intervals.push(Interval {
+                at: rounded(self.measured.time.as_secs_f64(), 3),
+                throughput: rounded(throughput, 1),
+                errors: all.failed(),
+                p50,
+                p99,
+                max: all.quantile(1.0),
+                late_max: late,
+            });
+        }
+    }
+
+    /// Adds this interval to the log of histograms.
+    fn log(&self, interval: &Recorder, start: Duration, length: Duration) {
+        let Some(log) = &self.hdr_log else { return };
+        let kinds: Vec<_> = interval.kinds().map(|(kind, it)| (kind.name(), it.clone())).collect();
+        // An empty interval is an outage, unless it is only the remainder at the end of the run.
+        if !kinds.is_empty() || length >= TICK / 2 {
+            log.add(Slice { start, length, kinds });
+        }
+    }
+
+    /// Takes what was recorded.
+    fn absorb(&mut self) {
+        let shown = self.job.live.recorded(|interval| {
+            self.total.absorb(interval);
+            interval.shown[self.shown..].to_vec()
+        });
+        self.shown += shown.len();
+        shown.iter().for_each(|message| self.progress.warn(message));
+        self.measured.changes = self.members.changes();
+    }
+
+    fn report(&self) -> Report {
+        Report::new(&self.options, &self.total, &self.measured)
+    }
+
+    /// Has the files completed that were kept up to date, if there are any.
+    pub(crate) fn complete(&mut self, report: &Report) -> Result<(), Error> {
+        let new = &self.intervals[self.kept..];
+        let written = self.file.take().map_or(Ok(()), |file| file.finish(new, report.clone()));
+        written.and(self.hdr_log.take().map_or(Ok(()), HdrLog::finish))
+    }
+}
+
+/// Until no more operations are to begin or, of a run with a number of them, the last has ended.
+async fn length(duration: Option<Duration>, clients: &mut JoinSet<()>) {
+    match duration {
+        Some(duration) => sleep(duration).await,
+        None => all_ended(clients).await,
+    }
+}
+
+async fn all_ended(clients: &mut JoinSet<()>) {
+    while let Some(ended) = clients.join_next().await {
+        ended.expect("a client does not panic");
+    }
+}

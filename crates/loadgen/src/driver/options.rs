@@ -1,0 +1,118 @@
+//! The options of a benchmark, and their validation.
+
+use std::num::{NonZeroU64, NonZeroUsize};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::{ChaosPlan, Rate};
+use crate::Error;
+use crate::target::{Connections, Target};
+use crate::workload::{Dataset, Workload};
+
+/// What to measure, and which files to write.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct RunOptions {
+    /// The system under test.
+    pub target: Target,
+    /// The records, which must have been loaded. Its value size overrides the workload's.
+    pub dataset: Dataset,
+    /// The mix of operations.
+    pub workload: Workload,
+    /// Number of clients, each with one outstanding operation.
+    pub clients: NonZeroUsize,
+    /// How the clients share connections.
+    pub connections: Connections,
+    /// How long to measure. Exactly one of `duration` and `ops` must be set.
+    pub duration: Option<Duration>,
+    /// How many operations to measure.
+    pub ops: Option<NonZeroU64>,
+    /// How long to run before measuring.
+    pub warm_up: Duration,
+    /// The rate of an open loop; `None` is a closed loop. A ramp needs `duration`.
+    pub rate: Option<Rate>,
+    /// Whether Kvorum's client retries failed requests.
+    pub retries: bool,
+    /// Faults to inject, timed from the end of the warm-up.
+    pub chaos: Option<ChaosPlan>,
+    /// Whether SIGINT and SIGTERM end the run early. The handlers stay installed afterwards.
+    pub handle_signals: bool,
+    /// File for the JSON report, which is updated every second.
+    pub report: Option<PathBuf>,
+    /// File for the HdrHistogram interval log of the first run.
+    pub hdr_log: Option<PathBuf>,
+    /// File for the history of all operations.
+    pub history: Option<PathBuf>,
+}
+
+impl RunOptions {
+    /// A closed loop of 64 clients for ten seconds, after one second of warm-up.
+    pub fn new(target: Target, dataset: Dataset, workload: Workload) -> RunOptions {
+        RunOptions {
+            target,
+            dataset,
+            workload,
+            clients: NonZeroUsize::new(64).expect("64 is not zero"),
+            connections: Connections::PerNode,
+            duration: Some(Duration::from_secs(10)),
+            ops: None,
+            warm_up: Duration::from_secs(1),
+            rate: None,
+            retries: true,
+            chaos: None,
+            handle_signals: false,
+            report: None,
+            hdr_log: None,
+            history: None,
+        }
+    }
+
+    pub(super) fn validate(&self) -> Result<(), Error> {
+        self.target.validate()?;
+        self.dataset.validate()?;
+        let has_length = self.duration.is_some_and(|duration| !duration.is_zero());
+        let message = if self.duration.is_some() == self.ops.is_some() {
+            "specify either --duration or --ops"
+        } else if !has_length && self.rate.is_some_and(Rate::is_ramp) {
+            "a --rate that changes needs a --duration above zero"
+        } else if self.connections == Connections::Shared(0) {
+            "--connections must be at least 1"
+        } else if self.history.is_some() && self.workload.ttl.is_some() {
+            "cannot record a history of values that expire; leave --record or ttl away"
+        } else {
+            return Ok(());
+        };
+        Err(Error::Invalid(message.into()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_that_cannot_run_are_rejected() {
+        let validate = |change: fn(&mut RunOptions)| {
+            let workload = "a".parse().unwrap();
+            let mut options = RunOptions::new(Target::new(["n1:7400"]), Dataset::new(1), workload);
+            change(&mut options);
+            options.validate().map_err(|error| error.to_string())
+        };
+        assert_eq!(validate(|_| {}), Ok(()));
+        let ramp = |it: &mut RunOptions| {
+            it.duration = Some(Duration::ZERO);
+            it.rate = "1..5".parse().ok();
+        };
+        for (result, expected) in [
+            (validate(|it| it.target.endpoints.clear()), "endpoint"),
+            (validate(|it| it.dataset.records = 0), "--records"),
+            (validate(|it| it.dataset.records = u64::MAX), "--records"),
+            (validate(|it| it.duration = None), "--ops"),
+            (validate(|it| it.ops = NonZeroU64::new(1)), "--ops"),
+            (validate(|it| it.connections = Connections::Shared(0)), "--connections"),
+            (validate(ramp), "--rate"),
+        ] {
+            assert!(result.as_ref().is_err_and(|error| error.contains(expected)), "{result:?}");
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Builds the report of a run from its options and measurements.
+
+use std::num::NonZeroU64;
+use std::time::{Duration, Instant};
+
+use kvorum_client::Consistency;
+
+use super::members::Change;
+use super::{Rate, RunOptions};
+use crate::report::schema::{Config, Event, OpenLoop, Repeat, Report, Silent, State};
+use crate::stats::generator::Generator;
+use crate::stats::outage::Stretch;
+use crate::stats::recorder::Recorder;
+use crate::stats::{per_second, rounded, share};
+use crate::target::Backend;
+
+impl Config {
+    fn new(options: &RunOptions) -> Config {
+        let target = &options.target;
+        Config {
+            endpoints: target.endpoints.clone(),
+            keyspace: target.keyspace.clone(),
+            distribution: options.workload.distribution,
+            value_sizes: options.dataset.value_size.to_string(),
+            connections: options.connections,
+            read_level: options.target.read_level.map(|level| level.to_string()),
+            write_level: target.write_level.map(|level| level.to_string()),
+            rate: options.rate.map(Rate::mean),
+            ramp: options.rate.filter(|rate| rate.is_ramp()).map(|rate| [rate.from, rate.to]),
+            duration_s: options.duration.map(|duration| duration.as_secs_f64()),
+            ops: options.ops.map(NonZeroU64::get),
+            warm_up_s: options.warm_up.as_secs_f64(),
+            timeout_s: target.timeout.as_secs_f64(),
+            seed: options.dataset.seed,
+            strict: target.consistency == Some(Consistency::Strict),
+            retries: target.backend == Backend::Kvorum && options.retries,
+            retry_indeterminate: target.retry_indeterminate,
+        }
+    }
+}
+
+/// What was measured beside the operations themselves.
+#[derive(Debug, Clone)]
+pub(crate) struct Measured {
+    pub(crate) state: State,
+    pub(crate) begin: Instant,
+    /// The length of the run.
+    pub(crate) time: Duration,
+    /// Processor time of this program in that time.
+    pub(crate) cpu: Duration,
+    pub(crate) stragglers: u64,
+    pub(crate) silence: Stretch,
+    /// Of an open loop.
+    pub(crate) not_begun: u64,
+    pub(crate) changes: Vec<Change>,
+    /// The runs before this one.
+    pub(crate) repeats: Vec<Repeat>,
+}
+
+impl Report {
+    pub(crate) fn new(options: &RunOptions, recorder: &Recorder, measured: &Measured) -> Report {
+        let (ops, errors) = (recorder.ops(), recorder.errors());
+        let Measured { time, cpu, stragglers, not_begun, .. } = *measured;
+        let since_begin =
+            |at: Instant| rounded(at.saturating_duration_since(measured.begin).as_secs_f64(), 3);
+        let open_loop = options.rate.map(Rate::mean).map(|rate| {
+            let kept_up = per_second(ops, time) >= 0.99 * rate as f64 && not_begun <= ops / 100;
+            OpenLoop { rate, not_begun, kept_up }
+        });
+        let percentiles = |latencies: &crate::stats::latencies::Latencies| {
+            (latencies.count() > 0).then(|| latencies.percentiles())
+        };
+        let event = |change: &Change| Event {
+            at: since_begin(change.at),
+            node: change.node.clone(),
+            state: change.state.clone(),
+        };
+        Report {
+            target: options.target.backend.name(),
+            version: env!("CARGO_PKG_VERSION"),
+            state: measured.state,
+            workload: options.workload.name.clone(),
+            clients: options.clients.get(),
+            value_size: options.dataset.value_size.longest,
+            records: options.dataset.records,
+            ops,
+            errors,
+            error_share: rounded(share(errors, ops + errors), 6),
+            error_us: percentiles(&recorder.failures),
+            refusals: recorder.refusals.count(),
+            refusal_us: percentiles(&recorder.refusals),
+            misses: recorder.misses,
+            other_length: recorder.oddities.other_length,
+            unchecked: recorder.oddities.unchecked,
+            seconds: rounded(time.as_secs_f64(), 6),
+            throughput: rounded(per_second(ops - stragglers, time), 1),
+            stragglers,
+            longest_without_success: Silent {
+                from: since_begin(measured.silence.from),
+                seconds: rounded(measured.silence.length.as_secs_f64(), 3),
+            },
+            latency_us: recorder
+                .kinds()
+                .map(|(kind, latencies)| (kind.name(), latencies.percentiles()))
+                .collect(),
+            overall_latency_us: recorder.all().percentiles(),
+            client_cpu_us_per_op: rounded(
+                cpu.as_secs_f64() * 1e6 / (ops + errors).max(1) as f64,
+                2,
+            ),
+            generator: Generator::new(cpu, time, &recorder.lateness, &recorder.durations()),
+            open_loop,
+            events: measured.changes.iter().map(event).collect(),
+            repeats: measured.repeats.clone(),
+            config: Config::new(options),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,30 @@
+//! Durations in workload files, conditions and chaos plans. The syntax is that of the command
+//! line; `kvorum-cli` is not used for it because it depends on clap.
+
+use std::time::Duration;
+
+pub(crate) fn parse(text: &str) -> Result<Duration, String> {
+    let duration =
+        humantime::parse_duration(text).map_err(|_| "write it like 500ms, 30s, 5m or 2h")?;
+    let is_whole = duration.subsec_nanos().is_multiple_of(1_000_000);
+    if is_whole { Ok(duration) } else { Err("1ms is the smallest unit".into()) }
+}
+
+pub(crate) fn parse_positive(text: &str) -> Result<Duration, String> {
+    let duration = parse(text)?;
+    if duration.is_zero() { Err("it must be longer than nothing".into()) } else { Ok(duration) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn results_and_messages_match_the_command_line() {
+        for text in ["0s", "500ms", "1m 30s", "2h", "", "5", "-5s", "5us", "99999999999999999999s"]
+        {
+            assert_eq!(parse(text), kvorum_cli::duration::parse(text));
+            assert_eq!(parse_positive(text), kvorum_cli::duration::parse_positive(text));
+        }
+    }
+}

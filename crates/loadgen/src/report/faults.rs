@@ -1,0 +1,64 @@
+//! Owns from when to when nodes were not up, as one run saw it.
+
+use crate::report::schema::Event;
+
+/// A node was not up.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Fault {
+    pub(crate) node: String,
+    pub(crate) state: String,
+    /// In seconds since the begin of the run.
+    pub(crate) from: f64,
+    /// Absent if it was not over at the end.
+    pub(crate) to: Option<f64>,
+}
+
+/// The faults that these events tell of, in the order of their begin. What was over when the run
+/// began is none.
+pub(crate) fn faults(events: &[Event]) -> Vec<Fault> {
+    let mut faults: Vec<Fault> = Vec::new();
+    for Event { at, node, state } in events {
+        let open = faults.iter_mut().find(|fault| fault.node == *node && fault.to.is_none());
+        open.into_iter().for_each(|fault| fault.to = Some(*at));
+        if state != "up" {
+            let (node, state) = (node.clone(), state.clone());
+            faults.push(Fault { node, state, from: *at, to: None });
+        }
+    }
+    faults.retain(|fault| fault.to.is_none_or(|to| to > 0.0));
+    faults
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_lasts_until_the_node_is_up_again_or_otherwise() {
+        let told = [
+            (0.0, "n3", "down"),
+            (0.0, "n3", "up"),
+            (1.0, "n1", "unreachable"),
+            (2.0, "n2", "down"),
+            (3.0, "n1", "down"),
+            (4.0, "n1", "up"),
+        ];
+        let event = |(at, node, state): (f64, &str, &str)| Event {
+            at,
+            node: node.into(),
+            state: state.into(),
+        };
+        let faults: Vec<_> = faults(&told.map(event))
+            .into_iter()
+            .map(|fault| (fault.node + " " + &fault.state, fault.from, fault.to))
+            .collect();
+        assert_eq!(
+            faults,
+            [
+                ("n1 unreachable".into(), 1.0, Some(3.0)),
+                ("n2 down".into(), 2.0, None),
+                ("n1 down".into(), 3.0, Some(4.0)),
+            ]
+        );
+    }
+}

@@ -1,0 +1,146 @@
+//! Owns how figures are written for people.
+
+use crate::stats::latencies::FAILED_US;
+
+/// How wide the text of a result may be.
+const WIDTH: usize = 80;
+
+/// `850us`, `12.3ms`, `4.56s`: three digits, or a little more; `failed` in the place of those that
+/// failed.
+pub(crate) fn latency(micros: f64) -> String {
+    match micros {
+        FAILED_US.. => "failed".into(),
+        ..10.0 => format!("{micros:.1}us"),
+        ..1000.0 => format!("{micros:.0}us"),
+        ..10_000.0 => format!("{:.2}ms", micros / 1e3),
+        ..100_000.0 => format!("{:.1}ms", micros / 1e3),
+        ..1_000_000.0 => format!("{:.0}ms", micros / 1e3),
+        ..100_000_000.0 => format!("{:.2}s", micros / 1e6),
+        _ => format!("{:.0}s", micros / 1e6),
+    }
+}
+
+/// A whole number in groups of three digits.
+pub(crate) fn grouped(number: u64) -> String {
+    let digits = number.to_string();
+    let mut grouped = String::new();
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
+            grouped.push(' ');
+        }
+        grouped.push(digit);
+    }
+    grouped
+}
+
+/// `12 %`, `0.3 %`, `0.004 %`: at least one digit that counts.
+pub(crate) fn percent(share: f64) -> String {
+    let percent = share * 100.0;
+    match percent {
+        0.0 => "0 %".into(),
+        ..0.01 => format!("{percent:.4} %"),
+        ..0.1 => format!("{percent:.3} %"),
+        ..10.0 => format!("{percent:.1} %"),
+        // What is not all is not shown as all.
+        99.0..100.0 => format!("{:.2} %", (percent * 100.0).floor() / 100.0),
+        _ => format!("{percent:.0} %"),
+    }
+}
+
+/// `1 error`, `2 000 errors`.
+pub(crate) fn counted(count: u64, one: &str, more: &str) -> String {
+    format!("{} {}", grouped(count), if count == 1 { one } else { more })
+}
+
+/// Breaks a text between words, so that no line is too wide; those after the first are indented.
+pub(crate) fn wrapped(text: &str) -> String {
+    let (mut lines, mut width) = (String::new(), 0);
+    // The groups of a large number stay together, and a number with its percent sign.
+    let is_rest = |word: &&str| {
+        word.starts_with('%') || word.len() >= 3 && word.bytes().take(3).all(|b| b.is_ascii_digit())
+    };
+    let mut words = text.split(' ').peekable();
+    while let Some(first) = words.next() {
+        let mut word = first.to_owned();
+        while word.ends_with(|last: char| last.is_ascii_digit())
+            && let Some(group) = words.next_if(is_rest)
+        {
+            word = word + " " + group;
+        }
+        let length = word.chars().count();
+        if width > 0 && width + 1 + length > WIDTH {
+            lines.push_str("\n  ");
+            width = 2;
+        } else if width > 0 {
+            lines.push(' ');
+            width += 1;
+        }
+        lines.push_str(&word);
+        width += length;
+    }
+    lines + "\n"
+}
+
+/// Escapes control characters in text from a file, which could otherwise corrupt the terminal.
+pub(crate) fn one_line(text: &str) -> String {
+    let escape = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.into() };
+    text.chars().map(escape).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stats::share;
+
+    #[test]
+    fn latencies_have_the_unit_that_suits_them() {
+        for (micros, text) in [
+            (0.0, "0.0us"),
+            (9.94, "9.9us"),
+            (10.0, "10us"),
+            (999.4, "999us"),
+            (1234.0, "1.23ms"),
+            (12_345.0, "12.3ms"),
+            (123_456.0, "123ms"),
+            (4_560_000.0, "4.56s"),
+            (456_000_000.0, "456s"),
+            (FAILED_US, "failed"),
+        ] {
+            assert_eq!(latency(micros), text);
+        }
+    }
+
+    #[test]
+    fn shares_keep_a_digit_that_counts() {
+        for (part, whole, text) in [
+            (0, 0, "0 %"),
+            (1, 100_000, "0.0010 %"),
+            (1, 2000, "0.050 %"),
+            (1, 300, "0.3 %"),
+            (1, 8, "12 %"),
+            (99_999, 100_000, "99.99 %"),
+            (5, 5, "100 %"),
+        ] {
+            assert_eq!(percent(share(part, whole)), text);
+        }
+    }
+
+    #[test]
+    fn a_long_text_is_broken_between_words() {
+        let text = wrapped(&"four ".repeat(40));
+        assert!(text.lines().all(|line| line.len() <= WIDTH), "{text}");
+        assert_eq!(text.split_whitespace().count(), 40);
+        assert_eq!(wrapped("short"), "short\n");
+        let number = wrapped(&format!("{} 1 203 344 records", "x".repeat(72)));
+        assert!(number.ends_with("\n  1 203 344 records\n"), "{number}");
+        assert!(wrapped(&format!("{} 11 %", "x".repeat(76))).ends_with("\n  11 %\n"));
+    }
+
+    #[test]
+    fn numbers_are_grouped_from_the_right() {
+        for (number, text) in [(0, "0"), (999, "999"), (1000, "1 000"), (12_345_678, "12 345 678")]
+        {
+            assert_eq!(grouped(number), text);
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! Owns the recording of a history, as `kvbench check` reads it. A thread of its own writes it; who
+//! records waits when the disk cannot keep up.
+
+use std::fs::File;
+use std::io::{self, BufWriter, Write};
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::thread::JoinHandle;
+
+use crate::Error;
+
+/// So many events may wait for the disk.
+const WAITING: usize = 16 * 1024;
+
+/// An open file.
+#[derive(Debug)]
+pub(crate) struct HistoryFile {
+    pub(crate) events: Events,
+    thread: JoinHandle<io::Result<()>>,
+    path: PathBuf,
+}
+
+/// Where events are told. Clones write to the same file; after its end nothing.
+#[derive(Debug, Clone)]
+pub(crate) struct Events(SyncSender<Option<String>>);
+
+/// How an operation ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum End {
+    Done,
+    /// Certainly without effect.
+    Failed,
+    /// Nobody knows.
+    Unknown,
+}
+
+impl HistoryFile {
+    pub(crate) fn create(path: &Path) -> Result<HistoryFile, Error> {
+        let file = File::create(path).map_err(|error| failure(path, &error))?;
+        let (events, waiting) = sync_channel(WAITING);
+        let thread = std::thread::spawn(move || write(file, &waiting));
+        Ok(HistoryFile { events: Events(events), thread, path: path.to_owned() })
+    }
+
+    /// Waits until everything is written.
+    pub(crate) fn finish(self) -> Result<(), Error> {
+        let HistoryFile { events, thread, path } = self;
+        // It may have ended already, because it could not write.
+        let _ = events.0.send(None);
+        let written = thread.join().expect("writing a history does not panic");
+        written.map_err(|error| failure(&path, &error))
+    }
+}
+
+impl Events {
+    /// An operation begins. The value is JSON: what is written, or `null`.
+    pub(crate) fn begin(&self, process: usize, function: &str, key: &str, value: &str) {
+        self.add(format!(
+            "{{\"process\":{process},\"type\":\"invoke\",\"f\":\"{function}\",\"key\":\"{key}\",\
+             \"value\":{value}}}\n"
+        ));
+    }
+
+    /// The operation of that process has ended. The value is what was written or read.
+    pub(crate) fn end(&self, process: usize, function: &str, end: End, value: &str) {
+        let kind = match end {
+            End::Done => "ok",
+            End::Failed => "fail",
+            End::Unknown => "info",
+        };
+        self.add(format!(
+            "{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"{function}\",\"value\":{value}}}\n"
+        ));
+    }
+
+    fn add(&self, line: String) {
+        // If it cannot be written any more, the end tells.
+        let _ = self.0.send(Some(line));
+    }
+}
+
+fn write(file: File, lines: &Receiver<Option<String>>) -> io::Result<()> {
+    let mut file = BufWriter::new(file);
+    lines.iter().map_while(|line| line).try_for_each(|line| file.write_all(line.as_bytes()))?;
+    file.flush()
+}
+
+fn failure(path: &Path, error: &io::Error) -> Error {
+    Error::Other(format!(
+        "cannot write the history to {}: {error}; name another place with --record",
+        path.display()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_history::jsonl::{Object, read};
+
+    use super::*;
+
+    #[test]
+    fn what_is_recorded_can_be_checked() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("history.jsonl");
+        let file = HistoryFile::create(&path).unwrap();
+        let events = file.events.clone();
+        events.begin(0, "write", "k", "1");
+        events.begin(1, "read", "k", "null");
+        events.end(0, "write", End::Unknown, "1");
+        events.end(1, "read", End::Done, "1");
+        events.begin(0, "write", "k", "2");
+        events.end(0, "write", End::Failed, "2");
+        file.finish().unwrap();
+        let recording = read(&std::fs::read(&path).unwrap()[..], Object::Register).unwrap();
+        let counts = (recording.operations(), recording.unknown(), recording.failed());
+        assert_eq!(counts, (3, 1, 1));
+        assert!(recording.keys()[0].check().is_ok());
+    }
+}

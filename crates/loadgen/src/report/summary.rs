@@ -1,0 +1,199 @@
+//! Owns what a run measured, as people read it: a table, and what is odd about the run. No line is
+//! wider than a terminal.
+
+use std::fmt::Write;
+
+use crate::report::faults::{Fault, faults};
+use crate::report::format::{counted, grouped, latency, percent, wrapped};
+use crate::report::schema::Report;
+use crate::stats::generator::Limit;
+use crate::stats::latencies::{Latencies, Percentiles};
+use crate::stats::per_second;
+use crate::stats::recorder::Recorder;
+
+/// Shorter times without a success are no outage, but chance.
+const OUTAGE_S: f64 = 0.5;
+
+pub(crate) fn text(report: &Report, recorder: &Recorder) -> String {
+    let mut text = wrapped(&heading(report));
+    text += &table(report, recorder);
+    text += &wrapped(&figures(report));
+    for note in notes(report) {
+        text += &wrapped(&format!("note: {note}"));
+    }
+    text
+}
+
+fn heading(report: &Report) -> String {
+    let distribution = format!("{:?}", report.config.distribution).to_lowercase();
+    let pace = match (report.config.ramp, report.config.rate) {
+        (Some([from, to]), _) => {
+            format!("open loop at {} to {} ops/s", grouped(from), grouped(to))
+        }
+        (None, Some(rate)) => format!("open loop at {} ops/s", grouped(rate)),
+        (None, None) => "closed loop".into(),
+    };
+    let target =
+        if report.target == "kvorum" { String::new() } else { format!("{}, ", report.target) };
+    let retries = if target.is_empty() && !report.config.retries { ", no retries" } else { "" };
+    format!(
+        "{target}workload {}: {} {}, {pace}, {} of {}, {distribution}{retries}",
+        report.workload,
+        counted(report.clients as u64, "client", "clients"),
+        report.config.connections.text(),
+        counted(report.records, "record", "records"),
+        report.config.value_sizes,
+    )
+}
+
+/// The columns are as wide as they must be.
+fn table(report: &Report, recorder: &Recorder) -> String {
+    let header = ["", "ops", "ops/s", "mean", "p50", "p95", "p99", "p99.9", "max"];
+    let mut rows = vec![header.map(str::to_owned)];
+    let time = std::time::Duration::from_secs_f64(report.seconds);
+    let succeeded = |name: &str, latencies: &Latencies| {
+        let throughput = per_second(latencies.count(), time);
+        let pace = grouped(throughput.round() as u64);
+        row(name, latencies.count(), pace, latencies.percentiles())
+    };
+    let kinds: Vec<_> = recorder.kinds().collect();
+    rows.extend(kinds.iter().map(|(kind, latencies)| succeeded(kind.name(), latencies)));
+    if kinds.len() > 1 {
+        rows.push(succeeded("all", &recorder.all()));
+    }
+    if let Some(times) = report.error_us {
+        rows.push(row("failed", report.errors, percent(report.error_share), times));
+    }
+    let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
+    let widths: [usize; 9] = std::array::from_fn(width);
+    let mut text = String::new();
+    for row in &rows {
+        let mut line = format!("{:<1$}", row[0], widths[0]);
+        for (cell, width) in row.iter().zip(widths).skip(1) {
+            put(&mut line, format_args!("  {cell:>width$}"));
+        }
+        text += line.trim_end();
+        text.push('\n');
+    }
+    text
+}
+
+fn row(name: &str, count: u64, pace: String, it: Percentiles) -> [String; 9] {
+    let [mean, p50, p95, p99, p999, max] =
+        [it.mean, it.p50, it.p95, it.p99, it.p999, it.max].map(latency);
+    [name.into(), grouped(count), pace, mean, p50, p95, p99, p999, max]
+}
+
+/// What holds for the run as a whole.
+fn figures(report: &Report) -> String {
+    let late = report.generator.late_us;
+    format!(
+        "{} ops/s for {:.1} s, at most {} without a success; kvbench itself was busy {} of the \
+         time, and late by {} (p99), {} (max)",
+        grouped(report.throughput.round() as u64),
+        report.seconds,
+        latency(report.longest_without_success.seconds * 1e6),
+        percent(report.generator.busy),
+        latency(late.p99),
+        latency(late.max),
+    )
+}
+
+/// What a reader should know before he believes the numbers.
+fn notes(report: &Report) -> Vec<String> {
+    let mut notes = Vec::new();
+    let silent = report.longest_without_success;
+    if silent.seconds >= OUTAGE_S && report.errors + report.ops > 0 {
+        notes.push(format!(
+            "nothing succeeded for {:.1} s, from second {:.1} on",
+            silent.seconds, silent.from
+        ));
+    }
+    for Fault { node, state, from, to } in faults(&report.events) {
+        let end = to.map_or("the end".into(), |to| format!("{to:.1}"));
+        notes.push(format!("{node} was {state} from second {from:.1} to {end}"));
+    }
+    if report.errors > 0 {
+        notes.push("a failed operation counts as slower than any that succeeded".into());
+    }
+    if let Some(it) = report.refusal_us {
+        let [p50, p99, max] = [it.p50, it.p99, it.max].map(latency);
+        notes.push(format!(
+            "{} refused for overload, after {p50} (p50), {p99} (p99), {max} (max)",
+            counted(report.refusals, "operation was", "operations were"),
+        ));
+    }
+    notes.extend(limit(report));
+    notes.extend(arrears(report));
+    notes.extend(odd_values(report));
+    notes
+}
+
+/// Whether this program is to blame.
+fn limit(report: &Report) -> Option<String> {
+    let late = report.generator.late_us;
+    let message = match report.generator.limit {
+        Limit::None => return None,
+        Limit::Busy => "kvbench was the bottleneck, not the cluster: its processor had no time \
+                        left; run several at once, on machines of their own"
+            .into(),
+        Limit::Late => format!(
+            "kvbench itself was late by up to {} ({} at the 99th percentile), which is in the \
+             latencies; give it a processor of its own",
+            latency(late.max),
+            latency(late.p99)
+        ),
+    };
+    Some(message)
+}
+
+/// What an open loop asked for and did not get.
+fn arrears(report: &Report) -> Option<String> {
+    let open = report.open_loop.filter(|open| !open.kept_up)?;
+    let who = if report.generator.limit == Limit::Busy { "kvbench" } else { "the cluster" };
+    let (done, asked) = (grouped(report.throughput.round() as u64), grouped(open.rate));
+    let mut note = format!("{who} did not keep up: {done} of {asked} operations per second");
+    if open.not_begun > 0 {
+        let waited = grouped(open.not_begun);
+        put(
+            &mut note,
+            format_args!(
+                "; {waited} were due and never begun, and are in no latency (all {} clients were \
+                 waiting; more may help)",
+                report.clients
+            ),
+        );
+    }
+    Some(note)
+}
+
+/// Records that are not those of `kvbench load` with the same flags.
+fn odd_values(report: &Report) -> Vec<String> {
+    let mut notes = Vec::new();
+    if report.misses > 0 {
+        let misses = counted(report.misses, "read", "reads");
+        notes.push(format!(
+            "{misses} found nothing: what was deleted, has expired, or was never loaded (see \
+             `kvbench load`)"
+        ));
+    }
+    if report.other_length > 0 {
+        let values = counted(report.other_length, "value", "values");
+        notes.push(format!(
+            "{values} read had another length than {}; load them with the same --value-size",
+            report.config.value_sizes
+        ));
+    }
+    if report.unchecked > 0 {
+        let values = counted(report.unchecked, "value", "values");
+        notes.push(format!(
+            "{values} read had no checksum, so only their length was checked; `kvbench load` \
+             writes them with one"
+        ));
+    }
+    notes
+}
+
+fn put(text: &mut String, arguments: std::fmt::Arguments<'_>) {
+    text.write_fmt(arguments).expect("a string takes everything");
+}

@@ -1,0 +1,119 @@
+//! Owns the question by how much two groups of measurements differ, and whether chance explains it:
+//! Welch's t-test on their logarithms, so that the difference is a ratio.
+
+/// How sure an interval is. Several figures are looked at together, and 95 % would make one of them
+/// differ by chance too often.
+pub(crate) const CONFIDENCE_PERCENT: u32 = 99;
+
+/// Groups count as alike only if a larger relative difference is ruled out.
+const NEGLIGIBLE: f64 = 0.1;
+
+/// The second group divided by the first, by their geometric means.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Ratio {
+    pub(crate) ratio: f64,
+    /// Between these it lies with [`CONFIDENCE_PERCENT`]; absent with one measurement in a group.
+    pub(crate) range: Option<(f64, f64)>,
+}
+
+impl Ratio {
+    /// None if a group is empty, or has a value that is not above zero.
+    pub(crate) fn of(first: &[f64], second: &[f64]) -> Option<Ratio> {
+        let (first, second) = (Sample::of(first)?, Sample::of(second)?);
+        let difference = second.mean - first.mean;
+        let range = (first.count > 1.0 && second.count > 1.0).then(|| {
+            let [a, b] = [first, second].map(|sample| sample.variance / sample.count);
+            let freedom = (a + b).powi(2)
+                / (a * a / (first.count - 1.0) + b * b / (second.count - 1.0))
+                    .max(f64::MIN_POSITIVE);
+            let margin = quantile(freedom) * (a + b).sqrt();
+            ((difference - margin).exp(), (difference + margin).exp())
+        });
+        Some(Ratio { ratio: difference.exp(), range })
+    }
+
+    /// Whether chance does not explain it; none if that cannot be known, or if the range
+    /// includes both no difference and one beyond [`NEGLIGIBLE`].
+    pub(crate) fn is_shown(&self) -> Option<bool> {
+        let (low, high) = self.range?;
+        let differs = low > 1.0 || high < 1.0;
+        (differs || low >= 1.0 - NEGLIGIBLE && high <= 1.0 + NEGLIGIBLE).then_some(differs)
+    }
+}
+
+/// Whether groups of these sizes differ with [`CONFIDENCE_PERCENT`] if they do not overlap. Chance
+/// alone separates them in 2 of the (first + second choose first) possible orders.
+pub(crate) fn is_separation_significant(first: usize, second: usize) -> bool {
+    let orders: f64 = (1..=first).map(|n| (second + n) as f64 / n as f64).product();
+    2.0 / orders <= f64::from(100 - CONFIDENCE_PERCENT) / 100.0
+}
+
+/// Logarithms.
+#[derive(Clone, Copy)]
+struct Sample {
+    count: f64,
+    mean: f64,
+    variance: f64,
+}
+
+impl Sample {
+    fn of(values: &[f64]) -> Option<Sample> {
+        if values.is_empty() || values.iter().any(|value| *value <= 0.0) {
+            return None;
+        }
+        let count = values.len() as f64;
+        let mean = values.iter().map(|value| value.ln()).sum::<f64>() / count;
+        let squares: f64 = values.iter().map(|value| (value.ln() - mean).powi(2)).sum();
+        Some(Sample { count, mean, variance: squares / (count - 1.0).max(1.0) })
+    }
+}
+
+/// Student's distribution: the quantile 0.995 for so many degrees of freedom, rounded down to where
+/// the interval is wider.
+fn quantile(freedom: f64) -> f64 {
+    const QUANTILES: [f64; 30] = [
+        63.657, 9.925, 5.841, 4.604, 4.032, 3.707, 3.499, 3.355, 3.250, 3.169, 3.106, 3.055, 3.012,
+        2.977, 2.947, 2.921, 2.898, 2.878, 2.861, 2.845, 2.831, 2.819, 2.807, 2.797, 2.787, 2.779,
+        2.771, 2.763, 2.756, 2.750,
+    ];
+    let index = (freedom.floor() as usize).clamp(1, QUANTILES.len()) - 1;
+    QUANTILES[index]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::random::Random;
+
+    #[test]
+    fn a_clear_difference_is_shown_with_its_size() {
+        let before = [100.0, 102.0, 98.0, 101.0, 99.0];
+        let after = before.map(|value| value * 1.5);
+        let ratio = Ratio::of(&before, &after).unwrap();
+        let (low, high) = ratio.range.unwrap();
+        assert!((ratio.ratio - 1.5).abs() < 1e-9, "{ratio:?}");
+        assert!(low > 1.4 && high < 1.6 && ratio.is_shown() == Some(true), "{ratio:?}");
+        assert_eq!(Ratio::of(&before, &before).unwrap().is_shown(), Some(false));
+    }
+
+    #[test]
+    fn what_cannot_be_known_is_not_told() {
+        assert_eq!(Ratio::of(&[1.0], &[2.0]).unwrap().is_shown(), None);
+        assert_eq!(Ratio::of(&[1.0, 0.0], &[2.0, 1.0]), None);
+        assert_eq!(Ratio::of(&[], &[2.0]), None);
+        // Without any scatter even a small difference is one.
+        assert_eq!(Ratio::of(&[1.0, 1.0], &[1.1, 1.1]).unwrap().is_shown(), Some(true));
+    }
+
+    #[test]
+    fn chance_alone_shows_a_difference_in_one_of_a_hundred_cases() {
+        let mut random = Random::new(1, 0);
+        // The sum of twelve uniform numbers is nearly normal.
+        let mut runs =
+            || [(); 5].map(|()| (0.02 * (0..12).map(|_| random.unit()).sum::<f64>()).exp());
+        let shown = (0..5000)
+            .filter(|_| Ratio::of(&runs(), &runs()).unwrap().is_shown() == Some(true))
+            .count();
+        assert!((20..75).contains(&shown), "{shown} of 5000");
+    }
+}

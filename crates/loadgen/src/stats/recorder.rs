@@ -1,0 +1,213 @@
+//! Owns what is recorded of operations: latencies by kind, failures, and values that are not what
+//! was written.
+
+use std::time::{Duration, Instant};
+
+use crate::stats::latencies::Latencies;
+use crate::workload::Operation;
+use crate::workload::values::Finding;
+
+/// So many different errors are shown.
+const SHOWN: usize = 5;
+
+/// Everything of one run, or of one interval of it.
+#[derive(Debug)]
+pub(crate) struct Recorder {
+    kinds: [Latencies; Operation::ALL.len()],
+    /// How long it took until an operation failed, from when it was to begin.
+    pub(crate) failures: Latencies,
+    /// How long it took until an operation was refused because there was too much to do, from when
+    /// it really began.
+    pub(crate) refusals: Latencies,
+    /// How late this program itself was at what it had to do.
+    pub(crate) lateness: Latencies,
+    /// Reads that found nothing.
+    pub(crate) misses: u64,
+    /// What is odd about values that were read.
+    pub(crate) oddities: Oddities,
+    /// The first few different errors; of refusals only the first, which would else hide the
+    /// others.
+    pub(crate) shown: Vec<String>,
+    refusal_is_shown: bool,
+}
+
+/// How many of the values that were read are not as this run would write them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Oddities {
+    /// They are of another length.
+    pub(crate) other_length: u64,
+    /// They have no checksum, so that their content cannot be checked.
+    pub(crate) unchecked: u64,
+}
+
+impl Recorder {
+    pub(crate) fn new() -> Recorder {
+        Recorder {
+            kinds: std::array::from_fn(|_| Latencies::new()),
+            failures: Latencies::new(),
+            refusals: Latencies::new(),
+            lateness: Latencies::new(),
+            misses: 0,
+            oddities: Oddities::default(),
+            shown: Vec::new(),
+            refusal_is_shown: false,
+        }
+    }
+
+    /// An operation that was to begin at `start` has succeeded.
+    pub(crate) fn succeeded(&mut self, operation: Operation, start: Instant, end: Instant) {
+        self.kinds[operation as usize].record(end.saturating_duration_since(start));
+    }
+
+    /// What a read has found that succeeded.
+    pub(crate) fn found(&mut self, finding: Finding) {
+        match finding {
+            Finding::Nothing => self.misses += 1,
+            Finding::OtherLength => self.oddities.other_length += 1,
+            Finding::Unchecked => self.oddities.unchecked += 1,
+            Finding::Sound | Finding::Damaged => {}
+        }
+    }
+
+    /// An operation that was to begin at `start` has failed.
+    pub(crate) fn failed(
+        &mut self,
+        operation: Operation,
+        start: Instant,
+        end: Instant,
+        message: impl FnOnce() -> String,
+    ) {
+        self.count_failure(operation, start, end);
+        if self.shown.len() < SHOWN {
+            let message = message();
+            if !self.shown.contains(&message) {
+                self.shown.push(message);
+            }
+        }
+    }
+
+    /// An operation has failed: it was refused for overload, so long after it had begun.
+    pub(crate) fn refused(
+        &mut self,
+        operation: Operation,
+        (start, end): (Instant, Instant),
+        after: Duration,
+        message: impl FnOnce() -> String,
+    ) {
+        self.refusals.record(after);
+        if self.refusal_is_shown {
+            self.count_failure(operation, start, end);
+        } else {
+            self.refusal_is_shown = true;
+            self.failed(operation, start, end, message);
+        }
+    }
+
+    fn count_failure(&mut self, operation: Operation, start: Instant, end: Instant) {
+        self.kinds[operation as usize].fail();
+        self.failures.record(end.saturating_duration_since(start));
+    }
+
+    /// The kinds of operation that occurred.
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = (Operation, &Latencies)> {
+        let kinds = Operation::ALL.into_iter().zip(&self.kinds);
+        kinds.filter(|(_, latencies)| latencies.count() + latencies.failed() > 0)
+    }
+
+    /// Operations that succeeded.
+    pub(crate) fn ops(&self) -> u64 {
+        self.kinds.iter().map(Latencies::count).sum()
+    }
+
+    /// Operations that failed.
+    pub(crate) fn errors(&self) -> u64 {
+        self.kinds.iter().map(Latencies::failed).sum()
+    }
+
+    /// Moves what `interval` holds into this one; `interval` keeps only the errors it has shown.
+    pub(crate) fn absorb(&mut self, interval: &mut Recorder) {
+        self.kinds.iter_mut().zip(&mut interval.kinds).for_each(|(all, part)| all.absorb(part));
+        self.failures.absorb(&mut interval.failures);
+        self.refusals.absorb(&mut interval.refusals);
+        self.lateness.absorb(&mut interval.lateness);
+        self.misses += std::mem::take(&mut interval.misses);
+        let oddities = std::mem::take(&mut interval.oddities);
+        self.oddities.other_length += oddities.other_length;
+        self.oddities.unchecked += oddities.unchecked;
+    }
+
+    /// All kinds of operation together.
+    pub(crate) fn all(&self) -> Latencies {
+        let mut all = Latencies::new();
+        self.kinds().for_each(|(_, latencies)| all.add(latencies));
+        all
+    }
+
+    /// How long all operations took, until they succeeded or failed.
+    pub(crate) fn durations(&self) -> Latencies {
+        let mut all = self.failures.clone();
+        self.kinds().for_each(|(_, latencies)| all.add(&latencies.without_failures()));
+        all
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MILLI: Duration = Duration::from_millis(1);
+
+    fn fail(recorder: &mut Recorder, message: String) {
+        let start = Instant::now();
+        recorder.failed(Operation::Read, start, start + MILLI, || message);
+    }
+
+    #[test]
+    fn intervals_add_up_to_what_one_histogram_would_hold() {
+        let (mut whole, mut total, mut interval) =
+            (Recorder::new(), Recorder::new(), Recorder::new());
+        let start = Instant::now();
+        for part in 0..10 {
+            let operation = if part % 2 == 0 { Operation::Read } else { Operation::Update };
+            for micros in (0..1000).map(|i| 10 + (i * 7919 + part * 104_729) % 50_000) {
+                let end = start + Duration::from_micros(micros);
+                whole.succeeded(operation, start, end);
+                interval.succeeded(operation, start, end);
+            }
+            (0..part).for_each(|_| interval.found(Finding::Nothing));
+            interval.found(Finding::OtherLength);
+            fail(&mut interval, "refused".into());
+            total.absorb(&mut interval);
+            assert_eq!((interval.ops(), interval.errors(), interval.misses), (0, 0, 0));
+        }
+        assert_eq!((total.ops(), total.errors(), total.misses), (10_000, 10, 45));
+        assert_eq!((total.failures.count(), total.oddities.other_length), (10, 10));
+        let updates = |recorder: &Recorder| {
+            let found = recorder.kinds().find(|(operation, _)| *operation == Operation::Update);
+            found.unwrap().1.percentiles()
+        };
+        assert_eq!(updates(&total), updates(&whole));
+        assert_eq!((total.all().count(), total.all().failed()), (10_000, 10));
+    }
+
+    #[test]
+    fn refusals_do_not_hide_other_errors() {
+        let mut recorder = Recorder::new();
+        let start = Instant::now();
+        for number in 0..100 {
+            let times = (start, start + 2 * MILLI);
+            recorder.refused(Operation::Update, times, MILLI, || format!("overload {number}"));
+        }
+        fail(&mut recorder, "another".into());
+        assert_eq!((recorder.errors(), recorder.refusals.count()), (101, 100));
+        assert_eq!(recorder.shown, ["overload 0", "another"]);
+    }
+
+    #[test]
+    fn only_the_first_few_different_errors_are_shown_and_all_are_counted() {
+        let mut recorder = Recorder::new();
+        (0..100).for_each(|number| fail(&mut recorder, format!("error {}", number / 3)));
+        assert_eq!(recorder.errors(), 100);
+        assert_eq!(recorder.shown, ["error 0", "error 1", "error 2", "error 3", "error 4"]);
+    }
+}

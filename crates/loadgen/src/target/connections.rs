@@ -1,0 +1,154 @@
+//! Owns which connections the clients use: those of one client library, or a number of their own.
+
+use kvorum_client::{Client, Config, Route};
+use serde::{Serialize, Serializer};
+use tokio::task::JoinSet;
+
+use super::store::Store;
+use super::{Backend, Target};
+use crate::Error;
+
+/// How clients share connections.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Connections {
+    /// All share one connection to each node; a request goes to a replica of its key.
+    PerNode,
+    /// They share this many connections (at least one), each to one of the endpoints.
+    Shared(usize),
+    /// Each has its own, to one of the endpoints.
+    PerClient,
+}
+
+impl Connections {
+    /// "sharing 8 connections".
+    pub(crate) fn text(self) -> String {
+        match self {
+            Connections::PerNode => "sharing one connection to each node".into(),
+            Connections::Shared(1) => "sharing one connection".into(),
+            Connections::Shared(number) => format!("sharing {number} connections"),
+            Connections::PerClient => "each with its own connection".into(),
+        }
+    }
+}
+
+impl Serialize for Connections {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Connections::PerNode => serializer.serialize_str("per-node"),
+            Connections::Shared(number) => serializer.serialize_u64(*number as u64),
+            Connections::PerClient => serializer.serialize_str("own"),
+        }
+    }
+}
+
+/// For each of `clients` the store it asks; see [`open`].
+pub(crate) async fn open_stores(
+    target: &Target,
+    sharing: Connections,
+    clients: usize,
+    retries: bool,
+) -> Result<Vec<Store>, Error> {
+    let endpoints = &target.endpoints;
+    if target.backend == Backend::Kvorum {
+        let opened = open(target, sharing, clients, retries).await?;
+        return Ok(opened.into_iter().map(Store::Kvorum).collect());
+    }
+    let connections = match sharing {
+        Connections::PerNode => endpoints.len().min(clients),
+        Connections::Shared(number) => number.min(clients),
+        Connections::PerClient => clients,
+    };
+    let mut opened = Vec::with_capacity(connections);
+    for endpoint in endpoints.iter().cycle().take(connections) {
+        opened.push(connect_other(target, endpoint).await.map_err(|error| {
+            let name = target.backend.name();
+            Error::Unavailable(format!("cannot connect to {name} at {endpoint}: {error}"))
+        })?);
+    }
+    Ok(opened.iter().cycle().take(clients).cloned().collect())
+}
+
+/// Opens one connection to Redis or etcd.
+#[cfg_attr(
+    not(any(feature = "redis", feature = "etcd")),
+    expect(unused_variables, reason = "there is no other backend")
+)]
+async fn connect_other(
+    target: &Target,
+    endpoint: &str,
+) -> Result<Store, Box<dyn std::error::Error>> {
+    match target.backend {
+        #[cfg(feature = "redis")]
+        Backend::Redis => {
+            Ok(Store::Redis(super::redis::Redis::connect(endpoint, target.timeout).await?))
+        }
+        #[cfg(feature = "etcd")]
+        Backend::Etcd => {
+            Ok(Store::Etcd(super::etcd::Etcd::connect(endpoint, target.timeout).await?))
+        }
+        other => {
+            Err(format!("kvorum-loadgen was built without the feature `{}`", other.name()).into())
+        }
+    }
+}
+
+/// So many connections are opened at a time.
+const AT_ONCE: usize = 64;
+
+/// For each of `clients` what it calls. All connections are open when this returns. A client with a
+/// connection of its own begins with the first endpoint, the next client with the next, and goes on
+/// through another while its own cannot be reached. Without `retries` a request that reached a node
+/// is not sent again.
+pub(crate) async fn open(
+    target: &Target,
+    sharing: Connections,
+    clients: usize,
+    retries: bool,
+) -> Result<Vec<Client>, Error> {
+    let endpoints = &target.endpoints;
+    let settings = |config: Config| {
+        let config = config.timeout(target.timeout).keyspace(target.keyspace.clone());
+        let config = config.retry_indeterminate(target.retry_indeterminate);
+        if retries { config } else { config.retry_reserve(0) }
+    };
+    let failure = |error: &kvorum_client::Error| {
+        Error::client(&format!("connect to {}", endpoints.join(",")), error)
+    };
+    let connections = match sharing {
+        Connections::PerNode => {
+            let shared = Client::connect(settings(Config::new(endpoints))).await;
+            return Ok(vec![shared.map_err(|error| failure(&error))?; clients]);
+        }
+        Connections::Shared(number) => number.min(clients),
+        Connections::PerClient => clients,
+    };
+    let mut opening = JoinSet::new();
+    let mut opened = Vec::with_capacity(connections);
+    // The first connection decides on the cluster, in case the endpoints belong to several.
+    let first = Client::connect(settings(Config::new(endpoints).route(Route::InOrder))).await;
+    let first = first.map_err(|error| failure(&error))?;
+    opened.push(Ok((0, Ok(first.clone()))));
+    for number in 1..connections {
+        if opening.len() == AT_ONCE {
+            opened.extend(opening.join_next().await);
+        }
+        let mut in_turn = endpoints.clone();
+        in_turn.rotate_left(number % endpoints.len());
+        let mut config = settings(Config::new(in_turn).route(Route::InOrder));
+        if let Some(id) = first.cluster_id() {
+            config = config.cluster(id);
+        }
+        let connecting = Client::connect(config);
+        opening.spawn(async move { (number, connecting.await) });
+    }
+    while let Some(connected) = opening.join_next().await {
+        opened.push(connected);
+    }
+    let mut opened: Vec<_> =
+        opened.into_iter().map(|connected| connected.expect("connecting does not panic")).collect();
+    opened.sort_by_key(|(number, _)| *number);
+    let opened = opened.into_iter().map(|(_, connected)| connected);
+    let opened: Vec<Client> = opened.collect::<Result<_, _>>().map_err(|error| failure(&error))?;
+    Ok(opened.iter().cycle().take(clients).cloned().collect())
+}

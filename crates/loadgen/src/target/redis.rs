@@ -1,0 +1,72 @@
+//! One Redis server. Calls of many tasks travel together on its connection, which is made anew when
+//! it breaks.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_client::Error;
+use redis::aio::{ConnectionManager, ConnectionManagerConfig};
+use redis::{Cmd, FromRedisValue, RedisError};
+
+use super::store::unanswered;
+
+#[derive(Clone)]
+pub(crate) struct Redis {
+    endpoint: String,
+    connection: ConnectionManager,
+}
+
+impl Redis {
+    pub(crate) async fn connect(endpoint: &str, timeout: Duration) -> Result<Redis, RedisError> {
+        let client = redis::Client::open(format!("redis://{endpoint}"))?;
+        let config = ConnectionManagerConfig::new()
+            .set_number_of_retries(1)
+            .set_connection_timeout(Some(timeout))
+            .set_response_timeout(Some(timeout));
+        let connection = ConnectionManager::new_with_config(client, config).await?;
+        Ok(Redis { endpoint: endpoint.to_owned(), connection })
+    }
+
+    pub(super) async fn get(&self, key: Bytes) -> Result<Option<Bytes>, Error> {
+        let value: Option<Vec<u8>> = self.ask(redis::cmd("GET").arg(&key[..]), false).await?;
+        Ok(value.map(Bytes::from))
+    }
+
+    pub(super) async fn put(
+        &self,
+        key: Bytes,
+        value: Bytes,
+        ttl: Option<Duration>,
+    ) -> Result<(), Error> {
+        let mut set = redis::cmd("SET");
+        set.arg(&key[..]).arg(&value[..]);
+        if let Some(ttl) = ttl {
+            set.arg("PX").arg(ttl.as_millis() as u64);
+        }
+        self.ask(&set, true).await
+    }
+
+    pub(super) async fn delete(&self, key: Bytes) -> Result<(), Error> {
+        let _: u64 = self.ask(redis::cmd("DEL").arg(&key[..]), true).await?;
+        Ok(())
+    }
+
+    async fn ask<T: FromRedisValue>(&self, command: &Cmd, is_write: bool) -> Result<T, Error> {
+        let answer = command.query_async(&mut self.connection.clone()).await;
+        answer.map_err(|error: RedisError| {
+            let message = error.to_string();
+            // What the server itself says, such as that its memory is full, has changed nothing.
+            if error.code().is_some() {
+                Error::Rejected { endpoint: self.endpoint.clone(), message }
+            } else {
+                unanswered(&self.endpoint, is_write, message)
+            }
+        })
+    }
+}
+
+impl std::fmt::Debug for Redis {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Redis({})", self.endpoint)
+    }
+}

@@ -1,0 +1,129 @@
+//! One interface to Kvorum, Redis and etcd, so that the same loop measures all three. Errors of the
+//! other systems are mapped to those of Kvorum's client.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_client::{Client, Cursor, DeleteOptions, Error, GetOptions, PutOptions, ScanOptions};
+
+#[cfg(feature = "etcd")]
+use super::etcd::Etcd;
+#[cfg(feature = "redis")]
+use super::redis::Redis;
+use crate::workload::random::Random;
+
+/// A connection, or several. Clones share it.
+#[derive(Debug, Clone)]
+pub(crate) enum Store {
+    Kvorum(Client),
+    #[cfg(feature = "redis")]
+    Redis(Redis),
+    #[cfg(feature = "etcd")]
+    Etcd(Etcd),
+}
+
+/// How a store is asked. All but the lifetime is for Kvorum alone.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Manner {
+    pub(crate) reading: GetOptions,
+    pub(crate) writing: PutOptions,
+    pub(crate) deleting: DeleteOptions,
+    pub(crate) scanning: ScanOptions,
+    /// Where scans may begin.
+    pub(crate) partitions: u32,
+    /// How long values live.
+    #[cfg_attr(not(feature = "redis"), expect(dead_code, reason = "only Redis reads it"))]
+    pub(crate) ttl: Option<Duration>,
+}
+
+impl Store {
+    pub(crate) fn kvorum(&self) -> Option<&Client> {
+        match self {
+            Store::Kvorum(client) => Some(client),
+            #[cfg(feature = "redis")]
+            Store::Redis(_) => None,
+            #[cfg(feature = "etcd")]
+            Store::Etcd(_) => None,
+        }
+    }
+
+    /// The value of a key, if it has one.
+    pub(crate) async fn get(&self, key: Bytes, manner: &Manner) -> Result<Option<Bytes>, Error> {
+        match self {
+            Store::Kvorum(client) => {
+                let got = client.get_with(key, &manner.reading).await?;
+                Ok(got.value().cloned())
+            }
+            #[cfg(feature = "redis")]
+            Store::Redis(redis) => redis.get(key).await,
+            #[cfg(feature = "etcd")]
+            Store::Etcd(etcd) => Box::pin(etcd.get(key)).await,
+        }
+    }
+
+    pub(crate) async fn put(&self, key: Bytes, value: Bytes, manner: &Manner) -> Result<(), Error> {
+        match self {
+            Store::Kvorum(client) => {
+                client.put_with(key, value, &manner.writing).await.map(drop_written)
+            }
+            #[cfg(feature = "redis")]
+            Store::Redis(redis) => redis.put(key, value, manner.ttl).await,
+            #[cfg(feature = "etcd")]
+            Store::Etcd(etcd) => Box::pin(etcd.put(key, value)).await,
+        }
+    }
+
+    pub(crate) async fn delete(&self, key: Bytes, manner: &Manner) -> Result<(), Error> {
+        match self {
+            Store::Kvorum(client) => {
+                client.delete_with(key, &manner.deleting).await.map(drop_written)
+            }
+            #[cfg(feature = "redis")]
+            Store::Redis(redis) => redis.delete(key).await,
+            #[cfg(feature = "etcd")]
+            Store::Etcd(etcd) => Box::pin(etcd.delete(key)).await,
+        }
+    }
+
+    /// Some records, from one on. Kvorum has no order across partitions, so it begins in any.
+    pub(crate) async fn scan(
+        &self,
+        key: Bytes,
+        most: u64,
+        manner: &Manner,
+        random: &mut Random,
+    ) -> Result<Vec<(Bytes, Bytes)>, Error> {
+        match self {
+            Store::Kvorum(client) => {
+                let partition = random.below(u64::from(manner.partitions.max(1))) as u32;
+                let from = Cursor { partition, after: Some(key) };
+                let mut scan = client.scan(manner.scanning.clone().from(from).limit(most));
+                let mut found = Vec::new();
+                while let Some(page) = scan.next_page().await? {
+                    for row in page.rows {
+                        let values = row.versions.into_iter().map(|version| version.value);
+                        found.extend(values.map(|value| (row.key.clone(), value)));
+                    }
+                }
+                Ok(found)
+            }
+            #[cfg(feature = "redis")]
+            Store::Redis(_) => Err(Error::Config("Redis has no scan in the order of keys".into())),
+            #[cfg(feature = "etcd")]
+            Store::Etcd(etcd) => Box::pin(etcd.scan(key, most)).await,
+        }
+    }
+}
+
+fn drop_written(_: kvorum_client::Written) {}
+
+/// What it means that another store did not answer: of a write nobody knows what became of it.
+#[cfg(any(feature = "redis", feature = "etcd"))]
+pub(super) fn unanswered(endpoint: &str, is_write: bool, message: String) -> Error {
+    let endpoint = endpoint.to_owned();
+    if is_write {
+        Error::Indeterminate { endpoint, message }
+    } else {
+        Error::TimedOut { endpoint, message }
+    }
+}

@@ -1,0 +1,154 @@
+//! Owns what one client of a verification does: it writes keys of its own, reads those of all, and
+//! has each answer judged.
+
+use std::sync::Arc;
+
+use kvorum_client::{Client, Error, GetOptions, Outcome, PutOptions};
+use tokio::time::{Duration, sleep};
+
+use super::Mode;
+use super::cell::Newest;
+use super::ledger::Ledger;
+use crate::Observer;
+use crate::report::history_file::{End, Events};
+use crate::workload::random::Random;
+
+/// How long a client waits after an error, lest a cluster that refuses at once is flooded.
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// What all clients share.
+pub(crate) struct Job {
+    pub(crate) mode: Mode,
+    pub(crate) reading: GetOptions,
+    pub(crate) writing: PutOptions,
+    pub(crate) ledger: Ledger,
+    pub(crate) history: Option<Events>,
+    pub(crate) progress: Arc<dyn Observer>,
+}
+
+/// One client. It reads through another node than it writes, which may be behind.
+pub(crate) struct Worker {
+    pub(crate) job: Arc<Job>,
+    pub(crate) number: usize,
+    pub(crate) writing: Client,
+    pub(crate) reading: Client,
+    /// The node to which reads turn first.
+    pub(crate) reads_from: String,
+}
+
+impl Worker {
+    /// Until it is told to stop.
+    pub(crate) async fn work(&self, mut random: Random, is_over: impl Fn() -> bool) {
+        let ledger = &self.job.ledger;
+        let mut own = None;
+        while !is_over() {
+            let mut to_read = ledger.choose(&mut random);
+            if random.below(2) == 0 {
+                own = own.or_else(|| ledger.add());
+                if let Some(cell) = own {
+                    let written = self.write(cell).await;
+                    // An element is added once; and after a write in doubt no other follows.
+                    if written == End::Unknown || self.job.mode == Mode::Set {
+                        own = None;
+                    }
+                    if written != End::Done {
+                        sleep(PAUSE).await;
+                        continue;
+                    }
+                    to_read = Some(cell);
+                }
+            }
+            let succeeded = match to_read {
+                Some(cell) if self.job.mode == Mode::Counter => self.read_all(cell).await,
+                Some(cell) => self.read(cell).await,
+                None => false,
+            };
+            if !succeeded {
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
+    async fn write(&self, cell: usize) -> End {
+        let (job, key) = (&*self.job, self.job.ledger.key(cell));
+        let number = job.ledger.begin(cell).to_string();
+        self.record(|history| history.begin(self.number, "write", &key, &number));
+        let written = self.writing.put_with(key, number.clone(), &job.writing).await;
+        let end = match &written {
+            Ok(_) => End::Done,
+            Err(error) if error.outcome() == Outcome::NotApplied => End::Failed,
+            Err(_) => End::Unknown,
+        };
+        written.err().into_iter().for_each(|error| self.tell("write", &error));
+        match end {
+            End::Done => job.ledger.acknowledge(cell),
+            End::Failed => job.ledger.refuse(cell),
+            End::Unknown => job.ledger.doubt(),
+        }
+        self.record(|history| history.end(self.number, "write", end, &number));
+        end
+    }
+
+    /// Whether the key could be read.
+    async fn read(&self, cell: usize) -> bool {
+        let before = self.job.ledger.newest(cell);
+        match self.get(cell).await {
+            Ok(found) => self.judge(cell, before, found),
+            Err(error) => {
+                self.tell("read", &error);
+                self.job.ledger.fail();
+                return false;
+            }
+        }
+        true
+    }
+
+    /// A counter is the sum of what all clients have counted, each in keys of its own.
+    async fn read_all(&self, first: usize) -> bool {
+        for cell in (first..self.job.ledger.keys()).chain(0..first) {
+            if !self.read(cell).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    pub(crate) fn judge(&self, cell: usize, before: Newest, found: u32) {
+        let who = || format!("client {}, through {},", self.number, self.reads_from);
+        if let Some(wrong) = self.job.ledger.judge(cell, before, found, who) {
+            self.job.progress.warn(&wrong);
+        }
+    }
+
+    /// What a key holds; 0 is nothing. It judges nothing.
+    pub(crate) async fn get(&self, cell: usize) -> Result<u32, Error> {
+        let key = self.job.ledger.key(cell);
+        self.record(|history| history.begin(self.number, "read", &key, "null"));
+        let got = self.reading.get_with(key, &self.job.reading).await;
+        let found = got.map(|got| got.value().map_or(0, |value| number(value)));
+        self.record(|history| match &found {
+            Ok(0) => history.end(self.number, "read", End::Done, "null"),
+            Ok(found) => history.end(self.number, "read", End::Done, &found.to_string()),
+            Err(_) => history.end(self.number, "read", End::Failed, "null"),
+        });
+        found
+    }
+
+    fn tell(&self, what: &str, error: &Error) {
+        let message = format!("{what} failed: {error}");
+        if self.job.ledger.is_news(&message) {
+            self.job.progress.warn(&message);
+        }
+    }
+
+    fn record(&self, event: impl FnOnce(&Events)) {
+        if let Some(history) = &self.job.history {
+            event(history);
+        }
+    }
+}
+
+/// What is no number was never written, and neither was the largest one.
+fn number(value: &[u8]) -> u32 {
+    str::from_utf8(value).ok().and_then(|text| text.parse().ok()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,144 @@
+//! The verdict on a history as text, with the operations that lead to the first violation.
+
+use std::fmt::Write;
+
+use kvorum_history::jsonl::{KeyHistory, Line};
+use kvorum_history::linearizability::Stuck;
+
+use super::HistoryVerdict;
+use crate::report::format::{grouped, one_line};
+
+/// How many operations of a prefix are shown: the first and the last.
+const FIRST: usize = 6;
+const LAST: usize = 24;
+
+pub(super) fn text(verdict: &HistoryVerdict) -> String {
+    let recording = &verdict.recording;
+    let count = |number: usize, one: &str, more: &str| {
+        format!("{} {}", grouped(number as u64), plural(number, one, more))
+    };
+    let mut text = format!(
+        "{}, {}, {}, {} of unknown outcome, {} failed\n",
+        count(recording.operations(), "operation", "operations"),
+        count(recording.keys().len(), "key", "keys"),
+        count(recording.processes(), "process", "processes"),
+        grouped(recording.unknown() as u64),
+        grouped(recording.failed() as u64),
+    );
+    let Some((key, stuck)) = &verdict.first else {
+        text.push_str("linearizable\n");
+        return text;
+    };
+    let key = &recording.keys()[*key];
+    let keys = count(verdict.stuck, "key has", "keys have");
+    put(&mut text, format_args!("not linearizable: {keys} no explanation\n"));
+    if let Some((other, undecided)) = verdict.undecided.first() {
+        let more = verdict.undecided.len();
+        put(
+            &mut text,
+            format_args!(
+                "and {more} could not be decided, such as {}: {undecided}\n",
+                one_line(recording.keys()[*other].key())
+            ),
+        );
+    }
+    let last = key.line(stuck.call);
+    let end = last.completed.expect("a stuck call has returned");
+    put(
+        &mut text,
+        format_args!(
+            "\nkey {}: everything before line {end} has an explanation, and nothing explains that \
+             line:\n",
+            one_line(key.key())
+        ),
+    );
+    let (asked, outcome) = (brief(&last.asked), brief(&last.outcome));
+    put(&mut text, format_args!("process {} {asked} -> {outcome}\n", last.process));
+    if !stuck.is_shortest {
+        text.push_str("(a shorter beginning may have none either: that could not be decided)\n");
+    }
+    text.push_str(
+        "\nThe operations on that key up to there, with the lines on which they begin and end:\n",
+    );
+    prefix(&mut text, key, stuck, end);
+    text.push_str("\nAn order that explains what came before:\n");
+    let order: Vec<_> = stuck.linearized.iter().map(|call| key.line(*call)).collect();
+    shortened(&mut text, &order, "operations", |text, line| {
+        put(
+            text,
+            format_args!("  {:>8}  {}{}\n", line.invoked, brief(&line.asked), came(line, end)),
+        );
+    });
+    text
+}
+
+/// The operations up to the one that is stuck.
+fn prefix(text: &mut String, key: &KeyHistory, stuck: &Stuck, end: usize) {
+    let lines: Vec<_> = stuck.prefix.iter().map(|call| key.line(*call)).collect();
+    let process = lines.iter().map(|line| line.process.to_string().len()).max().unwrap_or(1);
+    shortened(text, &lines, "operations", |text, line| {
+        let mark = if line.completed == Some(end) { '>' } else { ' ' };
+        let completed = match line.completed {
+            Some(completed) if completed <= end => completed.to_string(),
+            _ => "...".into(),
+        };
+        put(
+            text,
+            format_args!(
+                "{mark} {:>8} - {completed:<8} process {:<process$}  {}{}\n",
+                line.invoked,
+                line.process,
+                brief(&line.asked),
+                came(line, end)
+            ),
+        );
+    });
+}
+
+/// What was known by then of how it ended.
+fn came(line: &Line, end: usize) -> String {
+    match line.completed {
+        Some(completed) if completed <= end && line.outcome == "ok" => String::new(),
+        Some(completed) if completed <= end => format!(" -> {}", brief(&line.outcome)),
+        Some(_) => " (under way)".into(),
+        None => " (unknown outcome)".into(),
+    }
+}
+
+/// All lines, or the first and the last and how many there are between them.
+fn shortened(
+    text: &mut String,
+    lines: &[Line],
+    what: &str,
+    mut show: impl FnMut(&mut String, &Line),
+) {
+    let hidden = if lines.len() > FIRST + LAST + 1 { FIRST..lines.len() - LAST } else { 0..0 };
+    for (index, line) in lines.iter().enumerate() {
+        if !hidden.contains(&index) {
+            show(text, line);
+        } else if index == hidden.start {
+            put(text, format_args!("  ... {} more {what} ...\n", grouped(hidden.len() as u64)));
+        }
+    }
+}
+
+/// A value that is too long for a line loses its middle. Control characters are escaped.
+fn brief(text: &str) -> String {
+    const MOST: usize = 120;
+    let text = one_line(text);
+    let count = text.chars().count();
+    if count <= MOST {
+        return text;
+    }
+    let begin: String = text.chars().take(MOST / 2).collect();
+    let end: String = text.chars().skip(count - MOST / 2).collect();
+    format!("{begin} ... {} more ... {end}", grouped((count - 2 * (MOST / 2)) as u64))
+}
+
+fn plural<'a>(number: usize, one: &'a str, more: &'a str) -> &'a str {
+    if number == 1 { one } else { more }
+}
+
+fn put(text: &mut String, arguments: std::fmt::Arguments<'_>) {
+    text.write_fmt(arguments).expect("a string takes everything");
+}

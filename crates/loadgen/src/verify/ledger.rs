@@ -1,0 +1,257 @@
+//! Owns what all clients of a verification know together: the keys, what was found wrong, and how
+//! much was done.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+
+use super::cell::{Cell, Newest, Wrong};
+use crate::workload::random::Random;
+
+/// So many violations, and so many different errors, are told one by one.
+const TOLD: usize = 5;
+/// No more keys than that, so that memory is bounded: 160 MB.
+const MOST_KEYS: usize = 10_000_000;
+
+/// Shared by all clients.
+#[derive(Debug)]
+pub(crate) struct Ledger {
+    begin: Instant,
+    prefix: String,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    cells: Vec<Cell>,
+    /// The key whose write was acknowledged last.
+    latest: usize,
+    counts: Counts,
+    told: Vec<String>,
+    errors: Vec<String>,
+}
+
+/// What was done, and what was wrong.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Counts {
+    /// Acknowledged writes.
+    pub(crate) writes: u64,
+    /// Reads that were answered.
+    pub(crate) reads: u64,
+    /// Writes of which nobody knows whether they took effect.
+    pub(crate) in_doubt: u64,
+    /// Reads without an answer, and writes that were refused.
+    pub(crate) failed: u64,
+    /// Reads that missed a number which was acknowledged or read before.
+    pub(crate) stale_reads: u64,
+    /// Acknowledged writes that were missing at the end.
+    pub(crate) lost_writes: u64,
+    /// Reads of what nobody had written.
+    pub(crate) invented: u64,
+}
+
+impl Counts {
+    pub(crate) fn violations(&self) -> u64 {
+        self.stale_reads + self.lost_writes + self.invented
+    }
+}
+
+impl Ledger {
+    /// Every key begins with the prefix.
+    pub(crate) fn new(prefix: String, begin: Instant) -> Ledger {
+        Ledger { begin, prefix, state: Mutex::default() }
+    }
+
+    pub(crate) fn prefix(&self) -> &str {
+        &self.prefix
+    }
+
+    pub(crate) fn key(&self, cell: usize) -> String {
+        format!("{}{cell:08}", self.prefix)
+    }
+
+    /// The number of a key of this run.
+    pub(crate) fn cell(&self, key: &[u8]) -> Option<usize> {
+        let number = str::from_utf8(key.strip_prefix(self.prefix.as_bytes())?).ok()?;
+        number.parse().ok().filter(|cell| *cell < self.keys())
+    }
+
+    /// The number of a key that nobody has written yet; none if there are too many.
+    pub(crate) fn add(&self) -> Option<usize> {
+        let mut state = self.lock();
+        let number = state.cells.len();
+        (number < MOST_KEYS).then(|| {
+            state.cells.push(Cell::default());
+            number
+        })
+    }
+
+    pub(crate) fn keys(&self) -> usize {
+        self.lock().cells.len()
+    }
+
+    /// A key worth reading: half of the time that which was written last, since a replica that is
+    /// behind is so for a short time.
+    pub(crate) fn choose(&self, random: &mut Random) -> Option<usize> {
+        let state = self.lock();
+        let (keys, latest) = (state.cells.len(), state.latest);
+        let any = |random: &mut Random| random.below(keys as u64) as usize;
+        (keys > 0).then(|| if random.below(2) == 0 { latest } else { any(random) })
+    }
+
+    /// The next number of a key is about to be written.
+    pub(crate) fn begin(&self, cell: usize) -> u32 {
+        self.lock().cells[cell].begin()
+    }
+
+    pub(crate) fn acknowledge(&self, cell: usize) {
+        let (now, mut state) = (self.begin.elapsed(), self.lock());
+        state.cells[cell].acknowledge(now);
+        state.counts.writes += 1;
+        state.latest = cell;
+    }
+
+    /// The last write was refused, and certainly not applied.
+    pub(crate) fn refuse(&self, cell: usize) {
+        let mut state = self.lock();
+        state.cells[cell].take_back();
+        state.counts.failed += 1;
+    }
+
+    pub(crate) fn doubt(&self) {
+        self.lock().counts.in_doubt += 1;
+    }
+
+    pub(crate) fn fail(&self) {
+        self.lock().counts.failed += 1;
+    }
+
+    pub(crate) fn newest(&self, cell: usize) -> Newest {
+        self.lock().cells[cell].newest()
+    }
+
+    /// Judges a read; `who` tells in words whose. What is wrong is returned if it is to be told.
+    pub(crate) fn judge(
+        &self,
+        cell: usize,
+        before: Newest,
+        found: u32,
+        who: impl FnOnce() -> String,
+    ) -> Option<String> {
+        let (now, mut state) = (self.begin.elapsed(), self.lock());
+        state.counts.reads += 1;
+        let wrong = state.cells[cell].judge(before, found, now).err()?;
+        let read = format!("{} read {} of {}", who(), shown(found), self.key(cell));
+        let message = match wrong {
+            Wrong::Stale(missed) => {
+                state.counts.stale_reads += 1;
+                format!("stale read at {}: {read}, but {missed}", seconds(now))
+            }
+            Wrong::Invented => {
+                state.counts.invented += 1;
+                format!("impossible read at {}: {read}, which nobody had written", seconds(now))
+            }
+        };
+        state.tell(message)
+    }
+
+    /// A key still misses what was acknowledged, long after the last write.
+    pub(crate) fn lose(&self, cell: usize, found: u32) -> Option<String> {
+        let mut state = self.lock();
+        state.counts.lost_writes += 1;
+        let missed = state.cells[cell].newest();
+        let key = self.key(cell);
+        state.tell(format!("lost write: {key} holds {} at the end, but {missed}", shown(found)))
+    }
+
+    /// Whether this error is to be told: it is new, and there were few others.
+    pub(crate) fn is_news(&self, error: &str) -> bool {
+        let mut state = self.lock();
+        let is_news = state.errors.len() < TOLD && !state.errors.iter().any(|it| it == error);
+        if is_news {
+            state.errors.push(error.to_owned());
+        }
+        is_news
+    }
+
+    pub(crate) fn counts(&self) -> Counts {
+        self.lock().counts
+    }
+
+    /// The first violations, in words.
+    pub(crate) fn told(&self) -> Vec<String> {
+        self.lock().told.clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn tell(&mut self, message: String) -> Option<String> {
+        (self.told.len() < TOLD).then(|| {
+            self.told.push(message.clone());
+            message
+        })
+    }
+}
+
+fn shown(found: u32) -> String {
+    if found == 0 { "nothing".into() } else { found.to_string() }
+}
+
+fn seconds(time: Duration) -> String {
+    format!("{:.3} s", time.as_secs_f64())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_violation_is_counted_and_named() {
+        let ledger = Ledger::new("p/".into(), Instant::now());
+        let (cell, who) = (ledger.add().unwrap(), || "client 1".into());
+        for _ in 0..2 {
+            ledger.begin(cell);
+            ledger.acknowledge(cell);
+        }
+        let newest = ledger.newest(cell);
+        assert_eq!(ledger.judge(cell, newest, 2, who), None);
+        let stale = ledger.judge(cell, newest, 1, who).unwrap();
+        assert!(stale.contains("client 1 read 1 of p/00000000, but 2 had been ack"), "{stale}");
+        let invented = ledger.judge(cell, newest, 9, who).unwrap();
+        assert!(invented.contains("nobody had written"), "{invented}");
+        let lost = ledger.lose(cell, 0).unwrap();
+        assert!(lost.contains("p/00000000 holds nothing at the end, but 2 had"), "{lost}");
+        let counts = ledger.counts();
+        assert_eq!((counts.stale_reads, counts.invented, counts.lost_writes), (1, 1, 1));
+        assert_eq!((counts.writes, counts.reads, ledger.told().len()), (2, 3, 3));
+        // Many are counted, and the first few told.
+        let told = (0..100).filter_map(|_| ledger.lose(cell, 0)).count();
+        assert_eq!((told, ledger.counts().lost_writes), (TOLD - 3, 101));
+    }
+
+    #[test]
+    fn an_error_is_news_once() {
+        let ledger = Ledger::new(String::new(), Instant::now());
+        let news = |number: usize| ledger.is_news(&format!("error {}", number / 2));
+        assert_eq!((0..100).filter(|number| news(*number)).collect::<Vec<_>>(), [0, 2, 4, 6, 8]);
+    }
+
+    #[test]
+    fn every_key_is_read_and_the_last_one_more_often() {
+        let ledger = Ledger::new(String::new(), Instant::now());
+        let mut random = Random::new(1, 0);
+        assert_eq!(ledger.choose(&mut random), None);
+        assert_eq!((0..200).filter_map(|_| ledger.add()).count(), 200);
+        ledger.begin(7);
+        ledger.acknowledge(7);
+        let mut times = [0u32; 200];
+        (0..20_000).for_each(|_| times[ledger.choose(&mut random).unwrap()] += 1);
+        assert!(times.iter().all(|&times| times > 10), "{times:?}");
+        assert!(times[7] > 9_000, "{times:?}");
+    }
+}

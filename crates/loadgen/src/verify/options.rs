@@ -1,0 +1,80 @@
+//! The options of a verification.
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::Error;
+use crate::driver::ChaosPlan;
+use crate::target::{Backend, Target};
+
+/// What to verify, and for how long.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct VerifyOptions {
+    /// A Kvorum cluster, and a keyspace in mode `lww`.
+    pub target: Target,
+    /// What the clients write.
+    pub mode: Mode,
+    /// How long to write. The final reads take up to 30 seconds more.
+    pub duration: Duration,
+    /// Number of clients, each with its own connection.
+    pub clients: NonZeroUsize,
+    /// Seed for the clients' choices.
+    pub seed: u64,
+    /// Faults to inject.
+    pub chaos: Option<ChaosPlan>,
+    /// Whether SIGINT and SIGTERM end the test early. The handlers stay installed afterwards.
+    pub handle_signals: bool,
+    /// File for the history of all operations.
+    pub history: Option<PathBuf>,
+}
+
+impl VerifyOptions {
+    /// Eight clients in register mode for 30 seconds.
+    pub fn new(target: Target) -> VerifyOptions {
+        VerifyOptions {
+            target,
+            mode: Mode::Register,
+            duration: Duration::from_secs(30),
+            clients: NonZeroUsize::new(8).expect("8 is not zero"),
+            seed: 1,
+            chaos: None,
+            handle_signals: false,
+            history: None,
+        }
+    }
+
+    pub(super) fn validate(&self) -> Result<(), Error> {
+        if self.target.backend != Backend::Kvorum {
+            let name = self.target.backend.name();
+            return Err(Error::Invalid(format!("cannot verify {name}: only Kvorum is supported")));
+        }
+        self.target.validate()
+    }
+}
+
+/// What the clients write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Mode {
+    /// Each client overwrites its own key, and reads the keys of all clients.
+    Register,
+    /// Each write adds a new key, and all keys must exist at the end.
+    Set,
+    /// Each client counts in its own key, and a read sums all keys.
+    Counter,
+}
+
+impl Mode {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Mode::Register => "register",
+            Mode::Set => "set",
+            Mode::Counter => "counter",
+        }
+    }
+}

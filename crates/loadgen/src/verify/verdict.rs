@@ -1,0 +1,125 @@
+//! The result of a verification, as text, as JSON, and as pass or fail.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::ledger::{Counts, Ledger};
+use super::{Mode, VerifyOptions};
+use crate::Error;
+use crate::report::format::{counted, wrapped};
+use crate::report::history_file::HistoryFile;
+
+/// The result of a verification. `Display` gives a summary with the first violations.
+// The field names are a public contract.
+#[must_use = "`finish` reports violations"]
+#[derive(Debug, Serialize)]
+pub struct Verdict {
+    mode: Mode,
+    /// Whether nothing was wrong, and everything could be checked.
+    clean: bool,
+    clients: usize,
+    keys: usize,
+    seconds: f64,
+    #[serde(flatten)]
+    counts: Counts,
+    /// Keys that could not be read at the end; absent if that was not waited for.
+    unread: Option<usize>,
+    /// The first violations, in words.
+    violations: Vec<String>,
+    #[serde(skip)]
+    history: Option<HistoryFile>,
+}
+
+impl Verdict {
+    pub(super) fn new(
+        options: &VerifyOptions,
+        ledger: &Ledger,
+        time: Duration,
+        unread: Option<usize>,
+        history: Option<HistoryFile>,
+    ) -> Verdict {
+        let counts = ledger.counts();
+        let is_checked = unread == Some(0) && counts.writes > 0 && counts.reads > 0;
+        Verdict {
+            mode: options.mode,
+            clean: counts.violations() == 0 && is_checked,
+            clients: options.clients.get(),
+            keys: ledger.keys(),
+            seconds: crate::stats::rounded(time.as_secs_f64(), 3),
+            counts,
+            unread,
+            violations: ledger.told(),
+            history,
+        }
+    }
+
+    fn text(&self) -> String {
+        let Counts { writes, reads, in_doubt, failed, stale_reads, lost_writes, invented } =
+            self.counts;
+        let mut text = wrapped(&format!(
+            "{}: {} to {} and {} by {} in {:.1} s; {in_doubt} in doubt, {failed} failed",
+            self.mode.name(),
+            counted(writes, "write", "writes"),
+            counted(self.keys as u64, "key", "keys"),
+            counted(reads, "read", "reads"),
+            counted(self.clients as u64, "client", "clients"),
+            self.seconds,
+        ));
+        if self.counts.violations() > 0 {
+            text += &wrapped(&format!(
+                "not clean: {}, {}, {}",
+                counted(stale_reads, "stale read", "stale reads"),
+                counted(lost_writes, "lost write", "lost writes"),
+                counted(invented, "impossible read", "impossible reads"),
+            ));
+            self.violations.iter().for_each(|violation| text += &wrapped(violation));
+        } else if self.clean {
+            text += "clean: no acknowledged write is lost, and no read missed one\n";
+        }
+        text
+    }
+
+    /// The result as a JSON object, followed by a newline.
+    pub fn to_json(&self) -> String {
+        let mut json = serde_json::to_string_pretty(self).expect("a verdict has plain keys");
+        json.push('\n');
+        json
+    }
+
+    /// Completes the history file, and returns whether the cluster passed.
+    ///
+    /// # Errors
+    /// [`Error::Failed`] for a violation, [`Error::Unavailable`] if the verification is
+    /// incomplete, or the history cannot be written.
+    pub fn finish(mut self) -> Result<(), Error> {
+        let recorded = self.history.take().map_or(Ok(()), HistoryFile::finish);
+        self.check().and(recorded)
+    }
+
+    fn check(&self) -> Result<(), Error> {
+        if self.counts.violations() > 0 {
+            let violations = counted(self.counts.violations(), "violation", "violations");
+            return Err(Error::Failed(format!("the cluster lied: {violations}")));
+        }
+        let message = match self.unread {
+            _ if self.clean => return Ok(()),
+            None => "the end was not waited for, so lost writes may be missed".into(),
+            Some(0) => {
+                "nothing was verified: no write or no read succeeded; see kvctl status".into()
+            }
+            Some(unread) => format!(
+                "{} could not be read at the end; see kvctl status",
+                counted(unread as u64, "key", "keys")
+            ),
+        };
+        Err(Error::Unavailable(message))
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text())
+    }
+}

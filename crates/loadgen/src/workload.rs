@@ -1,0 +1,178 @@
+//! What the clients do: the mix of operations, the choice of records, and their keys and values.
+//!
+//! A mix is one of YCSB's core workloads (Cooper et al., "Benchmarking cloud serving systems with
+//! YCSB", 2010, table 2), a single operation, or the content of a file. Everything random follows
+//! from a seed.
+
+mod dataset;
+mod distribution;
+mod file;
+pub(crate) mod keys;
+pub(crate) mod random;
+pub(crate) mod records;
+mod value_size;
+pub(crate) mod values;
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use crate::Error;
+pub use dataset::Dataset;
+pub use distribution::Distribution;
+use random::Random;
+pub use value_size::ValueSize;
+
+/// The size limit of a workload file, in bytes.
+const LONGEST_FILE: u64 = 64 * 1024;
+
+/// One kind of operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Operation {
+    Read,
+    Update,
+    Insert,
+    Scan,
+    /// A read, and then an update of the same record.
+    Modify,
+    Delete,
+}
+
+impl Operation {
+    /// All of them, each at the place of its number.
+    pub(crate) const ALL: [Operation; 6] = [
+        Operation::Read,
+        Operation::Update,
+        Operation::Insert,
+        Operation::Scan,
+        Operation::Modify,
+        Operation::Delete,
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Operation::Read => "read",
+            Operation::Update => "update",
+            Operation::Insert => "insert",
+            Operation::Scan => "scan",
+            Operation::Modify => "modify",
+            Operation::Delete => "delete",
+        }
+    }
+}
+
+/// A mix of operations. Parse it from a name (`a` to `f`, `put`, `get`) or the path of a TOML file.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Workload {
+    pub(crate) name: String,
+    /// The share of each operation, in percent, at the place of its number.
+    mix: [u8; Operation::ALL.len()],
+    /// Which records are chosen, unless the command line says.
+    pub(crate) distribution: Distribution,
+    /// How many records a scan reads at most.
+    pub(crate) longest_scan: u64,
+    /// How long the values are, unless the command line says.
+    value_size: Option<ValueSize>,
+    /// How long values live; for ever, if none is given.
+    pub(crate) ttl: Option<Duration>,
+}
+
+impl Workload {
+    fn named(name: &str) -> Option<Workload> {
+        use Operation::{Insert, Modify, Read, Scan, Update};
+        let shares: &[(Operation, u8)] = match name {
+            "a" => &[(Read, 50), (Update, 50)],
+            "b" => &[(Read, 95), (Update, 5)],
+            "c" | "get" => &[(Read, 100)],
+            "d" => &[(Read, 95), (Insert, 5)],
+            "e" => &[(Scan, 95), (Insert, 5)],
+            "f" => &[(Read, 50), (Modify, 50)],
+            "put" => &[(Update, 100)],
+            _ => return None,
+        };
+        let mut mix = [0; Operation::ALL.len()];
+        shares.iter().for_each(|(operation, percent)| mix[*operation as usize] = *percent);
+        let distribution = if name == "d" { Distribution::Latest } else { Distribution::Zipfian };
+        let (name, value_size, ttl) = (name.to_owned(), None, None);
+        Some(Workload { name, mix, distribution, longest_scan: 100, value_size, ttl })
+    }
+
+    /// The value size that a workload file specifies.
+    pub fn value_size(&self) -> Option<ValueSize> {
+        self.value_size
+    }
+
+    /// The same mix with another distribution.
+    #[must_use]
+    pub fn with_distribution(self, distribution: Distribution) -> Workload {
+        Workload { distribution, ..self }
+    }
+
+    pub(crate) fn has(&self, operation: Operation) -> bool {
+        self.mix[operation as usize] > 0
+    }
+
+    pub(crate) fn draw(&self, random: &mut Random) -> Operation {
+        let mut left = random.below(100);
+        for (operation, percent) in Operation::ALL.into_iter().zip(self.mix) {
+            match left.checked_sub(percent.into()) {
+                Some(rest) => left = rest,
+                None => return operation,
+            }
+        }
+        unreachable!("the shares of a mix are 100 percent")
+    }
+}
+
+impl FromStr for Workload {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Workload, Error> {
+        Workload::parse(text).map_err(Error::Invalid)
+    }
+}
+
+impl Workload {
+    fn parse(text: &str) -> Result<Workload, String> {
+        if let Some(named) = Workload::named(&text.to_ascii_lowercase()) {
+            return Ok(named);
+        }
+        if !text.contains(['.', '/']) {
+            return Err("name one of a b c d e f put get, or a file such as mine.toml".into());
+        }
+        let content = kvorum_textfile::read_to_string(text.as_ref(), LONGEST_FILE)
+            .map_err(|error| error.to_string())?;
+        let name = std::path::Path::new(text).file_stem().unwrap_or_default();
+        file::parse(&name.to_string_lossy(), &content)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mixes_have_their_shares() {
+        let mut random = Random::new(1, 0);
+        for (name, operation, percent) in [
+            ("a", Operation::Read, 50),
+            ("B", Operation::Update, 5),
+            ("c", Operation::Read, 100),
+            ("d", Operation::Insert, 5),
+            ("e", Operation::Scan, 95),
+            ("f", Operation::Modify, 50),
+            ("get", Operation::Read, 100),
+            ("put", Operation::Read, 0),
+        ] {
+            let workload: Workload = name.parse().unwrap();
+            let drawn = (0..10_000).filter(|_| workload.draw(&mut random) == operation).count();
+            assert!(drawn.abs_diff(percent * 100) < 200, "{name}: {drawn}");
+            assert_eq!(workload.mix.iter().sum::<u8>(), 100);
+        }
+    }
+
+    #[test]
+    fn what_is_no_workload_is_told() {
+        assert!("z".parse::<Workload>().unwrap_err().to_string().contains("a b c d e f put get"));
+        assert!("/no/such/file.toml".parse::<Workload>().is_err());
+    }
+}

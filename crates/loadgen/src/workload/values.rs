@@ -1,0 +1,163 @@
+//! Owns the values: random bytes, which no compression shrinks, and at their end what tells a sound
+//! value from a damaged one, whoever wrote it and with whatever seed.
+//!
+//! The last 16 bytes are a random number, the CRC-32 of the key and of all before it, and a mark.
+//! Values too short for that are checked by their length alone.
+
+use bytes::{BufMut, Bytes, BytesMut};
+
+use crate::workload::ValueSize;
+use crate::workload::random::Random;
+
+/// Random bytes are copied from anywhere in so many, made once.
+const SPREAD: u64 = 1024 * 1024;
+
+/// Stands at the end of each value with a checksum.
+const MARK: &[u8; 4] = b"kvb1";
+const NUMBER: usize = 8;
+const TRAILER: usize = NUMBER + 4 + MARK.len();
+
+/// Where values come from.
+#[derive(Debug, Clone)]
+pub(crate) struct Values {
+    pool: Bytes,
+    sizes: ValueSize,
+}
+
+/// What a read has found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Finding {
+    Nothing,
+    /// A value as this program writes it, of the length expected.
+    Sound,
+    /// A sound or unchecked value of another length.
+    OtherLength,
+    /// No checksum: it is too short for one, or not from this program.
+    Unchecked,
+    /// Not what was written for that key.
+    Damaged,
+}
+
+impl Values {
+    pub(crate) fn new(sizes: ValueSize, seed: u64) -> Values {
+        let mut pool = vec![0; SPREAD as usize + sizes.longest];
+        Random::new(seed, u64::MAX).fill(&mut pool);
+        Values { pool: pool.into(), sizes }
+    }
+
+    /// A new value for a key.
+    pub(crate) fn draw(&self, key: &[u8], random: &mut Random) -> Bytes {
+        let (start, length) = (random.below(SPREAD) as usize, self.sizes.draw(random));
+        if length < TRAILER {
+            return self.pool.slice(start..start + length);
+        }
+        let mut value = BytesMut::with_capacity(length);
+        value.put_slice(&self.pool[start..start + length - TRAILER]);
+        value.put_u64(random.next());
+        let checksum = checksum(key, &value);
+        value.put_u32(checksum);
+        value.put_slice(MARK);
+        value.freeze()
+    }
+
+    /// What is to be said of a value that was read.
+    pub(crate) fn check(&self, key: &[u8], value: &[u8]) -> Finding {
+        let found = match value.split_last_chunk::<{ MARK.len() }>() {
+            Some((rest, mark)) if mark == MARK && value.len() >= TRAILER => {
+                let (checked, told) = rest.split_last_chunk::<4>().expect("the trailer is there");
+                if checksum(key, checked) == u32::from_be_bytes(*told) {
+                    Finding::Sound
+                } else {
+                    return Finding::Damaged;
+                }
+            }
+            _ if self.sizes.shortest < TRAILER => Finding::Sound,
+            _ => Finding::Unchecked,
+        };
+        if self.sizes.contains(value.len()) { found } else { Finding::OtherLength }
+    }
+}
+
+/// What tells a value from all others, as JSON: its random number or, if it has none, a checksum.
+pub(crate) fn identity(value: &[u8]) -> String {
+    match value.strip_suffix(MARK).and_then(|rest| rest.last_chunk::<{ NUMBER + 4 }>()) {
+        Some(trailer) => {
+            let number = trailer.first_chunk::<NUMBER>().expect("it is longer");
+            format!("\"{:016x}\"", u64::from_be_bytes(*number))
+        }
+        None => format!("\"{:08x}\"", checksum(b"", value)),
+    }
+}
+
+fn checksum(key: &[u8], checked: &[u8]) -> u32 {
+    let mut hasher = crc32fast::Hasher::new();
+    hasher.update(key);
+    hasher.update(checked);
+    hasher.finalize()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Values that all have this length.
+    fn values(length: usize, seed: u64) -> Values {
+        Values::new(ValueSize { shortest: length, longest: length }, seed)
+    }
+
+    #[test]
+    fn values_have_their_length_and_differ() {
+        let mut random = Random::new(1, 0);
+        for length in [0, 1, 15, 16, 100, 2 * SPREAD as usize] {
+            let made = values(length, 1);
+            let (a, b) = (made.draw(b"k", &mut random), made.draw(b"k", &mut random));
+            assert_eq!((a.len(), b.len()), (length, length));
+            assert!(length < 15 || a != b);
+            assert_eq!(made.check(b"k", &a), Finding::Sound);
+        }
+    }
+
+    #[test]
+    fn no_byte_is_much_more_frequent_than_others() {
+        let made = values(256 * 1024, 3);
+        let mut counts = [0u32; 256];
+        let value = made.draw(b"k", &mut Random::new(1, 0));
+        value.iter().for_each(|&byte| counts[byte as usize] += 1);
+        assert!(counts.iter().all(|&count| (820..1230).contains(&count)), "{counts:?}");
+    }
+
+    #[test]
+    fn damage_anywhere_and_the_value_of_another_key_are_noticed() {
+        let made = values(100, 1);
+        let value = made.draw(b"user1", &mut Random::new(1, 0));
+        assert_eq!(made.check(b"user2", &value), Finding::Damaged);
+        for byte in 0..100 {
+            let mut damaged = value.to_vec();
+            damaged[byte] ^= 1;
+            let found = made.check(b"user1", &damaged);
+            let expected = if byte < 96 { Finding::Damaged } else { Finding::Unchecked };
+            assert_eq!(found, expected, "byte {byte}");
+        }
+    }
+
+    #[test]
+    fn every_value_has_an_identity_of_its_own() {
+        let mut random = Random::new(1, 0);
+        let made = values(16, 1);
+        let some: std::collections::BTreeSet<String> =
+            (0..1000).map(|_| identity(&made.draw(b"k", &mut random))).collect();
+        assert_eq!(some.len(), 1000);
+        assert!(some.iter().all(|identity| identity.len() == 18), "{some:?}");
+        assert_eq!((identity(b""), identity(b"a").len()), ("\"00000000\"".into(), 10));
+    }
+
+    #[test]
+    fn values_of_other_lengths_and_of_others_are_told_apart() {
+        let (short, long) = (values(50, 1), values(100, 2));
+        let value = short.draw(b"k", &mut Random::new(1, 0));
+        assert_eq!(long.check(b"k", &value), Finding::OtherLength);
+        assert_eq!(long.check(b"k", &[7; 100]), Finding::Unchecked);
+        assert_eq!(long.check(b"k", &[7; 99]), Finding::OtherLength);
+        assert_eq!(long.check(b"k", b""), Finding::OtherLength);
+    }
+}
