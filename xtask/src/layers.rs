@@ -71,12 +71,16 @@ const TABLE: &[(&str, &[&str])] = &[
         "kvorum-loadgen",
         &["kvorum-client", "kvorum-devcluster", "kvorum-history", "kvorum-textfile"],
     ),
+    // Dump files, bulk operations on a cluster, and the autoscaling policy.
+    ("kvorum-dump", &["kvorum-textfile"]),
+    ("kvorum-bulk", &["kvorum-client", "kvorum-dump"]),
+    ("kvorum-autoscale", &["kvorum-client"]),
     // The programs.
     (
         "kvnode",
         &["kvorum-server", "kvorum-cli", "kvorum-devcluster", "kvorum-ring", "kvorum-textfile"],
     ),
-    ("kvctl", &["kvorum-cli", "kvorum-client", "kvorum-textfile"]),
+    ("kvctl", &["kvorum-autoscale", "kvorum-bulk", "kvorum-cli", "kvorum-client", "kvorum-dump"]),
     ("kvbench", &["kvorum-cli", "kvorum-client", "kvorum-history", "kvorum-loadgen"]),
     ("kvorum-tests", &["kvorum-client", "kvorum-wire"]),
     ("xtask", &[]),

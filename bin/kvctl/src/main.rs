@@ -1,14 +1,11 @@
 //! `kvctl`, the command line of Kvorum. It owns the way from arguments to one command and from its
-//! result to an exit code; each command has a file of its own.
+//! result to an exit code; each command has a file in `data`, `transfer`, `cluster` or `inspect`.
 
 mod args;
 mod cluster;
 mod data;
-mod format;
 mod inspect;
-mod lines;
 mod output;
-mod partial;
 mod target;
 mod transfer;
 

@@ -4,13 +4,12 @@
 pub(crate) mod ask;
 mod table;
 pub(crate) mod terminal;
-mod text;
 
 use std::io::{self, IsTerminal};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Replicas, Version, Written};
+use kvorum_client::{Replicas, Written, json};
 use serde::Serialize;
 
 pub(crate) use kvorum_cli::print;
@@ -27,96 +26,15 @@ pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
     print_json_text(&line)
 }
 
-pub(crate) use text::Text;
-
-/// A key in every JSON object that has one.
-#[derive(Debug, Serialize)]
-pub(crate) struct JsonKey {
-    key: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    key_encoding: Option<&'static str>,
-}
-
-impl JsonKey {
-    pub(crate) fn of(key: &[u8]) -> JsonKey {
-        let key = Text::of(key);
-        JsonKey { key_encoding: key.is_base64.then_some("base64"), key: key.text }
-    }
-}
-
-/// A value in every JSON object that has one.
-#[derive(Debug, Serialize)]
-pub(crate) struct JsonValue {
-    value: String,
-    encoding: &'static str,
-    /// Sixteen hexadecimal digits.
-    actor: String,
-    /// `millis.counter`.
-    timestamp: String,
-    /// Milliseconds since the Unix epoch.
-    expires_at: Option<u64>,
-    /// What is left of it, by the clock here.
-    expires_in_ms: Option<u64>,
-}
-
-impl JsonValue {
-    pub(crate) fn of(version: &Version, unix_ms: u64) -> JsonValue {
-        let value = Text::of(&version.value);
-        JsonValue {
-            encoding: value.encoding(),
-            value: value.text,
-            actor: actor(version.actor),
-            timestamp: version.timestamp.to_string(),
-            expires_at: version.expires_at_ms,
-            expires_in_ms: version.expires_at_ms.map(|at| at.saturating_sub(unix_ms)),
-        }
-    }
-}
-
 /// The wall clock, in milliseconds since the Unix epoch.
 pub(crate) fn unix_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// How many replicas stand behind an answer.
-#[derive(Debug, Serialize)]
-pub(crate) struct JsonReplicas {
-    wanted: u32,
-    answered: u32,
-    agreed: u32,
-    sloppy: bool,
-}
-
-impl From<Replicas> for JsonReplicas {
-    fn from(replicas: Replicas) -> JsonReplicas {
-        let Replicas { wanted, answered, agreed, sloppy } = replicas;
-        JsonReplicas { wanted, answered, agreed, sloppy }
-    }
-}
-
-/// A tenure, as every JSON object has it.
+/// An actor id, in the same form as in JSON.
 pub(crate) fn actor(actor: u64) -> String {
     format!("{actor:016x}")
-}
-
-#[derive(Debug, Serialize)]
-struct JsonWritten {
-    #[serde(flatten)]
-    key: JsonKey,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    stored: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    deleted: Option<bool>,
-    /// Of a deletion: whether there was anything to delete, if that is known.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    existed: Option<bool>,
-    actor: String,
-    timestamp: String,
-    /// Milliseconds since the Unix epoch.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    expires_at: Option<u64>,
-    replicas: JsonReplicas,
 }
 
 /// What a write did.
@@ -139,16 +57,10 @@ pub(crate) fn print_written(
     written: &Written,
 ) -> Result<(), Failure> {
     if json {
-        return print_json(&JsonWritten {
-            key: JsonKey::of(key),
-            stored: (write == Write::Stored).then_some(true),
-            deleted: (write != Write::Stored).then_some(true),
-            existed: if let Write::Deleted { existed, .. } = write { existed } else { None },
-            actor: actor(written.actor),
-            timestamp: written.timestamp.to_string(),
-            expires_at: written.expires_at_ms,
-            replicas: written.replicas.into(),
-        });
+        return match write {
+            Write::Stored => print_json(&json::put(key, written)),
+            Write::Deleted { existed, .. } => print_json(&json::delete(key, written, existed)),
+        };
     }
     let Replicas { wanted, answered, sloppy, .. } = written.replicas;
     let done = match write {
@@ -173,6 +85,14 @@ pub(crate) fn note_stand_in(replicas: &Replicas) {
 
 fn stand_in_note(replicas: &Replicas) -> Option<&'static str> {
     replicas.sloppy.then_some("note: a stand-in answered for a replica that is away")
+}
+
+/// The failure with a changed message and the same exit code.
+pub(crate) fn amended(failure: Failure, amend: impl FnOnce(String) -> String) -> Failure {
+    match failure {
+        Failure::Said(exit, message) => Failure::Said(exit, amend(message)),
+        Failure::BrokenPipe => failure,
+    }
 }
 
 /// A key in a sentence: what is not UTF-8 is escaped, and the long is cut.

@@ -1,9 +1,9 @@
 //! Owns what every command works on: the client, and how the nodes and the output were named.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use kvorum_cli::{Exit, Failure, verdict};
+use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Client, Config, Error, Keyspace, Retry, Route};
 use tokio::task::JoinSet;
 
@@ -12,8 +12,6 @@ use crate::output::quoted;
 
 /// How long nodes are waited for when another one has told which cluster it belongs to.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// Before the nodes are asked again.
-const PAUSE: Duration = Duration::from_millis(200);
 
 /// The cluster, and how to speak of it.
 #[derive(Debug)]
@@ -61,21 +59,9 @@ impl Target {
     /// # Errors
     /// When no node tells, or there is none of that name; `what` was to be done: "import a.tsv".
     pub(crate) async fn keyspace(&self, what: &str) -> Result<Keyspace, Failure> {
-        let begin = Instant::now();
-        let known = loop {
-            match self.client.keyspaces().await {
-                Ok(known) => break known,
-                Err(error)
-                    if verdict(&error).0 == Exit::Unavailable
-                        && begin.elapsed() + PAUSE < self.timeout =>
-                {
-                    tokio::time::sleep(PAUSE).await;
-                }
-                Err(error) => return Err(Failure::of(what, &error)),
-            }
-        };
+        let found = kvorum_bulk::find_keyspace(&self.client).await;
         let name = &self.keyspace;
-        known.keyspaces.into_iter().find(|keyspace| keyspace.name == *name).ok_or_else(|| {
+        found.map_err(|error| Failure::of(what, &error))?.ok_or_else(|| {
             Failure::new(
                 Exit::Refused,
                 format!("cannot {what}: there is no keyspace `{name}`; see kvctl keyspace list"),

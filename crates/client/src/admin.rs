@@ -12,6 +12,7 @@ pub(crate) mod members;
 pub(crate) mod repair;
 pub(crate) mod status;
 pub(crate) mod trace;
+pub(crate) mod tracker;
 pub(crate) mod verify;
 pub(crate) mod watch;
 pub(crate) mod why;

@@ -305,6 +305,18 @@ impl Client {
         }
     }
 
+    /// The name of the keyspace that this client reads and writes.
+    #[must_use]
+    pub fn keyspace_name(&self) -> &str {
+        &self.core().config.keyspace
+    }
+
+    /// The timeout of calls that do not set their own.
+    #[must_use]
+    pub fn timeout(&self) -> Duration {
+        self.core().config.timeout
+    }
+
     pub(crate) fn core(&self) -> &Core {
         &self.core
     }

@@ -7,19 +7,24 @@ mod config;
 mod convert;
 mod data;
 mod error;
+#[cfg(feature = "serde")]
+pub mod json;
 mod retry;
 mod routing;
 mod transport;
 
 pub use admin::cluster_state::{ClusterMember, ClusterState};
-pub use admin::health::{Health, Problem};
+pub use admin::health::{Health, HealthReport, Problem};
 pub use admin::hints::{HintQueue, Hints};
 pub use admin::keyspace::{Keyspace, KeyspaceAlteration, Keyspaces, NewKeyspace};
+pub use admin::layout::estimate::RebalanceEstimate;
+pub use admin::layout::rebalance::{LayoutReport, RebalanceError};
 pub use admin::layout::{Layout, LayoutNode, NodeChange, NodeChangeOptions, ReplicaMove};
 pub use admin::members::Unanswered;
-pub use admin::repair::{Agreement, NodeRepair, RepairOptions, Repairs};
+pub use admin::repair::{Agreement, NodeRepair, RepairOptions, Repairs, SyncSummary};
 pub use admin::status::{InStep, Load, Member, Place, Ring, Share, Status};
 pub use admin::trace::{Trace, TraceEvent, TraceStep};
+pub use admin::tracker::MemberTracker;
 pub use admin::verify::{Verification, VerifiedNode};
 pub use admin::watch::{MemberEvent, StatusWatch, Watched};
 pub use admin::why::{Why, WhyEntry, WhyHint, WhyReplica, WhyVersion};

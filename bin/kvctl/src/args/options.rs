@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use kvorum_cli::duration;
 use kvorum_client::{Bytes, Consistency, Level};
-use kvorum_textfile::Encoding;
+use kvorum_dump::{Encoding, Format, OutputFormat};
 
 use crate::data::token;
-use crate::format::{Dump, Format};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PutArgs {
@@ -154,7 +153,7 @@ pub(crate) struct ImportArgs {
     pub(crate) write: Option<Level>,
     /// By default what the file's name says, and tsv for other names
     #[arg(long, value_enum, ignore_case = true)]
-    pub(crate) format: Option<Format>,
+    pub(crate) format: Option<ImportFormat>,
     /// auto, bytes for a file as it is, or a name such as windows-1252
     #[arg(long, value_name = "NAME", default_value = "auto")]
     pub(crate) encoding: Encoding,
@@ -192,8 +191,41 @@ pub(crate) struct ExportArgs {
     pub(crate) read: Option<Level>,
     /// By default jsonl for files of that name, tsv for others
     #[arg(long, value_enum, ignore_case = true)]
-    pub(crate) format: Option<Dump>,
+    pub(crate) format: Option<ExportFormat>,
     /// Go on with an export to the same file that broke, if there is one
     #[arg(long, requires = "file")]
     pub(crate) resume: bool,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(crate) enum ImportFormat {
+    Tsv,
+    #[value(aliases = ["json", "ndjson"])]
+    Jsonl,
+    Csv,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(crate) enum ExportFormat {
+    Tsv,
+    Jsonl,
+}
+
+impl From<ImportFormat> for Format {
+    fn from(format: ImportFormat) -> Format {
+        match format {
+            ImportFormat::Tsv => Format::Tsv,
+            ImportFormat::Jsonl => Format::Jsonl,
+            ImportFormat::Csv => Format::Csv,
+        }
+    }
+}
+
+impl From<ExportFormat> for OutputFormat {
+    fn from(format: ExportFormat) -> OutputFormat {
+        match format {
+            ExportFormat::Tsv => OutputFormat::Tsv,
+            ExportFormat::Jsonl => OutputFormat::Jsonl,
+        }
+    }
 }

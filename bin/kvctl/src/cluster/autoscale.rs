@@ -1,23 +1,20 @@
 //! `kvctl autoscale`: polls the members' states and load, and runs the operator's commands to start
 //! and stop nodes. It never blocks on the cluster: every look decides from the current status.
 
-mod departures;
 mod log;
-mod policy;
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use kvorum_autoscale::{Autoscaler, Decision, Policy, is_rebalancing};
 use kvorum_cli::{Exit, Failure, duration};
 use kvorum_client::{NodeChange, Problem, Status};
 use tokio::process::Command;
 
 use crate::output::print;
 use crate::target::Target;
-use departures::Departures;
 use log::{Action, Log};
-use policy::{Decision, Policy, Watch, dead_nodes};
 
 /// The time between two looks is `--lasting`, within these bounds.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
@@ -67,15 +64,12 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
     if args.min > args.max {
         return Err(Failure::new(Exit::Usage, "--min is more than --max".to_owned()));
     }
-    let policy = Policy {
-        min: args.min.into(),
-        max: args.max.into(),
-        queue: args.queue,
-        disk_percent: args.disk,
-        operations: args.operations,
-        lasting: args.lasting,
-        pause: args.pause,
-    };
+    let mut policy = Policy::new(args.min.into(), args.max.into());
+    policy.queue = args.queue;
+    policy.disk_percent = args.disk;
+    policy.operations = args.operations;
+    policy.sustained_for = args.lasting;
+    policy.cooldown = args.pause;
     if args.dry_run && !target.wants_json() {
         print(b"dry run: nothing is changed, and pauses are kept as if it were\n")?;
     }
@@ -83,9 +77,7 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
     let mut scaler = Scaler {
         target,
         commands: args.add.as_deref().zip(args.remove.as_deref()).filter(|_| !args.dry_run),
-        policy,
-        watch: Watch::default(),
-        departures: Departures::default(),
+        autoscaler: Autoscaler::new(policy),
         log: Log::new(target.wants_json(), args.dry_run),
         began: Instant::now(),
     };
@@ -103,18 +95,16 @@ struct Scaler<'a> {
     target: &'a Target,
     /// `--add` and `--remove`; none in a dry run.
     commands: Option<(&'a str, &'a str)>,
-    policy: Policy,
-    watch: Watch,
-    departures: Departures,
+    autoscaler: Autoscaler,
     log: Log,
     began: Instant,
 }
 
 impl Scaler<'_> {
     async fn look(&mut self, status: &Status) -> Result<(), Failure> {
-        let to_stop = match self.departures.observe(self.began.elapsed(), status) {
+        let to_stop = match self.autoscaler.observe(self.began.elapsed(), status) {
             Ok(names) => names,
-            Err(why) => return self.log.event(Action::Wait, None, &why),
+            Err(why) => return self.log.event(Action::Wait, None, &why.to_string()),
         };
         if to_stop.is_empty() {
             return self.scale(status).await;
@@ -125,60 +115,50 @@ impl Scaler<'_> {
                 self.call(remove, Some(name)).await?;
             }
         }
-        self.watch.has_changed(self.began.elapsed());
+        self.autoscaler.start_cooldown(self.began.elapsed());
         Ok(())
     }
 
     async fn scale(&mut self, status: &Status) -> Result<(), Failure> {
-        let leaves = status.members.iter().any(|member| member.state == "leaving");
-        let is_moving = status.phase == "moving" || leaves;
-        let stalls = if is_moving { self.stalls().await } else { None };
-        let obstacles = stalls.clone().or_else(|| dead_nodes(&status.members));
-        let explained = |why: String| match &obstacles {
-            Some(obstacles) => format!("{why}; {obstacles}"),
-            None => why,
-        };
-        match self.watch.judge(&self.policy, self.began.elapsed(), &status.members, is_moving) {
-            Decision::Wait(why) => {
-                let why = stalls.unwrap_or_else(|| explained(why));
-                return self.log.event(Action::Wait, None, &why);
-            }
+        let problems = if is_rebalancing(status) { self.problems().await } else { Vec::new() };
+        match self.autoscaler.decide(self.began.elapsed(), status, &problems) {
+            Decision::Wait(why) => return self.log.event(Action::Wait, None, &why),
             Decision::Add(why) => {
-                self.log.event(Action::Add, None, &explained(why))?;
+                self.log.event(Action::Add, None, &why)?;
                 let is_started = match self.commands {
                     Some((add, _)) => self.call(add, None).await?,
                     None => false,
                 };
                 if !is_started {
-                    self.watch.has_not_started();
+                    self.autoscaler.add_failed();
                 }
             }
-            Decision::Remove { name, why } => {
+            Decision::Decommission { name, reason: why } => {
                 self.log.event(Action::Decommission, Some(&name), &why)?;
                 if self.commands.is_some() {
                     self.decommission(status, &name).await?;
                 }
             }
+            other => {
+                return self.log.event(Action::Error, None, &format!("cannot carry out {other:?}"));
+            }
         }
-        self.watch.has_changed(self.began.elapsed());
+        self.autoscaler.start_cooldown(self.began.elapsed());
         Ok(())
     }
 
-    /// Why rebalancing is stuck; none if it is not, or if the node does not say.
-    async fn stalls(&self) -> Option<String> {
-        let problems = self.target.client.health().await.ok()??.problems;
-        let stalls = problems.into_iter().filter(Problem::blocks_rebalancing);
-        stalls.map(|stall| stall.message).reduce(|all, next| format!("{all}; {next}"))
+    /// The cluster's health problems; none if the node does not report any.
+    async fn problems(&self) -> Vec<Problem> {
+        let health = self.target.client.health().await.ok().flatten();
+        health.map(|health| health.problems).unwrap_or_default()
     }
 
     async fn decommission(&mut self, status: &Status, name: &str) -> Result<(), Failure> {
-        let member = status.members.iter().find(|it| it.name == name && policy::is_serving(it));
-        let id = &member.expect("the policy chooses a serving member").id;
-        self.departures.request(id, self.began.elapsed());
+        self.autoscaler.decommission_requested(self.began.elapsed(), status, name);
         let leave = NodeChange::Leave { names: vec![name.to_owned()], force: false };
         match self.target.client.change_nodes(leave).await {
             Ok(layout) => {
-                self.departures.confirm(id, layout.epoch);
+                self.autoscaler.decommission_accepted(status, name, layout.epoch);
                 Ok(())
             }
             Err(error) => {

@@ -6,40 +6,12 @@ use std::time::Duration;
 
 use kvorum_cli::{Exit, Failure, one_line};
 use kvorum_client::{Error, Keyspace, Keyspaces, Level};
-use serde::Serialize;
 
 pub(crate) use args::KeyspaceCommand;
 
 use crate::output::ask;
 use crate::output::{Align, Cell, Table, print, print_json, quoted};
 use crate::target::Target;
-
-#[derive(Debug, Serialize)]
-struct JsonKeyspaces {
-    keyspaces: Vec<JsonKeyspace>,
-    version: u64,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonKeyspace {
-    name: String,
-    id: u32,
-    mode: String,
-    replication: String,
-    /// Null: a majority.
-    read: Option<String>,
-    write: Option<String>,
-    min_read: u32,
-    min_write: u32,
-    /// Null: for ever.
-    ttl_ms: Option<u64>,
-    consistency: String,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonDropped<'a> {
-    dropped: &'a str,
-}
 
 pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(), Failure> {
     match command {
@@ -60,7 +32,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
                 return print(names.as_bytes());
             }
             if target.wants_json() {
-                print_json(&json_list(all))
+                print_json(&all)
             } else {
                 print(table(&all.keyspaces).as_bytes())
             }
@@ -91,7 +63,7 @@ pub(crate) async fn run(target: &Target, command: KeyspaceCommand) -> Result<(),
             let dropped = target.client.drop_keyspace(&drop.name).await;
             dropped.map_err(|error| failure("drop", &drop.name, &error))?;
             if target.wants_json() {
-                print_json(&JsonDropped { dropped: &drop.name })
+                print_json(&serde_json::json!({ "dropped": drop.name }))
             } else {
                 print(format!("dropped {}\n", one_line(&drop.name)).as_bytes())
             }
@@ -114,30 +86,7 @@ fn failure(verb: &str, name: &str, error: &Error) -> Failure {
 }
 
 fn print_one(target: &Target, keyspace: Keyspace) -> Result<(), Failure> {
-    if target.wants_json() {
-        print_json(&json(keyspace))
-    } else {
-        print(lines(&keyspace).as_bytes())
-    }
-}
-
-fn json_list(all: Keyspaces) -> JsonKeyspaces {
-    JsonKeyspaces { keyspaces: all.keyspaces.into_iter().map(json).collect(), version: all.version }
-}
-
-fn json(keyspace: Keyspace) -> JsonKeyspace {
-    JsonKeyspace {
-        name: keyspace.name,
-        id: keyspace.id,
-        mode: keyspace.mode,
-        replication: keyspace.replication,
-        read: keyspace.read.map(|level| level.to_string()),
-        write: keyspace.write.map(|level| level.to_string()),
-        min_read: keyspace.min_read,
-        min_write: keyspace.min_write,
-        ttl_ms: keyspace.ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX)),
-        consistency: keyspace.consistency.to_string(),
-    }
+    if target.wants_json() { print_json(&keyspace) } else { print(lines(&keyspace).as_bytes()) }
 }
 
 fn level(level: Option<Level>) -> String {
@@ -219,7 +168,7 @@ mod tests {
     #[test]
     fn the_json_is_that_of_the_contract() {
         let all = Keyspaces { keyspaces: vec![carts()], version: 4 };
-        let text = serde_json::to_string(&json_list(all)).unwrap();
+        let text = serde_json::to_string(&all).unwrap();
         let carts = concat!(
             r#"{"name":"carts","id":2,"mode":"causal","replication":"3","read":null,"#,
             r#""write":"all","min_read":1,"min_write":2,"ttl_ms":5400000,"consistency":"strict"}"#

@@ -1,25 +1,20 @@
 //! `kvctl layout`: who holds the data, what is on its way, and what a change would move.
 
-mod estimate;
-mod legacy;
-
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use kvorum_cli::{Exit, Failure, ProgressLine};
-use kvorum_client::{Error, Layout, LayoutNode, NodeChange, NodeChangeOptions, Problem};
-use serde::Serialize;
+use kvorum_client::{
+    Error, Layout, LayoutReport, NodeChange, NodeChangeOptions, RebalanceError, RebalanceEstimate,
+};
 
 use crate::KVCTL;
 use crate::args::pace;
 use crate::cluster::node::NodeCommand;
 use crate::output::{Align, Cell, Table, age, print, print_json, size, wrapped};
 use crate::target::Target;
-use estimate::Estimate;
 
-/// How often it is looked how far the data is.
-const INTERVAL: Duration = Duration::from_millis(500);
 /// How wide a sentence is shown.
 const WIDTH: usize = 80;
 /// What `layout replicate` does, for error messages.
@@ -94,43 +89,6 @@ pub(crate) enum Planned {
     },
 }
 
-#[derive(Debug, Serialize)]
-struct JsonLayout {
-    epoch: u64,
-    partitions: u32,
-    replication: String,
-    nodes: Vec<JsonNode>,
-    moves: Vec<JsonMove>,
-    /// About what is to move.
-    bytes: u64,
-    /// About how long that takes without requests; none if nothing is fetched, or it is not known.
-    estimate_ms: Option<u64>,
-    /// Rebalancing cannot finish; the warnings say why.
-    stuck: bool,
-    warnings: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonNode {
-    name: String,
-    id: String,
-    dc: String,
-    rack: String,
-    weight: u32,
-    state: String,
-    partitions: u32,
-    /// How many it is to hold in the end.
-    wanted: u32,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonMove {
-    partition: u32,
-    from: Option<String>,
-    to: Option<String>,
-    begun: bool,
-}
-
 pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), Failure> {
     match command {
         LayoutCommand::Show { watch } => {
@@ -175,11 +133,10 @@ async fn plan(target: &Target, planned: Planned) -> Result<(), Failure> {
         Err(_) => None,
     };
     if let Some(layout) = layout {
-        let is_stuck = needs_a_down_node(&layout);
-        print_layout(target, layout, is_stuck).await?;
+        print_report(target, &target.client.plan_report(layout).await)?;
     }
     verdict.map_err(|error| Failure::of(&deed, &error))?;
-    legacy::check(target, &change, options, &deed).await
+    check(target, &change, options, &deed).await
 }
 
 async fn set_rate(target: &Target, rate: u64) -> Result<(), Failure> {
@@ -204,7 +161,7 @@ pub(crate) async fn change(
     deed: &str,
     waits: bool,
 ) -> Result<(), Failure> {
-    legacy::check(target, &change, options, deed).await?;
+    check(target, &change, options, deed).await?;
     let changed = target.client.change_nodes_with(change, options).await;
     let mut layout = changed.map_err(|error| Failure::of(deed, &error))?;
     if waits {
@@ -217,61 +174,45 @@ async fn ask(target: &Target) -> Result<Layout, Failure> {
     target.client.layout().await.map_err(|error| Failure::of("show the layout", &error))
 }
 
-/// Waits until nothing moves any more, and who is to go keeps nothing for others. A node that does
-/// not answer for a while, or has not heard of the change, is asked again.
-async fn wait(target: &Target, mut layout: Layout) -> Result<Layout, Failure> {
-    let (line, begun) = (ProgressLine::new(KVCTL, None), Instant::now());
-    let mut answered = Instant::now();
-    let mut most = layout.moves.len();
+/// Waits for rebalancing to finish, and shows its progress and warnings.
+async fn wait(target: &Target, layout: Layout) -> Result<Layout, Failure> {
+    let line = ProgressLine::new(KVCTL, None);
+    let start = Instant::now();
+    let mut most = 0;
     let mut printed = Vec::new();
-    while !layout.moves.is_empty() || leaver(&layout).is_some() {
-        if let Some(node) =
-            leaver(&layout).filter(|it| it.state == "down" && layout.moves.is_empty())
-        {
-            line.clear();
-            let name = &node.name;
-            let message = format!(
-                "{name} is down, and keeps writes that others wait for: start it again, or see \
-                 kvctl node remove --lost"
-            );
-            return Err(Failure::new(Exit::Unavailable, message));
-        }
+    let show = |layout: &Layout, is_stuck| {
         // A warning that goes away and comes back is printed again.
         for warning in layout.warnings.iter().filter(|it| !printed.contains(*it)) {
             line.complain(warning);
         }
         printed.clone_from(&layout.warnings);
         most = most.max(layout.moves.len());
-        if is_stuck(target, &layout).await {
+        if is_stuck {
             line.say(|| format!("stuck, with {} of {most} replicas to move", layout.moves.len()));
         } else {
-            line.say(|| progress(&layout, most, begun.elapsed()));
+            line.say(|| progress(layout, most, start.elapsed()));
         }
-        tokio::time::sleep(INTERVAL).await;
-        let next = match ask(target).await {
-            Ok(next) if next.epoch < layout.epoch => {
-                let message = format!("{} has not heard of the change yet", next.answered_by);
-                Err(Failure::new(Exit::Unavailable, message))
-            }
-            next => next,
-        };
-        match next {
-            Ok(now) => (layout, answered) = (now, Instant::now()),
-            Err(failure) if answered.elapsed() > target.timeout => {
-                line.clear();
-                return Err(failure);
-            }
-            Err(_) => {}
-        }
-    }
+    };
+    let settled = target.client.wait_for_rebalance(layout, show).await;
     line.clear();
-    Ok(layout)
+    settled.map_err(|error| match error {
+        RebalanceError::Request(error) => Failure::of("show the layout", &error),
+        RebalanceError::NodeDown(_) => {
+            let message = format!("{error}: start it again, or see kvctl node remove --lost");
+            Failure::new(Exit::Unavailable, message)
+        }
+        _ => Failure::new(Exit::Unavailable, error.to_string()),
+    })
 }
 
-/// A node that is to go, and holds something or keeps it for others.
-fn leaver(layout: &Layout) -> Option<&LayoutNode> {
-    let is_gone = |node: &LayoutNode| matches!(&*node.state, "left" | "removed");
-    layout.nodes.iter().find(|node| node.weight == 0 && !is_gone(node))
+async fn check(
+    target: &Target,
+    change: &NodeChange,
+    options: NodeChangeOptions,
+    deed: &str,
+) -> Result<(), Failure> {
+    let checked = target.client.check_replica_reduction(change, options).await;
+    checked.map_err(|error| Failure::of(deed, &error))
 }
 
 /// How much is left, and for how long if it goes on like this.
@@ -292,37 +233,25 @@ fn progress(layout: &Layout, most: usize, elapsed: Duration) -> String {
     format!("{left} of {most} replicas to move, {}{time}", size(layout.bytes))
 }
 
-/// Whether the moves of the current layout cannot finish.
-async fn is_stuck(target: &Target, layout: &Layout) -> bool {
-    if layout.moves.is_empty() && leaver(layout).is_none() {
-        return false;
-    }
-    match target.client.health().await {
-        Ok(Some(health)) => health.problems.iter().any(Problem::blocks_rebalancing),
-        Ok(None) | Err(_) => needs_a_down_node(layout),
-    }
-}
-
-/// An approximation for planned layouts and for nodes of an earlier version.
-fn needs_a_down_node(layout: &Layout) -> bool {
-    let is_down = |node: &LayoutNode| matches!(&*node.state, "down" | "unreachable");
-    !layout.moves.is_empty() && layout.nodes.iter().any(is_down)
-}
-
 async fn show(target: &Target, layout: Layout) -> Result<(), Failure> {
-    let is_stuck = is_stuck(target, &layout).await;
-    print_layout(target, layout, is_stuck).await
+    print_report(target, &target.client.layout_report(layout).await)
 }
 
-async fn print_layout(target: &Target, layout: Layout, is_stuck: bool) -> Result<(), Failure> {
-    let estimate = if is_stuck { None } else { Estimate::ask(target, &layout).await };
+fn print_report(target: &Target, report: &LayoutReport) -> Result<(), Failure> {
     if target.wants_json() {
-        return print_json(&json(layout, estimate, is_stuck));
+        return print_json(report);
     }
-    print(text(&layout, estimate).as_bytes())
+    print(text(&report.layout, report.estimate.as_ref()))
 }
 
-fn text(layout: &Layout, estimate: Option<Estimate>) -> String {
+fn estimate_text(estimate: &RebalanceEstimate) -> String {
+    let time = age(estimate.duration.as_millis() as u64);
+    let limit = |rate| format!(" at {} a second to {}", size(rate), estimate.node);
+    let limit = estimate.bytes_per_second.map(limit).unwrap_or_default();
+    format!("that takes about {time}{limit}, and longer while there are requests")
+}
+
+fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
     let mut table = Table::new([
         ("NAME", Align::Left),
         ("STATE", Align::Left),
@@ -349,7 +278,7 @@ fn text(layout: &Layout, estimate: Option<Estimate>) -> String {
         0 => "nothing moves\n".to_owned(),
         count => format!("{count} replicas to move, about {}\n{}", size(*bytes), ways(layout)),
     };
-    let time = estimate.map(|it| wrapped(&it.to_string(), WIDTH)).unwrap_or_default();
+    let time = estimate.map(|it| wrapped(&estimate_text(it), WIDTH)).unwrap_or_default();
     let warnings = layout.warnings.iter().map(|it| wrapped(&format!("warning: {it}"), WIDTH));
     format!("{head}{}{moving}{time}{}", table.render(false), warnings.collect::<String>())
 }
@@ -367,36 +296,6 @@ fn ways(layout: &Layout) -> String {
         (None, None) => String::new(),
     };
     ways.into_iter().map(way).collect()
-}
-
-fn json(layout: Layout, estimate: Option<Estimate>, stuck: bool) -> JsonLayout {
-    let node = |node: kvorum_client::LayoutNode| JsonNode {
-        name: node.name,
-        id: node.id,
-        dc: node.dc,
-        rack: node.rack,
-        weight: node.weight,
-        state: node.state,
-        partitions: node.partitions,
-        wanted: node.wanted,
-    };
-    let one = |it: kvorum_client::ReplicaMove| JsonMove {
-        partition: it.partition,
-        from: it.from,
-        to: it.to,
-        begun: it.begun,
-    };
-    JsonLayout {
-        epoch: layout.epoch,
-        partitions: layout.partitions,
-        replication: layout.replication,
-        nodes: layout.nodes.into_iter().map(node).collect(),
-        moves: layout.moves.into_iter().map(one).collect(),
-        bytes: layout.bytes,
-        estimate_ms: estimate.map(|estimate| estimate.ms),
-        stuck,
-        warnings: layout.warnings,
-    }
 }
 
 #[cfg(test)]
@@ -447,7 +346,7 @@ n4    up     dc1  rack1       1         0           3
 that takes about 1.0 s, and longer while there are requests
 warning: n3 is away
 ";
-        assert_eq!(text(&layout(), Estimate::of(&layout(), |_| None)), expected);
+        assert_eq!(text(&layout(), RebalanceEstimate::new(&layout(), |_| None).as_ref()), expected);
     }
 
     #[test]
@@ -456,12 +355,12 @@ warning: n3 is away
         layout.moves[0].to = Some("n5".into());
         let told = |n5| {
             let rate = |node: &str| Some(if node == "n5" { n5 } else { 100_000 });
-            Estimate::of(&layout, rate).unwrap().to_string()
+            estimate_text(&RebalanceEstimate::new(&layout, rate).unwrap())
         };
         assert!(told(100_000).starts_with("that takes about 20.0 s at 100.0 kB a second to n4"));
         assert!(told(10_000).starts_with("that takes about 100.0 s at 10.0 kB a second to n5"));
         layout.moves.iter_mut().for_each(|it| it.to = None);
-        assert!(Estimate::of(&layout, |_| None).is_none());
+        assert!(RebalanceEstimate::new(&layout, |_| None).is_none());
     }
 
     #[test]

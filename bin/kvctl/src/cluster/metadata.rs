@@ -4,7 +4,6 @@
 use clap::{Args, Subcommand};
 use kvorum_cli::Failure;
 use kvorum_client::ClusterState;
-use serde::Serialize;
 
 use crate::output::{Align, Cell, Table, print, print_json};
 use crate::target::Target;
@@ -38,28 +37,6 @@ pub(crate) struct RecoverArgs {
     force: bool,
 }
 
-#[derive(Debug, Serialize)]
-struct JsonCluster {
-    cluster: String,
-    version: u64,
-    recoveries: u32,
-    protocol: u32,
-    members: Vec<JsonMember>,
-    /// Null: changes can be decided.
-    undecidable: Option<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonMember {
-    name: String,
-    id: String,
-    state: String,
-    voter: bool,
-    /// Null: not heard yet.
-    version: Option<u64>,
-    protocol: Option<u32>,
-}
-
 pub(crate) async fn run(target: &Target, command: ClusterCommand) -> Result<(), Failure> {
     let state = match command {
         ClusterCommand::Show => {
@@ -71,20 +48,7 @@ pub(crate) async fn run(target: &Target, command: ClusterCommand) -> Result<(), 
             state.map_err(|error| Failure::of("recover the cluster", &error))?
         }
     };
-    if target.wants_json() { print_json(&json(state)) } else { print(text(&state).as_bytes()) }
-}
-
-fn json(state: ClusterState) -> JsonCluster {
-    let ClusterState { cluster, version, recoveries, protocol, members, undecidable, .. } = state;
-    let members = members.into_iter().map(|member| JsonMember {
-        name: member.name,
-        id: member.id,
-        state: member.state,
-        voter: member.is_voter,
-        version: member.version,
-        protocol: member.protocol,
-    });
-    JsonCluster { cluster, version, recoveries, protocol, members: members.collect(), undecidable }
+    if target.wants_json() { print_json(&state) } else { print(text(&state).as_bytes()) }
 }
 
 fn text(state: &ClusterState) -> String {

@@ -1,52 +1,17 @@
 //! `kvctl repair`.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use kvorum_cli::{Exit, Failure, ProgressLine};
-use kvorum_client::{Agreement, NodeRepair, RepairOptions, Repairs, Unanswered};
-use serde::Serialize;
+use kvorum_client::{NodeRepair, RepairOptions, Repairs, SyncSummary, Unanswered};
 
 use crate::KVCTL;
 use crate::args::Repair;
-use crate::inspect::states::is_there;
 use crate::output::{Align, Cell, Table, age, print, print_json, quoted, size};
 use crate::target::Target;
 
 /// How long nodes need to count what they have to compare.
 const COUNTED: Duration = Duration::from_millis(1100);
-/// How often nodes are asked how far they are.
-const INTERVAL: Duration = Duration::from_millis(500);
-
-#[derive(Debug, Serialize)]
-struct JsonRepairs {
-    nodes: Vec<JsonNode>,
-    /// The members that did not answer.
-    silent: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonNode {
-    name: String,
-    /// Whether it has counted what is to be compared. Until then that may be everything.
-    counted: bool,
-    /// Comparisons of a partition with another node that are to be made, and were made.
-    waiting: u64,
-    compared: u64,
-    keys: u64,
-    bytes: u64,
-    bytes_per_second: u64,
-    tree_bytes: u64,
-    partitions: Vec<JsonAgreement>,
-}
-
-#[derive(Debug, Serialize)]
-pub(crate) struct JsonAgreement {
-    partition: u32,
-    with: String,
-    in_step_for_ms: Option<u64>,
-    compared_ms_ago: Option<u64>,
-}
 
 pub(crate) async fn run(target: &Target, args: Repair) -> Result<(), Failure> {
     let (begin, bytes_per_second) = (args.rate.is_none(), args.rate);
@@ -63,11 +28,8 @@ pub(crate) async fn run(target: &Target, args: Repair) -> Result<(), Failure> {
         KVCTL.complain(&missing(member));
     }
     let failure = failure(&found, args.watch);
-    let shown = if target.wants_json() {
-        print_json(&json(found))
-    } else {
-        print(text(&found.nodes).as_bytes())
-    };
+    let shown =
+        if target.wants_json() { print_json(&found) } else { print(text(&found.nodes).as_bytes()) };
     shown.and(failure.map_or(Ok(()), Err))
 }
 
@@ -77,26 +39,19 @@ async fn ask(target: &Target, options: RepairOptions) -> Result<Repairs, Failure
 }
 
 /// Waits until all that was to be compared is.
-async fn wait(target: &Target, mut found: Repairs) -> Result<Repairs, Failure> {
+async fn wait(target: &Target, found: Repairs) -> Result<Repairs, Failure> {
     let line = ProgressLine::new(KVCTL, None);
     let (begun, mut first) = (Instant::now(), None);
-    while found.nodes.iter().any(|node| !node.counted || node.waiting > 0) {
-        let waiting: u64 = found.nodes.iter().map(|node| node.waiting).sum();
+    let show = |found: &Repairs| {
         if found.nodes.iter().all(|node| node.counted) {
+            let waiting: u64 = found.nodes.iter().map(|node| node.waiting).sum();
             let (most, since) = *first.get_or_insert((waiting, begun.elapsed()));
             line.say(|| progress(&found.nodes, most, begun.elapsed() - since));
         }
-        tokio::time::sleep(INTERVAL).await;
-        found = match ask(target, RepairOptions::default()).await {
-            Ok(found) => found,
-            Err(failure) => {
-                line.clear();
-                return Err(failure);
-            }
-        };
-    }
+    };
+    let found = target.client.wait_for_repair(found, show).await;
     line.clear();
-    Ok(found)
+    found.map_err(|error| Failure::of("list the members", &error))
 }
 
 /// How much is left, and for how long if it goes on like this.
@@ -114,18 +69,6 @@ fn progress(nodes: &[NodeRepair], most: u64, elapsed: Duration) -> String {
     format!("{waiting} of {most} to compare{left}; {keys} keys fetched, {} read", size(bytes))
 }
 
-/// Of how many partitions a node is in step with all other replicas; of how many there are; and for
-/// how long at least.
-fn in_step(agreements: &[Agreement]) -> (usize, usize, Option<Duration>) {
-    let mut partitions: BTreeMap<u32, Option<Duration>> = BTreeMap::new();
-    for agreement in agreements {
-        let known = partitions.entry(agreement.partition).or_insert(agreement.in_step_for);
-        *known = known.zip(agreement.in_step_for).map(|(one, other)| one.min(other));
-    }
-    let agreeing = partitions.values().flatten();
-    (agreeing.clone().count(), partitions.len(), agreeing.min().copied())
-}
-
 fn text(nodes: &[NodeRepair]) -> String {
     if nodes.is_empty() {
         return String::new();
@@ -140,12 +83,12 @@ fn text(nodes: &[NodeRepair]) -> String {
         ("PACE", Align::Right),
     ]);
     for node in nodes {
-        let (agreeing, all, shortest) = in_step(&node.agreements);
-        let shortest = shortest.map_or_else(|| "-".to_owned(), |it| age(it.as_millis() as u64));
+        let SyncSummary { in_sync, partitions, in_sync_for, .. } = node.sync_summary();
+        let shortest = in_sync_for.map_or_else(|| "-".to_owned(), |it| age(it.as_millis() as u64));
         let waiting = if node.counted { node.waiting.to_string() } else { "all".to_owned() };
         table.row([
             Cell::from(&node.name),
-            format!("{agreeing} of {all}").into(),
+            format!("{in_sync} of {partitions}").into(),
             shortest.into(),
             waiting.into(),
             node.keys.into(),
@@ -163,36 +106,6 @@ fn pace(bytes_per_second: u64) -> String {
     }
 }
 
-fn json(found: Repairs) -> JsonRepairs {
-    let node = |node: NodeRepair| JsonNode {
-        name: node.name,
-        counted: node.counted,
-        waiting: node.waiting,
-        compared: node.compared,
-        keys: node.keys,
-        bytes: node.bytes,
-        bytes_per_second: node.bytes_per_second,
-        tree_bytes: node.tree_bytes,
-        partitions: node.agreements.into_iter().map(JsonAgreement::from).collect(),
-    };
-    JsonRepairs {
-        nodes: found.nodes.into_iter().map(node).collect(),
-        silent: found.unanswered.into_iter().map(|member| member.name).collect(),
-    }
-}
-
-impl From<Agreement> for JsonAgreement {
-    fn from(it: Agreement) -> Self {
-        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-        Self {
-            partition: it.partition,
-            with: it.node,
-            in_step_for_ms: it.in_step_for.map(ms),
-            compared_ms_ago: it.compared_ago.map(ms),
-        }
-    }
-}
-
 /// Who did not answer, and why.
 fn missing(member: &Unanswered) -> String {
     let Unanswered { name, state, error } = member;
@@ -200,7 +113,7 @@ fn missing(member: &Unanswered) -> String {
 }
 
 fn failure(found: &Repairs, is_over: bool) -> Option<Failure> {
-    let up = found.unanswered.iter().filter(|member| is_there(&member.state));
+    let up = found.unanswered.iter().filter(|member| member.is_live());
     let names: Vec<String> = up.map(|member| quoted(member.name.as_bytes())).collect();
     if !names.is_empty() {
         let message =
@@ -208,8 +121,8 @@ fn failure(found: &Repairs, is_over: bool) -> Option<Failure> {
         return Some(Failure::new(Exit::Unavailable, message));
     }
     let differs = |node: &&NodeRepair| {
-        let (agreeing, all, _) = in_step(&node.agreements);
-        agreeing < all
+        let summary = node.sync_summary();
+        summary.in_sync < summary.partitions
     };
     let differing: Vec<&str> = found.nodes.iter().filter(differs).map(|node| &*node.name).collect();
     let message = || {
@@ -224,6 +137,8 @@ fn failure(found: &Repairs, is_over: bool) -> Option<Failure> {
 
 #[cfg(test)]
 mod tests {
+    use kvorum_client::Agreement;
+
     use super::*;
 
     fn node(name: &str, in_step: &[Option<u64>]) -> NodeRepair {

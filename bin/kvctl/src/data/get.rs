@@ -1,30 +1,15 @@
 //! `kvctl get`: one key, or several one after the other.
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{Bytes, GetOptions, Got, Row};
-use serde::Serialize;
+use kvorum_client::{Bytes, GetOptions, Got, json};
+use kvorum_dump::{Expiry, OutputFormat, Record, Value};
 
 use crate::KVCTL;
 use crate::args::{self, GetArgs};
 use crate::data::several::Several;
-use crate::data::token;
-use crate::format::Dump;
 use crate::output::terminal::print_data;
-use crate::output::{
-    JsonKey, JsonReplicas, JsonValue, note_stand_in, print, print_json, quoted, unix_ms,
-};
+use crate::output::{note_stand_in, print, print_json, quoted, unix_ms};
 use crate::target::{Target, doing};
-
-#[derive(Debug, Serialize)]
-struct JsonGot {
-    #[serde(flatten)]
-    key: JsonKey,
-    found: bool,
-    values: Vec<JsonValue>,
-    /// For the write that replaces these values; null from a node that knows no contexts.
-    context: Option<String>,
-    replicas: JsonReplicas,
-}
 
 pub(crate) async fn run(target: &Target, get: GetArgs) -> Result<(), Failure> {
     if get.show_context && get.keys.len() > 1 {
@@ -76,19 +61,19 @@ async fn one(
                 quoted(&key)
             )
         };
-        let context =
-            token::encode(&got.context).ok_or_else(|| Failure::new(Exit::Unavailable, none()))?;
+        let context = json::encode_context(&got.context)
+            .ok_or_else(|| Failure::new(Exit::Unavailable, none()))?;
         return print(format!("{context}\n").as_bytes());
     }
     let found = !got.versions.is_empty();
     if target.wants_json() {
-        print_json(&json(&key, got, unix_ms()))?;
+        print_json(&json::get(&key, &got, unix_ms()))?;
     } else {
         print_data(&shown(&key, &got, style))?;
         note_stand_in(&got.replicas);
         if got.versions.len() > 1 {
             let (count, context) =
-                (got.versions.len(), token::encode(&got.context).unwrap_or_default());
+                (got.versions.len(), json::encode_context(&got.context).unwrap_or_default());
             let order = if style == Style::Raw {
                 "of which this is the newest"
             } else {
@@ -122,25 +107,12 @@ fn shown(key: &Bytes, got: &Got, style: Style) -> Vec<u8> {
                 text.push(b'\n');
             }
             Style::Pairs => {
-                Dump::Tsv.write(
-                    &Row { key: key.clone(), versions: vec![version.clone()] },
-                    false,
-                    &mut text,
-                );
+                let value = Value::new(version.value.clone(), Expiry::Unspecified);
+                OutputFormat::Tsv.write(&Record::new(key.clone(), vec![value]), &mut text);
             }
         }
     }
     text
-}
-
-fn json(key: &[u8], got: Got, unix_ms: u64) -> JsonGot {
-    JsonGot {
-        key: JsonKey::of(key),
-        found: !got.versions.is_empty(),
-        values: got.versions.iter().map(|version| JsonValue::of(version, unix_ms)).collect(),
-        context: token::encode(&got.context),
-        replicas: got.replicas.into(),
-    }
 }
 
 #[cfg(test)]
@@ -163,7 +135,8 @@ mod tests {
 
     #[test]
     fn the_json_is_that_of_the_contract() {
-        let text = |key: &[u8], values| serde_json::to_string(&json(key, got(values), 0)).unwrap();
+        let text =
+            |key: &[u8], values| serde_json::to_string(&json::get(key, &got(values), 0)).unwrap();
         let replicas = r#""replicas":{"wanted":2,"answered":2,"agreed":1,"sloppy":false}}"#;
         let rest = concat!(
             r#""actor":"00000000000000ab","timestamp":"7.2","expires_at":null,"#,

@@ -1,16 +1,15 @@
-//! `kvctl scan`: keys and values, page by page, as they come. Text is as `format.rs` writes tsv;
+//! `kvctl scan`: keys and values, page by page, as they come. Text is as `export` writes tsv;
 //! JSON is one document.
 
+use kvorum_bulk::to_record;
 use kvorum_cli::Failure;
-use kvorum_client::{Page, Replicas, Row, Scan, ScanOptions};
-use kvorum_textfile::{MARK, needs_mark};
-use serde::Serialize;
+use kvorum_client::{Page, Replicas, Row, Scan, ScanOptions, json};
+use kvorum_dump::{OutputFormat, add_bom_if_ambiguous, write_tsv_key};
 
 use crate::KVCTL;
 use crate::args::{self, ScanArgs};
-use crate::format::{self, Dump};
 use crate::output::terminal::{print_data, print_json_text};
-use crate::output::{JsonKey, JsonReplicas, JsonValue, number_of_keys, print, unix_ms};
+use crate::output::{number_of_keys, print, unix_ms};
 use crate::target::Target;
 
 /// What is shown of a scan.
@@ -23,14 +22,6 @@ struct Shown {
     siblings_hidden: u64,
     /// Of the page behind which the fewest replicas stand.
     replicas: Option<Replicas>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonRow {
-    #[serde(flatten)]
-    key: JsonKey,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    values: Option<Vec<JsonValue>>,
 }
 
 pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> {
@@ -48,8 +39,8 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
         let is_first = shown.rows == 0;
         let mut rows = shown.page(&come);
         // As `export` does: a key that looks like a mark of some encoding is read back as it is.
-        if is_first && !shown.json && !shown.keys_only && needs_mark(&rows) {
-            rows = [MARK, &rows].concat();
+        if is_first && !shown.json && !shown.keys_only {
+            add_bom_if_ambiguous(&mut rows);
         }
         if shown.json {
             print_json_text(&String::from_utf8_lossy(&rows))
@@ -94,10 +85,11 @@ impl Shown {
         for row in page.rows.iter().filter(|row| !row.versions.is_empty()) {
             match (self.json, self.keys_only) {
                 (true, _) => self.json_row(row, &mut out),
-                (false, true) => format::write_key(&row.key, &mut out),
+                (false, true) => write_tsv_key(&row.key, &mut out),
                 (false, false) => {
-                    self.siblings_hidden +=
-                        u64::from(Dump::Tsv.write(row, false, &mut out).siblings);
+                    self.siblings_hidden += u64::from(
+                        OutputFormat::Tsv.write(&to_record(row, false), &mut out).siblings,
+                    );
                 }
             }
             self.rows += 1;
@@ -110,12 +102,13 @@ impl Shown {
     }
 
     fn json_row(&self, row: &Row, out: &mut Vec<u8>) {
-        let now = unix_ms();
-        let values = (!self.keys_only)
-            .then(|| row.versions.iter().map(|version| JsonValue::of(version, now)).collect());
-        let row = JsonRow { key: JsonKey::of(&row.key), values };
         out.extend_from_slice(if self.rows > 0 { b",\n" } else { b"\n" });
-        serde_json::to_writer(out, &row).expect("texts and numbers always make JSON");
+        let written = if self.keys_only {
+            serde_json::to_writer(out, &json::key(&row.key))
+        } else {
+            serde_json::to_writer(out, &json::row(row, unix_ms()))
+        };
+        written.expect("texts and numbers always make JSON");
     }
 
     /// What stands behind the last page.
@@ -123,7 +116,7 @@ impl Shown {
         if !self.json {
             return Vec::new();
         }
-        let replicas = serde_json::to_string(&self.replicas.map(JsonReplicas::from));
+        let replicas = serde_json::to_string(&self.replicas);
         let replicas = replicas.expect("numbers always make JSON");
         let newline = if self.rows > 0 { "\n" } else { "" };
         format!("{newline}],\"replicas\":{replicas}}}\n").into_bytes()

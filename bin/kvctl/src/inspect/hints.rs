@@ -1,31 +1,11 @@
 //! `kvctl hints`.
 
 use kvorum_cli::{Exit, Failure};
-use kvorum_client::{HintQueue, Hints, Unanswered};
-use serde::Serialize;
+use kvorum_client::{Hints, Unanswered};
 
 use crate::KVCTL;
-use crate::inspect::states::is_there;
 use crate::output::{Align, Cell, Table, age, print, print_json, quoted, size};
 use crate::target::Target;
-
-#[derive(Debug, Serialize)]
-struct JsonHints {
-    hints: Vec<JsonQueue>,
-    /// The members that did not answer.
-    silent: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonQueue {
-    holder: String,
-    target: String,
-    count: u64,
-    bytes: u64,
-    oldest_age_ms: u64,
-    /// How many of them are never dropped, since a write counted them.
-    owed: u64,
-}
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let hints = target.client.hints().await;
@@ -35,23 +15,8 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     }
     let failure = unheard(&hints.unanswered);
     let shown =
-        if target.wants_json() { print_json(&json(hints)) } else { print(text(&hints).as_bytes()) };
+        if target.wants_json() { print_json(&hints) } else { print(text(&hints).as_bytes()) };
     shown.and(failure.map_or(Ok(()), Err))
-}
-
-fn json(hints: Hints) -> JsonHints {
-    let queue = |queue: HintQueue| JsonQueue {
-        holder: queue.holder,
-        target: queue.target,
-        count: queue.count,
-        bytes: queue.bytes,
-        oldest_age_ms: age_ms(queue.oldest_age),
-        owed: queue.owed,
-    };
-    JsonHints {
-        hints: hints.queues.into_iter().map(queue).collect(),
-        silent: hints.unanswered.into_iter().map(|member| member.name).collect(),
-    }
 }
 
 fn age_ms(age: std::time::Duration) -> u64 {
@@ -97,7 +62,7 @@ fn missing(member: &Unanswered) -> String {
 
 /// A member that is down is known to be; one that is up should have answered.
 fn unheard(unanswered: &[Unanswered]) -> Option<Failure> {
-    let up = unanswered.iter().filter(|member| is_there(&member.state));
+    let up = unanswered.iter().filter(|member| member.is_live());
     let names: Vec<String> = up.map(|member| quoted(member.name.as_bytes())).collect();
     let message =
         || format!("cannot get the hints of {}; see kvctl status, and try again", names.join(", "));
@@ -108,7 +73,7 @@ fn unheard(unanswered: &[Unanswered]) -> Option<Failure> {
 mod tests {
     use std::time::Duration;
 
-    use kvorum_client::Error;
+    use kvorum_client::{Error, HintQueue};
 
     use super::*;
 
@@ -159,7 +124,7 @@ mod tests {
 
     #[test]
     fn the_json_is_that_of_the_contract() {
-        let text = serde_json::to_string(&json(hints(queues(), 2, &[("n3", "down")]))).unwrap();
+        let text = serde_json::to_string(&hints(queues(), 2, &[("n3", "down")])).unwrap();
         let expected = concat!(
             r#"{"hints":[{"holder":"n1","target":"n3","count":12,"bytes":12000,"#,
             r#""oldest_age_ms":2100,"owed":1},"#,
@@ -168,7 +133,7 @@ mod tests {
         );
         assert_eq!(text, expected);
         assert_eq!(
-            serde_json::to_string(&json(hints(Vec::new(), 3, &[]))).unwrap(),
+            serde_json::to_string(&hints(Vec::new(), 3, &[])).unwrap(),
             r#"{"hints":[],"silent":[]}"#
         );
     }

@@ -4,39 +4,10 @@ use std::ffi::OsString;
 
 use kvorum_cli::{Exit, Failure, one_line};
 use kvorum_client::{Place, Ring, Share};
-use serde::Serialize;
 
 use crate::args;
 use crate::output::{Align, Cell, Table, print, print_json, quoted};
 use crate::target::{Target, doing};
-
-#[derive(Debug, Serialize)]
-struct JsonPlace {
-    /// Sixteen hexadecimal digits.
-    token: String,
-    partition: u32,
-    replicas: Vec<String>,
-    fallbacks: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonBalance {
-    epoch: u64,
-    partitions: u32,
-    replication: String,
-    shares: Vec<JsonShare>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonShare {
-    name: String,
-    dc: String,
-    rack: String,
-    weight: u32,
-    partitions: u32,
-    /// For how many of them it is the first replica.
-    first: u32,
-}
 
 pub(crate) async fn run(target: &Target, key: Option<OsString>) -> Result<(), Failure> {
     match key.map(args::bytes) {
@@ -55,30 +26,13 @@ async fn one_key(target: &Target, key: &[u8]) -> Result<(), Failure> {
         );
         return Err(Failure::new(Exit::Unavailable, message));
     };
-    if target.wants_json() {
-        print_json(&json_place(place))
-    } else {
-        print(place_text(&place).as_bytes())
-    }
+    if target.wants_json() { print_json(&place) } else { print(place_text(&place).as_bytes()) }
 }
 
 async fn balance(target: &Target) -> Result<(), Failure> {
     let ring = target.client.ring(None).await;
     let ring = ring.map_err(|error| Failure::of("get the layout", &error))?;
-    if target.wants_json() {
-        print_json(&json_balance(ring))
-    } else {
-        print(balance_text(&ring).as_bytes())
-    }
-}
-
-fn json_place(place: Place) -> JsonPlace {
-    JsonPlace {
-        token: place.token.to_string(),
-        partition: place.partition,
-        replicas: place.replicas,
-        fallbacks: place.fallbacks,
-    }
+    if target.wants_json() { print_json(&ring) } else { print(balance_text(&ring).as_bytes()) }
 }
 
 fn place_text(place: &Place) -> String {
@@ -92,23 +46,6 @@ fn place_text(place: &Place) -> String {
         names(&place.replicas),
         names(&place.fallbacks)
     )
-}
-
-fn json_balance(ring: Ring) -> JsonBalance {
-    let share = |share: Share| JsonShare {
-        name: share.name,
-        dc: share.dc,
-        rack: share.rack,
-        weight: share.weight,
-        partitions: share.partitions,
-        first: share.first,
-    };
-    JsonBalance {
-        epoch: ring.epoch,
-        partitions: ring.partitions,
-        replication: ring.replication,
-        shares: ring.shares.into_iter().map(share).collect(),
-    }
 }
 
 fn balance_text(ring: &Ring) -> String {
@@ -197,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_place_is_told_in_the_words_of_the_contract() {
-        let text = serde_json::to_string(&json_place(place())).unwrap();
+        let text = serde_json::to_string(&place()).unwrap();
         assert_eq!(
             text,
             r#"{"token":"00000000000000ab","partition":7,"replicas":["n1","n2"],"fallbacks":[]}"#

@@ -1,10 +1,5 @@
 //! What the states of a member mean, in the words of somebody who meets them at night.
 
-/// Whether a member in that state should answer.
-pub(crate) fn is_there(state: &str) -> bool {
-    matches!(state, "up" | "joining" | "leaving")
-}
-
 /// Nothing for those that need no explanation.
 pub(crate) fn meaning(state: &str) -> Option<&'static str> {
     Some(match state {

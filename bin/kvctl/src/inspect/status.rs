@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use kvorum_cli::{Failure, one_line};
-use kvorum_client::{InStep, Member, Status};
-use serde::Serialize;
+use kvorum_client::{Member, Status};
 
 use crate::inspect::states::meaning;
 use crate::output::{
@@ -15,109 +14,14 @@ use crate::target::Target;
 /// The width of a terminal that nobody has made wider.
 pub(crate) const WIDTH: usize = 80;
 
-#[derive(Debug, Serialize)]
-struct JsonStatus {
-    cluster: String,
-    epoch: u64,
-    phase: String,
-    partitions: u32,
-    members: Vec<JsonMember>,
-    warnings: Vec<String>,
-    answered_by: String,
-    version: String,
-    /// The partitions that the node which answered holds together with others.
-    in_step: Vec<JsonInStep>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonInStep {
-    partition: u32,
-    /// For how long the node has lacked nothing of what any other replica holds.
-    for_ms: Option<u64>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonMember {
-    name: String,
-    id: String,
-    client: String,
-    peer: String,
-    dc: String,
-    rack: String,
-    weight: u32,
-    state: String,
-    partitions: u32,
-    bytes: u64,
-    heartbeat_age_ms: Option<u64>,
-    in_doubt: bool,
-    pulled: u32,
-    to_pull: u32,
-    disk_low: bool,
-    store_failed: bool,
-    clock_wrong: bool,
-    load: JsonLoad,
-}
-
-/// How busy a node was a moment ago.
-#[derive(Debug, Serialize)]
-struct JsonLoad {
-    operations_per_second: u64,
-    queue_us: u64,
-    disk_permille: u32,
-    memory_permille: u32,
-}
-
 pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
     let status = target.client.status().await;
     let status = status.map_err(|error| Failure::of("get the status", &error))?;
     let width = if wide { usize::MAX } else { WIDTH };
     if target.wants_json() {
-        print_json(&json(status))
+        print_json(&status)
     } else {
         print(text(&status, width, takes_colour()).as_bytes())
-    }
-}
-
-fn json(status: Status) -> JsonStatus {
-    let member = |member: Member| JsonMember {
-        name: member.name,
-        id: member.id,
-        client: member.client,
-        peer: member.peer,
-        dc: member.dc,
-        rack: member.rack,
-        weight: member.weight,
-        state: member.state,
-        partitions: member.partitions,
-        bytes: member.bytes,
-        heartbeat_age_ms: member.heartbeat_age_ms,
-        in_doubt: member.in_doubt,
-        pulled: member.pulled,
-        to_pull: member.to_pull,
-        disk_low: member.disk_low,
-        store_failed: member.store_failed,
-        clock_wrong: member.clock_wrong,
-        load: JsonLoad {
-            operations_per_second: member.load.operations,
-            queue_us: member.load.queue_us,
-            disk_permille: member.load.disk_permille,
-            memory_permille: member.load.memory_permille,
-        },
-    };
-    let in_step = |it: &InStep| JsonInStep {
-        partition: it.partition,
-        for_ms: it.since.map(|since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX)),
-    };
-    JsonStatus {
-        cluster: status.cluster,
-        epoch: status.epoch,
-        phase: status.phase,
-        partitions: status.partitions,
-        members: status.members.into_iter().map(member).collect(),
-        warnings: status.warnings,
-        answered_by: status.answered_by,
-        version: status.version,
-        in_step: status.in_step.iter().map(in_step).collect(),
     }
 }
 
@@ -242,7 +146,7 @@ mod tests {
 
     #[test]
     fn the_json_has_the_fields_of_the_contract() {
-        let value = serde_json::to_value(json(status())).unwrap();
+        let value = serde_json::to_value(status()).unwrap();
         for field in ["cluster", "epoch", "phase", "partitions", "members", "warnings"] {
             assert!(value.get(field).is_some(), "{field}");
         }
@@ -306,7 +210,7 @@ mod tests {
         let text = text(&status, WIDTH, false);
         let told: Vec<&str> = text.lines().filter(|line| line.contains("pulled")).collect();
         assert_eq!(told, ["n2 in doubt, pulled 37 of 256 partitions"]);
-        let value = serde_json::to_value(json(status)).unwrap();
+        let value = serde_json::to_value(status).unwrap();
         assert_eq!(
             (&value["members"][1]["pulled"], &value["members"][1]["to_pull"]),
             (&37.into(), &256.into())

@@ -4,29 +4,11 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Trace, TraceEvent, TraceStep};
-use serde::Serialize;
+use kvorum_client::{Trace, TraceEvent, TraceStep, json};
 
-use crate::output::{Align, Cell, JsonKey, Table, print, print_json};
+use crate::output::{Align, Cell, Table, print, print_json};
 use crate::target::{Target, doing};
 use crate::{KVCTL, args};
-
-#[derive(Debug, Serialize)]
-struct JsonTrace {
-    #[serde(flatten)]
-    key: JsonKey,
-    node: String,
-    steps: Vec<JsonStep>,
-    /// Why the request failed, if it did.
-    error: Option<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonStep {
-    us: u64,
-    event: &'static str,
-    node: String,
-}
 
 pub(crate) async fn run(
     target: &Target,
@@ -36,9 +18,8 @@ pub(crate) async fn run(
     let (key, value) = (args::bytes(key), value.map(args::bytes));
     let told = target.client.trace(key.clone(), value).await;
     let trace = told.map_err(|error| Failure::of(&doing("trace", &key), &error))?;
-    let error = trace.error.clone();
     if target.wants_json() {
-        print_json(&json(&key, trace))?;
+        print_json(&json::trace(&key, &trace))?;
     } else {
         print(text(&trace).as_bytes())?;
         if let Some(node) = carried_out_elsewhere(&trace) {
@@ -48,37 +29,13 @@ pub(crate) async fn run(
             ));
         }
     }
-    error.map_or(Ok(()), |error| Err(Failure::of(&doing("trace", &key), &error)))
-}
-
-fn json(key: &[u8], trace: Trace) -> JsonTrace {
-    let step = |step: TraceStep| JsonStep {
-        us: u64::try_from(step.at.as_micros()).unwrap_or(u64::MAX),
-        event: name(step.event),
-        node: step.node,
-    };
-    let (node, error) = (trace.node, trace.error.map(|error| error.to_string()));
-    let steps = trace.steps.into_iter().map(step).collect();
-    JsonTrace { key: JsonKey::of(key), node, steps, error }
+    trace.error.map_or(Ok(()), |error| Err(Failure::of(&doing("trace", &key), &error)))
 }
 
 /// The node that the request was handed on to: what it does itself is not told.
 fn carried_out_elsewhere(trace: &Trace) -> Option<&str> {
     let handed_on = trace.steps.iter().find(|step| step.event == TraceEvent::HandedOn);
     handed_on.map(|step| step.node.as_str())
-}
-
-/// As programs read it.
-fn name(event: TraceEvent) -> &'static str {
-    match event {
-        TraceEvent::Begun => "begun",
-        TraceEvent::HandedOn => "handed_on",
-        TraceEvent::Read => "read",
-        TraceEvent::Sent => "sent",
-        TraceEvent::Answered => "answered",
-        TraceEvent::Done => "done",
-        _ => "other",
-    }
 }
 
 fn text(trace: &Trace) -> String {

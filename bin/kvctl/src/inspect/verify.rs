@@ -2,28 +2,10 @@
 
 use kvorum_cli::{Exit, Failure, ProgressLine};
 use kvorum_client::{Unanswered, Verification, VerifiedNode};
-use serde::Serialize;
 
 use crate::KVCTL;
 use crate::output::{Align, Cell, Table, print, print_json, quoted, size};
 use crate::target::Target;
-
-#[derive(Debug, Serialize)]
-struct JsonVerification {
-    sound: bool,
-    nodes: Vec<JsonNode>,
-    /// The members that did not check what they store.
-    silent: Vec<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonNode {
-    name: String,
-    tables: u64,
-    bytes: u64,
-    damage: Vec<String>,
-    note: String,
-}
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     // How much there is to read, the nodes tell only when they have begun.
@@ -37,27 +19,9 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
         KVCTL.complain(&missing(member));
     }
     let failure = failure(&found);
-    let told = if target.wants_json() {
-        print_json(&json(found, failure.is_none()))
-    } else {
-        print(text(&found).as_bytes())
-    };
+    let told =
+        if target.wants_json() { print_json(&found) } else { print(text(&found).as_bytes()) };
     told.and(failure.map_or(Ok(()), Err))
-}
-
-fn json(found: Verification, sound: bool) -> JsonVerification {
-    let node = |VerifiedNode { name, tables, bytes, damage, note }| JsonNode {
-        name,
-        tables,
-        bytes,
-        damage,
-        note,
-    };
-    JsonVerification {
-        sound,
-        nodes: found.nodes.into_iter().map(node).collect(),
-        silent: found.unanswered.into_iter().map(|member| member.name).collect(),
-    }
 }
 
 fn text(found: &Verification) -> String {
@@ -170,6 +134,6 @@ mod tests {
             r#""note":"a note"},{"name":"n2","tables":12,"bytes":34000000,"damage":["bad"],"#,
             r#""note":""}],"silent":["n3"]}"#
         );
-        assert_eq!(serde_json::to_string(&json(found, false)).unwrap(), expected);
+        assert_eq!(serde_json::to_string(&found).unwrap(), expected);
     }
 }

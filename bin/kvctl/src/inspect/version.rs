@@ -9,14 +9,14 @@ use crate::target::Target;
 const OWN: &str = env!("CARGO_PKG_VERSION");
 
 #[derive(Debug, Serialize)]
-struct JsonVersion {
+struct Versions {
     kvctl: &'static str,
     /// Null while no node answers.
-    node: Option<JsonNode>,
+    node: Option<NodeVersion>,
 }
 
 #[derive(Debug, Serialize)]
-struct JsonNode {
+struct NodeVersion {
     name: String,
     version: String,
 }
@@ -24,21 +24,22 @@ struct JsonNode {
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let (node, failure) = match target.client.status().await {
         Ok(status) => {
-            (Some(JsonNode { name: status.answered_by, version: status.version }), Ok(()))
+            (Some(NodeVersion { name: status.answered_by, version: status.version }), Ok(()))
         }
         Err(error) => (None, Err(Failure::of("tell the version of a node", &error))),
     };
     if target.wants_json() {
-        print_json(&JsonVersion { kvctl: OWN, node })?;
+        print_json(&Versions { kvctl: OWN, node })?;
     } else {
         print(text(node.as_ref()).as_bytes())?;
     }
     failure
 }
 
-fn text(node: Option<&JsonNode>) -> String {
-    let node = node
-        .map(|JsonNode { name, version }| format!("{}\n", one_line(&format!("{name} {version}"))));
+fn text(node: Option<&NodeVersion>) -> String {
+    let node = node.map(|NodeVersion { name, version }| {
+        format!("{}\n", one_line(&format!("{name} {version}")))
+    });
     format!("kvctl {OWN}\n{}", node.unwrap_or_default())
 }
 
@@ -48,7 +49,7 @@ mod tests {
 
     #[test]
     fn the_own_version_is_known_without_a_node() {
-        let node = JsonNode { name: "n1".into(), version: "9.8.7".into() };
+        let node = NodeVersion { name: "n1".into(), version: "9.8.7".into() };
         assert_eq!(text(None), format!("kvctl {OWN}\n"));
         assert_eq!(text(Some(&node)), format!("kvctl {OWN}\nn1 9.8.7\n"));
     }

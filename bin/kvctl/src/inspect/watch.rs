@@ -1,14 +1,15 @@
 //! `kvctl status --watch`: who is there, then what becomes of them. It watches one node, and
 //! another when that one goes away; what happened in between shows in what the other tells.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::error::Error as _;
 use std::io::IsTerminal;
 use std::time::Duration;
 
 use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Client, Config, MemberEvent, Route, Status, StatusWatch, Watched};
-use serde::Serialize;
+use kvorum_client::{
+    Client, Config, MemberEvent, MemberTracker, Route, Status, StatusWatch, Watched,
+};
 use tokio::time::{Instant, sleep};
 
 use crate::KVCTL;
@@ -19,18 +20,6 @@ use crate::target::Target;
 
 /// How long to wait when no node can be watched.
 const PAUSE: Duration = Duration::from_secs(1);
-
-#[derive(Debug, PartialEq, Serialize)]
-struct JsonEvent {
-    /// Milliseconds since the Unix epoch.
-    at: u64,
-    event: String,
-    name: String,
-    id: String,
-    from: Option<String>,
-    to: Option<String>,
-    seen_by: String,
-}
 
 /// How what happens is shown.
 #[derive(Clone, Copy, PartialEq)]
@@ -44,12 +33,9 @@ enum Style {
 /// What was last told of the members.
 #[derive(Default)]
 struct Known {
-    /// By id: name and state.
-    members: BTreeMap<String, (String, String)>,
+    members: MemberTracker,
     /// States that were explained.
     explained: BTreeSet<String>,
-    /// Where else the cluster can be watched.
-    clients: Vec<String>,
 }
 
 pub(crate) async fn run(target: &Target, interval: Option<Duration>) -> Result<(), Failure> {
@@ -131,7 +117,7 @@ async fn show_again(
     Ok(if style == Style::Terminal {
         table(&status)
     } else {
-        lines(style, &present_events(&status))
+        lines(style, &status.presence_events(unix_ms()))
     })
 }
 
@@ -139,7 +125,7 @@ async fn show_again(
 async fn again(target: &Target, known: &Known) -> StatusWatch {
     loop {
         let named = target.endpoints.split(',').map(ToOwned::to_owned);
-        let all: Vec<String> = named.chain(known.clients.iter().cloned()).collect();
+        let all: Vec<String> = named.chain(known.members.endpoints().iter().cloned()).collect();
         let config = Config::new(all).route(Route::Endpoints).timeout(target.timeout);
         if let Ok(client) = Client::lazy(config)
             && let Ok(watched) = client.watch_status().await
@@ -154,20 +140,15 @@ async fn again(target: &Target, known: &Known) -> StatusWatch {
 /// known.
 fn present(style: Style, known: &mut Known, status: &Status) -> Result<(), Failure> {
     let is_first = known.members.is_empty();
-    let events = known.differences(status);
+    let events = known.members.update(status, unix_ms());
     if is_first && style == Style::Terminal {
         return table(status);
     }
-    lines(style, &if is_first { present_events(status) } else { events })
+    lines(style, &if is_first { status.presence_events(unix_ms()) } else { events })
 }
 
 fn happened(style: Style, known: &mut Known, event: MemberEvent) -> Result<(), Failure> {
-    if let Some(to) = &event.to {
-        known.members.insert(event.id.clone(), (event.name.clone(), to.clone()));
-    }
-    if event.kind == "forgotten" {
-        known.members.remove(&event.id);
-    }
+    known.members.apply(&event);
     let state = event.to.clone().unwrap_or_default();
     lines(style, &[event])?;
     // Who sees a word for the first time wants to know what it means.
@@ -186,17 +167,12 @@ fn table(status: &Status) -> Result<(), Failure> {
 fn lines(style: Style, events: &[MemberEvent]) -> Result<(), Failure> {
     for event in events {
         if style == Style::Json {
-            print_json(&json(event))?;
+            print_json(event)?;
         } else {
             print(format!("{}\n", one_line(&line(event))).as_bytes())?;
         }
     }
     Ok(())
-}
-
-fn json(event: &MemberEvent) -> JsonEvent {
-    let MemberEvent { at_ms, name, id, kind, from, to, seen_by } = event.clone();
-    JsonEvent { at: at_ms, event: kind, name, id, from, to, seen_by }
 }
 
 /// `12:00:01 n3 up -> suspect (seen by n1)`.
@@ -210,62 +186,6 @@ fn line(event: &MemberEvent) -> String {
         _ => kind.clone(),
     };
     format!("{hours:02}:{minutes:02}:{seconds:02} {name} {what} (seen by {seen_by})")
-}
-
-fn present_events(status: &Status) -> Vec<MemberEvent> {
-    let at_ms = unix_ms();
-    let event = |member: &kvorum_client::Member| MemberEvent {
-        at_ms,
-        name: member.name.clone(),
-        id: member.id.clone(),
-        kind: "present".to_owned(),
-        from: None,
-        to: Some(member.state.clone()),
-        seen_by: status.answered_by.clone(),
-    };
-    status.members.iter().map(event).collect()
-}
-
-impl Known {
-    /// Takes over what a node tells; what is new in it.
-    fn differences(&mut self, status: &Status) -> Vec<MemberEvent> {
-        let mut events = present_events(status);
-        events.retain_mut(|event| {
-            let state = event.to.clone().unwrap_or_default();
-            let before = self.members.insert(event.id.clone(), (event.name.clone(), state.clone()));
-            event.kind = if before.is_some() { "changed" } else { "joined" }.to_owned();
-            event.from = before.map(|(_, state)| state);
-            // Whether there is a layout is no change of a member.
-            let shown = |state: &str| if state == "joining" { "up" } else { state }.to_owned();
-            event.from.as_deref().map(shown) != Some(shown(&state))
-        });
-        let gone: Vec<String> = self
-            .members
-            .keys()
-            .filter(|id| status.members.iter().all(|member| member.id != **id))
-            .cloned()
-            .collect();
-        for id in gone {
-            let (name, from) = self.members.remove(&id).unwrap_or_default();
-            let (kind, seen_by) = ("forgotten".to_owned(), status.answered_by.clone());
-            events.push(MemberEvent {
-                at_ms: unix_ms(),
-                name,
-                id,
-                kind,
-                from: Some(from),
-                to: None,
-                seen_by,
-            });
-        }
-        self.clients = status
-            .members
-            .iter()
-            .map(|member| member.client.clone())
-            .filter(|it| it != "?")
-            .collect();
-        events
-    }
 }
 
 #[cfg(test)]

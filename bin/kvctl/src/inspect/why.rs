@@ -5,120 +5,24 @@ use std::fmt::Write as _;
 use std::time::{Duration, UNIX_EPOCH};
 
 use kvorum_cli::{Failure, one_line};
-use kvorum_client::{Agreement, Timestamp, Why, WhyEntry, WhyHint, WhyReplica, WhyVersion};
-use serde::Serialize;
+use kvorum_client::{Agreement, Timestamp, Why, WhyEntry, WhyHint, WhyReplica, WhyVersion, json};
 
 use crate::KVCTL;
 use crate::args;
-use crate::cluster::repair::JsonAgreement;
-use crate::output::{Align, Cell, JsonKey, Table, actor, age, print, print_json, quoted, unix_ms};
+use crate::output::{Align, Cell, Table, actor, age, print, print_json, quoted, unix_ms};
 use crate::target::{Target, doing};
-
-#[derive(Debug, Serialize)]
-struct JsonWhy {
-    #[serde(flatten)]
-    key: JsonKey,
-    mode: String,
-    partition: Option<u32>,
-    replicas: Vec<JsonReplica>,
-    /// The members that did not tell which hints they keep.
-    silent: Vec<String>,
-    /// How many more were not asked.
-    unasked: u32,
-    /// The key's partition on the node that answered, beside that of each other replica.
-    agreements: Vec<JsonAgreement>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonReplica {
-    name: String,
-    /// Why it did not answer, if it did not.
-    error: Option<String>,
-    found: bool,
-    versions: Vec<JsonVersion>,
-    context: Vec<JsonEntry>,
-    bytes: u64,
-    hints: Vec<JsonHint>,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonHint {
-    holder: String,
-    versions: Vec<JsonVersion>,
-    /// Whether it is never dropped, since a write counted it.
-    owed: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonVersion {
-    actor: String,
-    timestamp: String,
-    /// Whose tenure the actor is, while that is known.
-    node: Option<String>,
-    tombstone: bool,
-    expires_at: Option<u64>,
-    expired: bool,
-    bytes: u64,
-}
-
-#[derive(Debug, Serialize)]
-struct JsonEntry {
-    actor: String,
-    timestamp: String,
-    node: Option<String>,
-}
 
 pub(crate) async fn run(target: &Target, key: OsString) -> Result<(), Failure> {
     let key = args::bytes(key);
     let why = target.client.why(key.clone()).await;
     let why = why.map_err(|error| Failure::of(&doing("explain", &key), &error))?;
     if target.wants_json() {
-        return print_json(&json(&key, why));
+        return print_json(&json::why(&key, &why));
     }
     for note in missing(&why) {
         KVCTL.complain(&note);
     }
     print(text(&why, unix_ms()).as_bytes())
-}
-
-fn json(key: &[u8], why: Why) -> JsonWhy {
-    let version = |version: WhyVersion| JsonVersion {
-        actor: actor(version.actor),
-        timestamp: version.timestamp.to_string(),
-        node: version.node,
-        tombstone: version.tombstone,
-        expires_at: version.expires_at_ms,
-        expired: version.expired,
-        bytes: version.bytes,
-    };
-    let entry = |entry: WhyEntry| JsonEntry {
-        actor: actor(entry.actor),
-        timestamp: entry.timestamp.to_string(),
-        node: entry.node,
-    };
-    let hint = |hint: WhyHint| JsonHint {
-        holder: hint.holder,
-        versions: hint.versions.into_iter().map(version).collect(),
-        owed: hint.owed,
-    };
-    let replica = |replica: WhyReplica| JsonReplica {
-        name: replica.name,
-        error: replica.error,
-        found: replica.found,
-        versions: replica.versions.into_iter().map(version).collect(),
-        context: replica.context.into_iter().map(entry).collect(),
-        bytes: replica.bytes,
-        hints: replica.hints.into_iter().map(hint).collect(),
-    };
-    JsonWhy {
-        key: JsonKey::of(key),
-        mode: why.mode,
-        partition: why.place.map(|place| place.partition),
-        replicas: why.replicas.into_iter().map(replica).collect(),
-        silent: why.silent,
-        unasked: why.unasked,
-        agreements: why.agreements.into_iter().map(JsonAgreement::from).collect(),
-    }
 }
 
 fn text(why: &Why, unix_ms: u64) -> String {

@@ -1,39 +1,25 @@
-//! Ctrl-C, SIGTERM and SIGHUP, for commands that print how to resume before they end. Once an
-//! `Interrupts` exists, these signals do not end the process by themselves.
+//! Turns Ctrl-C, SIGTERM and SIGHUP into stop requests, for commands that print how to resume.
 
 use std::io::{self, IsTerminal};
 
+use kvorum_bulk::StopSignal;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::watch;
 
-/// Counts the requests to stop.
-#[derive(Debug)]
-pub(crate) struct Interrupts(watch::Receiver<u32>);
-
-impl Interrupts {
-    /// Within a runtime.
-    pub(crate) fn new() -> Interrupts {
-        let (sender, receiver) = watch::channel(0);
-        let hangup = (!is_hangup_ignored()).then(SignalKind::hangup);
-        let kinds = [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup);
-        // A signal that cannot be handled keeps its default action.
-        for mut signals in kinds.filter_map(|kind| signal(kind).ok()) {
-            let sender = sender.clone();
-            tokio::spawn(async move {
-                while signals.recv().await.is_some() {
-                    sender.send_modify(|count| *count += 1);
-                }
-            });
-        }
-        Interrupts(receiver)
+/// From this call on, the signals no longer end the process. Needs a runtime.
+pub(crate) fn on_signals() -> StopSignal {
+    let (handle, stop) = StopSignal::channel();
+    let hangup = (!is_hangup_ignored()).then(SignalKind::hangup);
+    let kinds = [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup);
+    // A signal that cannot be handled keeps its default action.
+    for mut signals in kinds.filter_map(|kind| signal(kind).ok()) {
+        let handle = handle.clone();
+        tokio::spawn(async move {
+            while signals.recv().await.is_some() {
+                handle.stop();
+            }
+        });
     }
-
-    /// Waits for the next one. Those before the call that nobody has waited for count too.
-    pub(crate) async fn next(&mut self) {
-        if self.0.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    }
+    stop
 }
 
 /// Whether the process was started to survive a hangup, as by `nohup`: a handler would undo that.

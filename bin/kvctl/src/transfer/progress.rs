@@ -4,24 +4,22 @@
 use std::io::Write;
 use std::time::Instant;
 
+use kvorum_bulk::Totals;
 use kvorum_cli::{Failure, ProgressLine};
 use serde::Serialize;
 
 use crate::KVCTL;
 use crate::output::{print, print_json, size};
 
-/// Pairs carried so far.
+/// The progress line and the clock of an import or export.
 #[derive(Debug)]
 pub(crate) struct Progress {
     line: ProgressLine,
     begin: Instant,
-    pub(crate) pairs: u64,
-    /// Of keys and values.
-    pub(crate) bytes: u64,
 }
 
-/// How it ended, for programs.
-#[derive(Debug, Serialize)]
+/// The figures of the final line.
+#[derive(Debug)]
 pub(crate) struct Summary {
     pub(crate) pairs: u64,
     pub(crate) bytes: u64,
@@ -32,7 +30,7 @@ impl Progress {
     /// `length` is that of the input, where it is known.
     pub(crate) fn new(length: Option<u64>) -> Progress {
         let line = ProgressLine::new(KVCTL, length);
-        Progress { line, begin: Instant::now(), pairs: 0, bytes: 0 }
+        Progress { line, begin: Instant::now() }
     }
 
     /// So much of the input has been read, in all.
@@ -40,12 +38,10 @@ impl Progress {
         self.line.reached(bytes);
     }
 
-    /// A pair of this size has arrived.
-    pub(crate) fn arrived(&mut self, bytes: u64) {
-        self.pairs += 1;
-        self.bytes += bytes;
-        if self.pairs.is_multiple_of(256) {
-            self.line.say(|| format!("{} pairs, {}", self.pairs, size(self.bytes)));
+    /// Shows the totals, at every 256th record.
+    pub(crate) fn show(&self, totals: Totals) {
+        if totals.records.is_multiple_of(256) {
+            self.line.say(|| format!("{} pairs, {}", totals.records, size(totals.bytes)));
         }
     }
 
@@ -59,9 +55,9 @@ impl Progress {
         self.line.clear();
     }
 
-    pub(crate) fn summary(&self) -> Summary {
+    pub(crate) fn summary(&self, totals: Totals) -> Summary {
         let milliseconds = self.begin.elapsed().as_millis() as f64;
-        Summary { pairs: self.pairs, bytes: self.bytes, seconds: milliseconds / 1000.0 }
+        Summary { pairs: totals.records, bytes: totals.bytes, seconds: milliseconds / 1000.0 }
     }
 }
 

@@ -1,5 +1,7 @@
 //! Owns the cluster's health, as a node judges it.
 
+mod legacy;
+
 use kvorum_wire::v1;
 
 use crate::admin::calls;
@@ -33,6 +35,32 @@ pub struct Problem {
     pub message: String,
 }
 
+/// The health of the cluster, from a node of any version.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HealthReport {
+    /// A description of each problem; empty if the cluster is healthy.
+    pub problems: Vec<String>,
+    /// The same problems with their categories; empty if the node predates [`Client::health`].
+    pub details: Vec<Problem>,
+    /// The number of nodes that are up; of all members if the node predates [`Client::health`].
+    pub nodes: usize,
+    /// The number of partitions; 0 before there is a layout.
+    pub partitions: u32,
+    /// Whether replicas are moving.
+    pub is_rebalancing: bool,
+    /// The name of the node that answered.
+    pub answered_by: String,
+}
+
+impl HealthReport {
+    /// Whether there are no problems.
+    #[must_use]
+    pub fn is_healthy(&self) -> bool {
+        self.problems.is_empty()
+    }
+}
+
 impl Problem {
     /// Whether it keeps rebalancing from finishing.
     #[must_use]
@@ -50,6 +78,34 @@ impl Client {
     pub async fn health(&self) -> Result<Option<Health>, Error> {
         let core = self.core();
         Ok(calls::health(&core.routes, core.config.timeout).await?.map(Health::from))
+    }
+
+    /// As [`Client::health`], but derived from the status and the ring if the node runs an earlier
+    /// version.
+    ///
+    /// # Errors
+    /// As [`Client::status`].
+    pub async fn health_report(&self) -> Result<HealthReport, Error> {
+        if let Some(health) = self.health().await? {
+            return Ok(HealthReport {
+                problems: health.problems.iter().map(|problem| problem.message.clone()).collect(),
+                details: health.problems,
+                nodes: health.nodes_up as usize,
+                partitions: health.partitions,
+                is_rebalancing: health.moves > 0,
+                answered_by: health.answered_by,
+            });
+        }
+        let status = self.status().await?;
+        let ring = if status.epoch == 0 { None } else { Some(self.ring(None).await?) };
+        Ok(HealthReport {
+            problems: legacy::problems(&status, ring.as_ref()),
+            details: Vec::new(),
+            nodes: status.members.len(),
+            partitions: status.partitions,
+            is_rebalancing: status.phase == "moving",
+            answered_by: status.answered_by,
+        })
     }
 }
 

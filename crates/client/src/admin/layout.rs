@@ -1,5 +1,9 @@
 //! Owns who holds the data, as operators see and change it.
 
+pub(crate) mod estimate;
+mod legacy;
+pub(crate) mod rebalance;
+
 use core::time::Duration;
 
 use kvorum_wire::v1;

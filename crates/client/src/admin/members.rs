@@ -18,6 +18,19 @@ pub struct Unanswered {
     pub error: Error,
 }
 
+impl Unanswered {
+    /// Whether the member is up, joining or leaving, and so should have responded.
+    #[must_use]
+    pub fn is_live(&self) -> bool {
+        is_live(&self.state)
+    }
+}
+
+/// Whether a member in this state should respond.
+pub(crate) fn is_live(state: &str) -> bool {
+    matches!(state, "up" | "joining" | "leaving")
+}
+
 impl Client {
     /// The members that have not left.
     pub(crate) async fn present(&self) -> Result<Vec<Member>, Error> {

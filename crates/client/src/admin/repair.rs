@@ -2,6 +2,7 @@
 //! a member itself knows, so every one is asked.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kvorum_wire::v1;
@@ -10,6 +11,8 @@ use tokio::time::Instant;
 use crate::admin::calls;
 use crate::routing::node::Node;
 use crate::{Client, Error, Unanswered};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What the members are asked to do beside telling how far they are.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -72,6 +75,37 @@ pub struct Agreement {
     pub compared_ago: Option<Duration>,
 }
 
+/// How many of a node's partitions are in sync with all other replicas.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SyncSummary {
+    /// The number of partitions that are in sync.
+    pub in_sync: usize,
+    /// The number of partitions that the node shares with others.
+    pub partitions: usize,
+    /// The shortest time for which one of them has been in sync.
+    pub in_sync_for: Option<Duration>,
+}
+
+impl NodeRepair {
+    /// Summarises [`NodeRepair::agreements`] by partition.
+    #[must_use]
+    pub fn sync_summary(&self) -> SyncSummary {
+        let mut partitions: BTreeMap<u32, Option<Duration>> = BTreeMap::new();
+        for agreement in &self.agreements {
+            // `None` sorts first, so one differing replica makes the partition differ.
+            let shortest = partitions.entry(agreement.partition).or_insert(agreement.in_step_for);
+            *shortest = agreement.in_step_for.min(*shortest);
+        }
+        let in_sync = partitions.values().flatten();
+        SyncSummary {
+            in_sync: in_sync.clone().count(),
+            partitions: partitions.len(),
+            in_sync_for: in_sync.min().copied(),
+        }
+    }
+}
+
 impl Client {
     /// What each member has compared with other replicas. All do so all the time; they can be asked
     /// to compare everything now, and to do it faster or slower. Every member that one of the
@@ -86,6 +120,24 @@ impl Client {
             |_, node: Arc<Node>, name| async move { ask(&node, name, options, deadline).await };
         let (nodes, unanswered) = self.ask_each(self.present().await?, ask).await;
         Ok(Repairs { nodes, unanswered })
+    }
+
+    /// Waits until no responding member has comparisons pending. `progress` gets each unfinished
+    /// state, starting with `repairs`.
+    ///
+    /// # Errors
+    /// As [`Client::repair`].
+    pub async fn wait_for_repair(
+        &self,
+        mut repairs: Repairs,
+        mut progress: impl FnMut(&Repairs),
+    ) -> Result<Repairs, Error> {
+        while repairs.nodes.iter().any(|node| !node.counted || node.waiting > 0) {
+            progress(&repairs);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            repairs = self.repair(RepairOptions::default()).await?;
+        }
+        Ok(repairs)
     }
 }
 

@@ -19,7 +19,7 @@ pub(super) enum Action {
 }
 
 #[derive(Debug, Serialize)]
-struct JsonEvent<'a> {
+struct Event<'a> {
     /// Milliseconds since the Unix epoch.
     at: u64,
     action: Action,
@@ -55,7 +55,7 @@ impl Log {
         }
         let at = unix_ms();
         if self.is_json {
-            return print_json(&JsonEvent { at, action, node, reason, dry_run: self.dry_run });
+            return print_json(&Event { at, action, node, reason, dry_run: self.dry_run });
         }
         let time = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at));
         let node = node.unwrap_or_default();

@@ -122,7 +122,7 @@ fn people_see_what_waits_for_a_replica_and_whose_hints_are_not_known() {
 
 #[test]
 fn the_json_has_all_of_it() {
-    let value = serde_json::to_value(json(b"k", why())).unwrap();
+    let value = serde_json::to_value(json::why(b"k", &why())).unwrap();
     assert_eq!(value["key"], "k");
     assert_eq!(value["replicas"][0]["versions"][0]["expires_at"], 3000);
     assert_eq!(value["replicas"][0]["context"][1]["timestamp"], "3.0");

@@ -1,38 +1,33 @@
-//! What is told of an import: lines that are bad, notes, what was left away, and the end.
+//! Prints the progress, bad lines, notes and summary of an import.
 
+use kvorum_bulk::{ImportEvent, ImportSummary, Ttl};
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::Keyspace;
+use kvorum_dump::{Format, Reader};
 use serde::Serialize;
 
-use super::input::Input;
-use super::store::Lifetime;
-use crate::format::Format;
 use crate::output::quoted;
-use crate::transfer::progress::{Progress, Summary, print_summary};
+use crate::transfer::progress::{Progress, print_summary};
 
-/// So many bad lines are shown, the others counted.
-const SHOWN: u64 = 10;
-/// So many keys that had expired are named.
-const NAMED: usize = 3;
+/// Further bad lines and expired keys are only counted.
+const BAD_LINES_SHOWN: u64 = 10;
+const EXPIRED_KEYS_SHOWN: usize = 3;
 
-pub(super) struct Report {
-    /// Of the file.
-    pub(super) name: String,
+pub(super) struct Report<'a> {
     pub(super) progress: Progress,
-    /// Values of which the file does not say when they end.
-    pub(super) unsaid: u64,
+    /// The name of the input.
+    name: &'a str,
+    keyspace: &'a Keyspace,
+    from_line: u64,
+    /// Whether the choice of a TTL needs a note: TSV and CSV are known to have no expiries.
+    explains_ttl: bool,
+    has_expiries: bool,
     bad_lines: u64,
-    expired: u64,
-    /// The first of these, with their lines.
     expired_keys: Vec<String>,
-    format: Format,
-    keyspace: Keyspace,
-    lifetime: Lifetime,
-    is_lifetime_asked: bool,
 }
 
 #[derive(Debug, Serialize)]
-struct JsonImported {
+struct Imported {
     imported: u64,
     bytes: u64,
     seconds: f64,
@@ -40,128 +35,111 @@ struct JsonImported {
     expired: u64,
 }
 
-impl Report {
-    pub(super) fn new(
-        input: &Input,
-        keyspace: Keyspace,
-        lifetime: Lifetime,
-        is_lifetime_asked: bool,
-    ) -> Report {
+impl<'a> Report<'a> {
+    /// Starts the progress line, and warns if the input seems to have another format.
+    pub(super) fn new(name: &'a str, reader: &Reader, keyspace: &'a Keyspace, ttl: Ttl) -> Self {
+        let progress = Progress::new(reader.file_size());
+        let format = reader.format();
+        if let Some(found) = reader.suspected_format() {
+            progress.complain(&format!(
+                "note: {name} is read as {format}, and looks like {found}: --format {found} reads \
+                 that"
+            ));
+        }
         Report {
-            name: input.name.clone(),
-            progress: Progress::new(input.length),
-            unsaid: 0,
-            bad_lines: 0,
-            expired: 0,
-            expired_keys: Vec::new(),
-            format: input.format,
+            progress,
+            name,
             keyspace,
-            lifetime,
-            is_lifetime_asked,
+            from_line: reader.start_line(),
+            explains_ttl: ttl == Ttl::Auto && format == Format::Jsonl,
+            has_expiries: reader.has_expiries(),
+            bad_lines: 0,
+            expired_keys: Vec::new(),
         }
     }
 
-    pub(super) fn looks_like(&self, found: Format) {
-        let (name, format) = (&self.name, self.format);
-        self.progress.complain(&format!(
-            "note: {name} is read as {format}, and looks like {found}: --format {found} reads that"
-        ));
-    }
-
-    pub(super) fn note(&self, line: u64, note: &str) {
-        self.progress.complain(&format!("note: {} line {line}: {note}", self.name));
-    }
-
-    pub(super) fn bad_line(&mut self, line: u64, reason: &str) {
-        self.bad_lines += 1;
-        if self.bad_lines <= SHOWN {
-            self.progress.complain(&format!("{} line {line}: {reason}", self.name));
-        }
-        if self.bad_lines == SHOWN {
-            self.progress.complain(&format!("further bad lines of {} are only counted", self.name));
-        }
-    }
-
-    pub(super) fn expired(&mut self, line: u64, key: &[u8]) {
-        self.expired += 1;
-        if self.expired_keys.len() < NAMED {
-            self.expired_keys.push(format!("{} (line {line})", quoted(key)));
+    pub(super) fn event(&mut self, event: ImportEvent<'_>) {
+        let name = self.name;
+        match event {
+            ImportEvent::Read(bytes) => self.progress.read(bytes),
+            ImportEvent::Stored(totals) => self.progress.show(totals),
+            ImportEvent::Note { line, note } => {
+                self.progress.complain(&format!("note: {name} line {line}: {note}"));
+            }
+            ImportEvent::BadLine { line, reason } if self.bad_lines < BAD_LINES_SHOWN => {
+                self.bad_lines += 1;
+                self.progress.complain(&format!("{name} line {line}: {reason}"));
+                if self.bad_lines == BAD_LINES_SHOWN {
+                    self.progress
+                        .complain(&format!("further bad lines of {name} are only counted"));
+                }
+            }
+            ImportEvent::Expired { line, key } if self.expired_keys.len() < EXPIRED_KEYS_SHOWN => {
+                self.expired_keys.push(format!("{} (line {line})", quoted(key)));
+            }
+            _ => {}
         }
     }
 
-    pub(super) fn finish(self, wants_json: bool, from_line: u64) -> Result<(), Failure> {
-        let notes = [self.empty_note(from_line), self.expired_note(), self.lifetime_note()];
+    pub(super) fn finish(self, done: &ImportSummary, wants_json: bool) -> Result<(), Failure> {
+        let ImportSummary { totals, bad_lines, expired, unspecified_expiries, .. } = *done;
+        let notes = [
+            (totals.records + bad_lines + expired == 0).then(|| self.empty_note()),
+            (expired > 0).then(|| self.expired_note(expired)),
+            self.ttl_note(unspecified_expiries),
+        ];
         notes.iter().flatten().for_each(|note| self.progress.complain(&format!("note: {note}")));
-        let summary = self.progress.summary();
-        print_summary(
-            &self.text(&summary),
-            wants_json.then(|| self.json(&summary)).as_ref(),
-            true,
-        )?;
-        if self.bad_lines == 0 {
-            return Ok(());
-        }
-        let lines =
-            if self.bad_lines == 1 { "1 line".into() } else { format!("{} lines", self.bad_lines) };
+        let summary = self.progress.summary(totals);
+        let text = match expired {
+            0 => format!("imported {}", summary.text()),
+            _ => format!("imported {}, left away {expired} that had expired", summary.text()),
+        };
+        let json = Imported {
+            imported: summary.pairs,
+            bytes: summary.bytes,
+            seconds: summary.seconds,
+            bad_lines,
+            expired,
+        };
+        print_summary(&text, wants_json.then_some(&json), true)?;
+        let lines = match bad_lines {
+            0 => return Ok(()),
+            1 => "1 line".into(),
+            _ => format!("{bad_lines} lines"),
+        };
         let message =
             format!("cannot import {lines} of {}; correct and import them again", self.name);
         Err(Failure::new(Exit::Refused, message))
     }
 
-    fn empty_note(&self, from_line: u64) -> Option<String> {
-        let name = &self.name;
-        (self.progress.pairs + self.bad_lines + self.expired == 0).then(|| match from_line {
-            1 => format!("{name} is empty: it has no pairs"),
-            _ => format!("{name} has no pairs from line {from_line} on"),
-        })
+    fn empty_note(&self) -> String {
+        match self.from_line {
+            1 => format!("{} is empty: it has no pairs", self.name),
+            line => format!("{} has no pairs from line {line} on", self.name),
+        }
     }
 
-    fn expired_note(&self) -> Option<String> {
+    fn expired_note(&self, count: u64) -> String {
         let keys = self.expired_keys.join(", ");
-        let more = if self.expired > NAMED as u64 { ", ..." } else { "" };
-        let name = &self.name;
-        (self.expired > 0).then(|| {
-            format!("{} of {name} had expired and are not imported: {keys}{more}", self.expired)
-        })
+        let more = if count > EXPIRED_KEYS_SHOWN as u64 { ", ..." } else { "" };
+        format!("{count} of {} had expired and are not imported: {keys}{more}", self.name)
     }
 
-    /// Where the keyspace gives a lifetime, what a file leaves open matters. That tsv and csv do so
-    /// is known.
-    fn lifetime_note(&self) -> Option<String> {
-        let ttl = humantime::format_duration(self.keyspace.ttl?);
-        if self.unsaid == 0 || self.is_lifetime_asked || self.format != Format::Jsonl {
-            return None;
-        }
-        let (count, keyspace) = (self.unsaid, &self.keyspace.name);
-        Some(match self.lifetime {
-            Lifetime::Forever => format!(
+    /// Which TTL the `count` values without an expiry got, if the keyspace has a default.
+    fn ttl_note(&self, count: u64) -> Option<String> {
+        let ttl = self.keyspace.ttl.filter(|_| self.explains_ttl && count > 0)?;
+        let ttl = humantime::format_duration(ttl);
+        let keyspace = &self.keyspace.name;
+        Some(if self.has_expiries {
+            format!(
                 "values without expires_at, where others have one, never expire ({count} of them); \
-                 --ttl '{ttl}' would \
-                 give them the lifetime of `{keyspace}`"
-            ),
-            _ => format!(
+                 --ttl '{ttl}' would give them the lifetime of `{keyspace}`"
+            )
+        } else {
+            format!(
                 "values without expires_at live for {ttl}, as `{keyspace}` says ({count} of them); \
-                 --no-ttl would keep \
-                 them for ever"
-            ),
+                 --no-ttl would keep them for ever"
+            )
         })
-    }
-
-    fn text(&self, summary: &Summary) -> String {
-        let expired = match self.expired {
-            0 => String::new(),
-            count => format!(", left away {count} that had expired"),
-        };
-        format!("imported {}{expired}", summary.text())
-    }
-
-    fn json(&self, summary: &Summary) -> JsonImported {
-        JsonImported {
-            imported: summary.pairs,
-            bytes: summary.bytes,
-            seconds: summary.seconds,
-            bad_lines: self.bad_lines,
-            expired: self.expired,
-        }
     }
 }

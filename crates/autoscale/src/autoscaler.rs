@@ -1,0 +1,97 @@
+//! Combines the policy with the tracking of decommissions, and takes the caller's feedback.
+
+use std::time::Duration;
+
+use kvorum_client::{Problem, Status};
+
+use crate::departures::Departures;
+use crate::policy::{History, dead_nodes, is_serving};
+use crate::{Decision, Policy};
+
+/// Decides from successive statuses of one cluster. Every `now` is the time since a fixed instant
+/// of the caller's choice.
+#[derive(Debug)]
+pub struct Autoscaler {
+    policy: Policy,
+    history: History,
+    departures: Departures,
+}
+
+/// A status is outdated, has no layout, or comes from another cluster.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct UnusableStatus(String);
+
+impl Autoscaler {
+    /// An autoscaler that has seen no status yet.
+    #[must_use]
+    pub fn new(policy: Policy) -> Self {
+        Self { policy, history: History::default(), departures: Departures::default() }
+    }
+
+    /// Takes a new status, and returns the names of decommissioned nodes to stop, each only once.
+    /// If there are none, call [`Autoscaler::decide`] with the same status.
+    ///
+    /// # Errors
+    /// If no decision may be based on this status.
+    pub fn observe(
+        &mut self,
+        now: Duration,
+        status: &Status,
+    ) -> Result<Vec<String>, UnusableStatus> {
+        self.departures.observe(now, status).map_err(UnusableStatus)
+    }
+
+    /// The next step. `problems` come from a health check and only add to the reason; they matter
+    /// only while the cluster [`is_rebalancing`].
+    pub fn decide(&mut self, now: Duration, status: &Status, problems: &[Problem]) -> Decision {
+        let stalls = problems.iter().filter(|problem| problem.blocks_rebalancing());
+        let stalls =
+            stalls.map(|it| it.message.clone()).reduce(|all, next| format!("{all}; {next}"));
+        let obstacles = stalls.clone().or_else(|| dead_nodes(&status.members));
+        let explained = |why: String| match &obstacles {
+            Some(obstacles) => format!("{why}; {obstacles}"),
+            None => why,
+        };
+        match self.history.judge(&self.policy, now, &status.members, is_rebalancing(status)) {
+            Decision::Wait(why) => Decision::Wait(stalls.unwrap_or_else(|| explained(why))),
+            Decision::Add(why) => Decision::Add(explained(why)),
+            decommission @ Decision::Decommission { .. } => decommission,
+        }
+    }
+
+    /// Records that the node of a [`Decision::Add`] was not started.
+    pub fn add_failed(&mut self) {
+        self.history.has_not_started();
+    }
+
+    /// Records that a decommission is about to be requested for the serving node `name` of
+    /// `status`. The node is tracked even if the response is lost.
+    pub fn decommission_requested(&mut self, now: Duration, status: &Status, name: &str) {
+        if let Some(id) = serving_id(status, name) {
+            self.departures.request(id, now);
+        }
+    }
+
+    /// Records that the cluster accepted that request, in the layout `epoch`.
+    pub fn decommission_accepted(&mut self, status: &Status, name: &str, epoch: u64) {
+        if let Some(id) = serving_id(status, name) {
+            self.departures.confirm(id, epoch);
+        }
+    }
+
+    /// Starts the cooldown. Call it after adding, decommissioning or stopping, also on failure.
+    pub fn start_cooldown(&mut self, now: Duration) {
+        self.history.has_changed(now);
+    }
+}
+
+/// Whether replicas are moving, or a node is being decommissioned.
+#[must_use]
+pub fn is_rebalancing(status: &Status) -> bool {
+    status.phase == "moving" || status.members.iter().any(|member| member.state == "leaving")
+}
+
+fn serving_id<'a>(status: &'a Status, name: &str) -> Option<&'a str> {
+    status.members.iter().find(|it| it.name == name && is_serving(it)).map(|it| it.id.as_str())
+}

@@ -1,0 +1,9 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod autoscaler;
+mod departures;
+mod policy;
+
+pub use autoscaler::{Autoscaler, UnusableStatus, is_rebalancing};
+pub use policy::{Decision, Policy};

@@ -1,0 +1,111 @@
+//! The interface of an import: its options, events and result.
+
+mod input;
+mod pipeline;
+mod store;
+mod window;
+
+use std::time::Duration;
+
+use kvorum_client::{Bytes, Level};
+
+use crate::Totals;
+pub use pipeline::import;
+
+/// How records are written.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ImportOptions {
+    /// The consistency level of the writes; by default that of the keyspace.
+    pub level: Option<Level>,
+    /// The TTL of values whose expiry the dump does not specify.
+    pub ttl: Ttl,
+}
+
+/// The TTL of values whose expiry a dump does not specify.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Ttl {
+    /// The keyspace's TTL, or none if the dump [has expiries](kvorum_dump::Reader::has_expiries).
+    #[default]
+    Auto,
+    /// They expire this long after they are written.
+    After(Duration),
+    /// They never expire.
+    Never,
+}
+
+/// Progress and diagnostics of a running import.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum ImportEvent<'a> {
+    /// This many bytes of the input have been read.
+    Read(u64),
+    /// Another record was stored.
+    Stored(Totals),
+    /// The reader warns that the input may not mean what was read.
+    Note {
+        /// The line number.
+        line: u64,
+        /// The warning.
+        note: &'a str,
+    },
+    /// A line was skipped because it is malformed or the cluster rejects it as invalid.
+    BadLine {
+        /// The line number.
+        line: u64,
+        /// The problem.
+        reason: &'a str,
+    },
+    /// A record was skipped because all its values have expired.
+    Expired {
+        /// The line number.
+        line: u64,
+        /// The record's key.
+        key: &'a [u8],
+    },
+}
+
+/// The result of an import that reached the end of its input.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ImportSummary {
+    /// The stored records.
+    pub totals: Totals,
+    /// The number of bad lines.
+    pub bad_lines: u64,
+    /// The number of records that had expired.
+    pub expired: u64,
+    /// The number of values to which [`ImportOptions::ttl`] applied.
+    pub unspecified_expiries: u64,
+}
+
+/// Why an import ended early. All lines before `resume_line` have been processed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ImportError {
+    /// A record could not be stored within the client's timeout.
+    #[error("cannot store a record; resume from line {resume_line}")]
+    Write {
+        /// The line to resume from.
+        resume_line: u64,
+        /// The record's key.
+        key: Bytes,
+        /// The last failure.
+        source: Box<kvorum_client::Error>,
+    },
+    /// The input could not be read further.
+    #[error("cannot read the input from line {resume_line}")]
+    Read {
+        /// The line to resume from, unless the input is corrupt.
+        resume_line: u64,
+        /// The reader's error.
+        source: kvorum_dump::Error,
+    },
+    /// A stop was requested.
+    #[error("stopped; resume from line {resume_line}")]
+    Stopped {
+        /// The line to resume from.
+        resume_line: u64,
+    },
+}

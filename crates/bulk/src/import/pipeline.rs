@@ -1,0 +1,231 @@
+//! Keeps many writes in flight, and tracks the line from which an import can resume.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use kvorum_client::{Bytes, Client, Error, Keyspace};
+use kvorum_dump::{Entry, Expiry, Reader, Record};
+use tokio::task::JoinSet;
+
+use super::store::Store;
+use super::window::Window;
+use super::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, input};
+use crate::StopSignal;
+
+/// Limits on the records in flight, and on the size of their keys and values.
+const MAX_IN_FLIGHT: usize = 256;
+const MAX_BYTES_IN_FLIGHT: usize = 8 * 1024 * 1024;
+
+/// Writes the records of a dump to the client's keyspace, whose settings are `keyspace`.
+///
+/// Records of one key are written in order, so the last one wins. In a causal keyspace, only values
+/// that are not already present are added. Failed and indeterminate writes are retried within the
+/// client's timeout.
+///
+/// # Errors
+/// If a record cannot be stored, the input cannot be read, or a stop is requested. Bad lines are
+/// events, not errors.
+pub async fn import(
+    client: &Client,
+    keyspace: &Keyspace,
+    reader: Reader,
+    options: &ImportOptions,
+    stop: StopSignal,
+    on_event: impl FnMut(ImportEvent<'_>),
+) -> Result<ImportSummary, ImportError> {
+    let store = Store {
+        client: client.clone(),
+        level: options.level,
+        is_causal: keyspace.mode == "causal",
+        ttl: match options.ttl {
+            Ttl::Auto if reader.has_expiries() => Ttl::Never,
+            ttl => ttl,
+        },
+        keyspace_ttl: keyspace.ttl,
+        window: Arc::new(Window::new(MAX_IN_FLIGHT)),
+    };
+    let mut pipeline = Pipeline {
+        store,
+        stop,
+        stop_requests: 0,
+        on_event,
+        summary: ImportSummary::default(),
+        writes: JoinSet::new(),
+        keys: HashSet::new(),
+        bytes: 0,
+        lines: BTreeMap::new(),
+        next_line: reader.start_line(),
+        failed: None,
+    };
+    let position = reader.input_position();
+    let mut batches = input::read(reader);
+    let mut read_error = None;
+    while !pipeline.is_over() {
+        let batch = tokio::select! {
+            batch = batches.recv() => batch,
+            () = pipeline.stop.requested() => { pipeline.stop_requests += 1; None }
+        };
+        match batch {
+            Some(Ok(batch)) => pipeline.take(batch, position.bytes()).await,
+            Some(Err(error)) => read_error = Some(error),
+            None => break,
+        }
+    }
+    // The reading thread ends when it sends its next batch.
+    drop(batches);
+    while pipeline.settle_one().await {}
+    pipeline.finish(read_error)
+}
+
+/// The result of one write.
+struct Done {
+    line: u64,
+    key: Bytes,
+    size: usize,
+    result: Result<(), Error>,
+}
+
+struct Pipeline<F> {
+    store: Store,
+    stop: StopSignal,
+    stop_requests: u32,
+    on_event: F,
+    summary: ImportSummary,
+    writes: JoinSet<Done>,
+    /// The keys of these writes, their size, and their number on each line.
+    keys: HashSet<Bytes>,
+    bytes: usize,
+    lines: BTreeMap<u64, usize>,
+    /// All earlier lines have been started or skipped.
+    next_line: u64,
+    /// The first line that could not be stored, with its key and error.
+    failed: Option<(u64, Bytes, Error)>,
+}
+
+impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
+    fn is_over(&self) -> bool {
+        self.failed.is_some() || self.stop_requests > 0
+    }
+
+    async fn take(&mut self, batch: Vec<Entry>, position: u64) {
+        (self.on_event)(ImportEvent::Read(position));
+        for Entry { line, next_line, record, note, .. } in batch {
+            if let Some(note) = &note {
+                (self.on_event)(ImportEvent::Note { line, note });
+            }
+            match record {
+                Ok(record) => self.accept(line, record).await,
+                Err(bad) => self.bad_line(line, &bad.to_string()),
+            }
+            if self.is_over() {
+                return;
+            }
+            self.next_line = next_line;
+        }
+    }
+
+    /// Starts to write the values of a record that have not expired.
+    async fn accept(&mut self, line: u64, mut record: Record) {
+        if !self.store.is_causal && record.values.len() > 1 {
+            let reason = format!(
+                "it has {} concurrent values, which only a causal keyspace keeps, and `{}` is none",
+                record.values.len(),
+                self.store.client.keyspace_name()
+            );
+            return self.bad_line(line, &reason);
+        }
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+        record.values.retain(|value| !matches!(value.expiry, Expiry::At(at) if at <= now_ms));
+        if record.values.is_empty() {
+            self.summary.expired += 1;
+            return (self.on_event)(ImportEvent::Expired { line, key: &record.key });
+        }
+        let unspecified = record.values.iter().filter(|it| it.expiry == Expiry::Unspecified);
+        self.summary.unspecified_expiries += unspecified.count() as u64;
+        self.begin(line, record, now_ms).await;
+    }
+
+    fn bad_line(&mut self, line: u64, reason: &str) {
+        self.summary.bad_lines += 1;
+        (self.on_event)(ImportEvent::BadLine { line, reason });
+    }
+
+    /// Starts a write as soon as there is capacity and none of the same key is in flight.
+    async fn begin(&mut self, line: u64, record: Record, now_ms: u64) {
+        let size = record.size();
+        while self.writes.len() >= MAX_IN_FLIGHT
+            || (self.bytes + size > MAX_BYTES_IN_FLIGHT && !self.writes.is_empty())
+            || self.keys.contains(&record.key)
+        {
+            self.settle_one().await;
+            if self.is_over() {
+                return;
+            }
+        }
+        self.bytes += size;
+        self.keys.insert(record.key.clone());
+        *self.lines.entry(line).or_default() += 1;
+        let store = self.store.clone();
+        self.writes.spawn(async move {
+            let result = store.store(&record, now_ms).await;
+            Done { line, key: record.key, size, result }
+        });
+    }
+
+    /// Waits for one write. False when none is in flight, or after a second stop request.
+    async fn settle_one(&mut self) -> bool {
+        let done = tokio::select! {
+            done = self.writes.join_next() => done,
+            () = self.stop.requested() => {
+                self.stop_requests += 1;
+                return self.stop_requests < 2;
+            }
+        };
+        let Done { line, key, size, result } = match done {
+            Some(Ok(done)) => done,
+            Some(Err(error)) => std::panic::resume_unwind(error.into_panic()),
+            None => return false,
+        };
+        self.bytes -= size;
+        self.keys.remove(&key);
+        if let Some(count) = self.lines.get_mut(&line) {
+            *count -= 1;
+            if *count == 0 {
+                self.lines.remove(&line);
+            }
+        }
+        match result {
+            Ok(()) => {
+                self.summary.totals.count(size);
+                (self.on_event)(ImportEvent::Stored(self.summary.totals));
+            }
+            Err(Error::Invalid { message, .. } | Error::Precondition { message, .. }) => {
+                self.bad_line(line, &message);
+            }
+            Err(error) => {
+                if self.failed.as_ref().is_none_or(|&(earlier, ..)| line < earlier) {
+                    self.failed = Some((line, key, error));
+                }
+            }
+        }
+        true
+    }
+
+    fn finish(self, read_error: Option<kvorum_dump::Error>) -> Result<ImportSummary, ImportError> {
+        // Writes that were abandoned after a second stop request must be repeated.
+        let unfinished = self.lines.keys().next().copied();
+        if let Some((line, key, error)) = self.failed {
+            let resume_line = unfinished.map_or(line, |unfinished| unfinished.min(line));
+            return Err(ImportError::Write { resume_line, key, source: Box::new(error) });
+        }
+        if self.stop_requests > 0 {
+            return Err(ImportError::Stopped { resume_line: unfinished.unwrap_or(self.next_line) });
+        }
+        match read_error {
+            Some(source) => Err(ImportError::Read { resume_line: self.next_line, source }),
+            None => Ok(self.summary),
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Writing one pair until it is certain that it is there, once. What fails for now, or is in doubt,
+//! is tried again.
+//!
+//! In an `lww` keyspace the same pair is written once more, over what others may have written to
+//! that key meanwhile. In a `causal` one each write adds a version, so there the key is read first,
+//! only values that are not there are written, and each as a copy: the nodes know it again.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kvorum_client::{Client, Error, GetOptions, Level, PutOptions, Version};
+use kvorum_dump::{Expiry, Record, Value};
+
+use super::Ttl;
+use super::window::Window;
+
+/// Before a pair that failed or is in doubt is tried again, at first and at most.
+const PAUSE: Duration = Duration::from_millis(50);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// How pairs are written.
+#[derive(Debug, Clone)]
+pub(super) struct Store {
+    pub(super) client: Client,
+    pub(super) level: Option<Level>,
+    pub(super) is_causal: bool,
+    /// Of values of which the file says nothing.
+    pub(super) ttl: Ttl,
+    pub(super) keyspace_ttl: Option<Duration>,
+    /// Of all pairs together.
+    pub(super) window: Arc<Window>,
+}
+
+impl Store {
+    /// Tries within the timeout, with growing pauses, so that a cluster in trouble gets fewer
+    /// writes and not more. The client's own retries are few for so many pairs in flight. What
+    /// waits for its turn loses no time by that.
+    pub(super) async fn store(&self, record: &Record, now_ms: u64) -> Result<(), Error> {
+        let mut left = self.client.timeout();
+        let mut pause = PAUSE;
+        loop {
+            let attempt = async {
+                let begin = Instant::now();
+                let result = if self.is_causal {
+                    self.add(record, now_ms, left).await
+                } else {
+                    self.put(record, left).await
+                };
+                left = left.saturating_sub(begin.elapsed()).saturating_sub(pause);
+                result
+            };
+            let result = self.window.pass(attempt).await;
+            match result {
+                Err(
+                    Error::Indeterminate { .. }
+                    | Error::Rejected { .. }
+                    | Error::Overloaded { .. }
+                    | Error::TimedOut { .. },
+                ) if left.as_millis() > 0 => {
+                    tokio::time::sleep(pause).await;
+                    pause = (pause * 2).min(LONGEST_PAUSE);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn put(&self, record: &Record, left: Duration) -> Result<(), Error> {
+        let [value] = &record.values[..] else {
+            unreachable!("an lww keyspace is given one value")
+        };
+        let options = PutOptions::new().level(self.level).timeout(left);
+        let options = match (value.expiry, self.ttl) {
+            (Expiry::At(unix_ms), _) => options.expires_at_ms(unix_ms),
+            (Expiry::Never, _) | (_, Ttl::Never) => options.forever(),
+            (_, Ttl::After(ttl)) => options.ttl(ttl),
+            (_, Ttl::Auto) => options,
+        };
+        self.client.put_with(record.key.clone(), value.bytes.clone(), &options).await.map(drop)
+    }
+
+    /// Writes those values that are not there.
+    async fn add(&self, record: &Record, now_ms: u64, left: Duration) -> Result<(), Error> {
+        let deadline = Instant::now() + left;
+        let left =
+            || deadline.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
+        let read = GetOptions::new().level(self.level).timeout(left());
+        let held = self.client.get_with(record.key.clone(), &read).await?;
+        let end = |expiry| self.end(expiry, now_ms);
+        for (number, value) in missing(&record.values, end, held.versions) {
+            let options = PutOptions::new().level(self.level).timeout(left()).copy(number, now_ms);
+            let options = match self.end(value.expiry, now_ms) {
+                Some(unix_ms) => options.expires_at_ms(unix_ms),
+                None => options.forever(),
+            };
+            self.client.put_with(record.key.clone(), value.bytes.clone(), &options).await?;
+        }
+        Ok(())
+    }
+
+    /// When a value ends. A copy is known again by that too, so it must not depend on the attempt.
+    fn end(&self, expiry: Expiry, now_ms: u64) -> Option<u64> {
+        let after = |ttl: Duration| {
+            now_ms.saturating_add(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX))
+        };
+        match (expiry, self.ttl) {
+            (Expiry::At(unix_ms), _) => Some(unix_ms),
+            (Expiry::Never, _) | (_, Ttl::Never) => None,
+            (_, Ttl::After(ttl)) => Some(after(ttl)),
+            (_, Ttl::Auto) => self.keyspace_ttl.map(after),
+        }
+    }
+}
+
+/// The values that are not held, each with its number among equal ones, in the order in which they
+/// are written: the newest comes first in a file, and is written last. Of equal values as many must
+/// be there as the file has. Those that are held are taken for the ones that are written first,
+/// since a try that failed half way wrote these: a copy of the same number would not be added.
+fn missing(
+    values: &[Value],
+    end: impl Fn(Expiry) -> Option<u64>,
+    mut held: Vec<Version>,
+) -> Vec<(u32, &Value)> {
+    let mut missing = Vec::new();
+    for (at, value) in values.iter().enumerate().rev() {
+        let ends_at = end(value.expiry);
+        let is_it =
+            |version: &Version| version.value == value.bytes && version.expires_at_ms == ends_at;
+        // An earlier import gave it another end, if the file says none.
+        let may_be_it =
+            |version: &Version| version.value == value.bytes && value.expiry == Expiry::Unspecified;
+        match held.iter().position(is_it).or_else(|| held.iter().position(may_be_it)) {
+            Some(found) => drop(held.swap_remove(found)),
+            None => {
+                let is_equal = |earlier: &&Value| {
+                    earlier.bytes == value.bytes && end(earlier.expiry) == ends_at
+                };
+                let number = values[..at].iter().filter(is_equal).count();
+                missing.push((u32::try_from(number).unwrap_or(u32::MAX), value));
+            }
+        }
+    }
+    missing
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_client::{Bytes, Timestamp};
+
+    use super::*;
+
+    fn value(text: &'static str, expiry: Expiry) -> Value {
+        Value::new(Bytes::from_static(text.as_bytes()), expiry)
+    }
+
+    fn version(text: &'static str, expires_at_ms: Option<u64>) -> Version {
+        Version {
+            value: Bytes::from_static(text.as_bytes()),
+            actor: 1,
+            timestamp: Timestamp(1),
+            expires_at_ms,
+        }
+    }
+
+    #[test]
+    fn only_values_that_are_not_there_are_written_and_equal_ones_are_numbered() {
+        let milk = || value("milk", Expiry::Never);
+        let values =
+            [milk(), value("bread", Expiry::Unspecified), milk(), value("milk", Expiry::At(5))];
+        let end = |expiry| if let Expiry::At(unix_ms) = expiry { Some(unix_ms) } else { None };
+        let numbers = |held| {
+            missing(&values, end, held)
+                .into_iter()
+                .map(|(n, value)| (n, &value.bytes[..]))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(numbers(vec![]), [(0, &b"milk"[..]), (1, b"milk"), (0, b"bread"), (0, b"milk")]);
+        assert_eq!(
+            numbers(vec![version("milk", None), version("bread", Some(7))]),
+            [(0, &b"milk"[..]), (0, b"milk")]
+        );
+        assert_eq!(numbers(vec![version("milk", Some(5)), version("eggs", None)]).len(), 3);
+    }
+
+    #[test]
+    fn a_try_that_failed_half_way_is_gone_on_with_and_no_equal_value_is_lost() {
+        let values = [Expiry::Never, Expiry::Unspecified, Expiry::At(5), Expiry::Never]
+            .map(|expiry| value("milk", expiry));
+        let end = |expiry| if let Expiry::At(unix_ms) = expiry { Some(unix_ms) } else { None };
+        let all = missing(&values, end, vec![]);
+        for written in 0..=all.len() {
+            let held = all[..written]
+                .iter()
+                .map(|(_, value)| version("milk", end(value.expiry)))
+                .collect();
+            assert_eq!(missing(&values, end, held), all[written..], "after {written}");
+        }
+    }
+}

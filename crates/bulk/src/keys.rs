@@ -1,0 +1,98 @@
+//! Counts or deletes the keys that a scan finds. Neither is a snapshot or a transaction.
+
+use kvorum_client::{Bytes, Client, DeleteOptions, Error, ScanOptions};
+use tokio::task::JoinSet;
+
+const MAX_IN_FLIGHT: usize = 64;
+
+/// A bulk delete stopped early. Repeating it deletes the remaining keys.
+#[derive(Debug, thiserror::Error)]
+#[error("stopped after deleting {deleted} keys")]
+#[non_exhaustive]
+pub struct DeleteError {
+    /// The key whose delete failed; none if the scan failed.
+    pub key: Option<Bytes>,
+    /// The first failure.
+    pub source: Error,
+    /// The number of keys that were deleted.
+    pub deleted: u64,
+    /// The number of deletes whose outcome is unknown.
+    pub indeterminate: u64,
+}
+
+/// Counts the keys of a scan, without fetching their values.
+///
+/// # Errors
+/// If a page cannot be read.
+pub async fn count_keys(client: &Client, scan: ScanOptions) -> Result<u64, Error> {
+    let mut scan = client.scan(scan.keys_only());
+    let mut count = 0;
+    while let Some(page) = scan.next_page().await? {
+        count += page.rows.iter().filter(|row| !row.versions.is_empty()).count() as u64;
+    }
+    Ok(count)
+}
+
+/// Deletes the keys of a scan, 64 at a time, and returns their number.
+///
+/// # Errors
+/// After the first failure, once all deletes in flight have finished.
+pub async fn delete_keys(
+    client: &Client,
+    scan: ScanOptions,
+    options: &DeleteOptions,
+) -> Result<u64, Box<DeleteError>> {
+    let mut deletes = Deletes::default();
+    let mut result = deletes.start_all(client, scan, options).await;
+    // Deletes in flight may take effect whatever has failed, so they are awaited and counted.
+    while !deletes.in_flight.is_empty() {
+        result = result.and(deletes.finish_one().await);
+    }
+    let Deletes { deleted, indeterminate, .. } = deletes;
+    result
+        .map_err(|(key, source)| Box::new(DeleteError { key, source, deleted, indeterminate }))?;
+    Ok(deleted)
+}
+
+#[derive(Default)]
+struct Deletes {
+    in_flight: JoinSet<Result<(), Failed>>,
+    deleted: u64,
+    indeterminate: u64,
+}
+
+/// An error, and the key that it concerns.
+type Failed = (Option<Bytes>, Error);
+
+impl Deletes {
+    async fn start_all(
+        &mut self,
+        client: &Client,
+        scan: ScanOptions,
+        options: &DeleteOptions,
+    ) -> Result<(), Failed> {
+        let mut scan = client.scan(scan.keys_only());
+        while let Some(page) = scan.next_page().await.map_err(|error| (None, error))? {
+            for row in page.rows.into_iter().filter(|row| !row.versions.is_empty()) {
+                if self.in_flight.len() >= MAX_IN_FLIGHT {
+                    self.finish_one().await?;
+                }
+                let client = client.clone();
+                let options = options.clone();
+                self.in_flight.spawn(async move {
+                    let result = client.delete_with(row.key.clone(), &options).await;
+                    result.map(drop).map_err(|error| (Some(row.key), error))
+                });
+            }
+        }
+        Ok(())
+    }
+
+    async fn finish_one(&mut self) -> Result<(), Failed> {
+        let Some(joined) = self.in_flight.join_next().await else { return Ok(()) };
+        let result = joined.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+        self.deleted += u64::from(result.is_ok());
+        self.indeterminate += u64::from(matches!(result, Err((_, Error::Indeterminate { .. }))));
+        result
+    }
+}

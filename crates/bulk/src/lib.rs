@@ -1,0 +1,16 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod export;
+mod import;
+mod keys;
+mod keyspace;
+mod stop;
+mod totals;
+
+pub use export::{Destination, Export, ExportError, ExportSummary, to_record};
+pub use import::{ImportError, ImportEvent, ImportOptions, ImportSummary, Ttl, import};
+pub use keys::{DeleteError, count_keys, delete_keys};
+pub use keyspace::find_keyspace;
+pub use stop::{StopHandle, StopSignal};
+pub use totals::Totals;

@@ -1,0 +1,58 @@
+//! How long the moves of a layout take: as long as the node needs that is done last.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::{Client, Layout, NodeRepair, RepairOptions};
+
+/// About what a node fetches in a second without a rate and without requests, if values are small.
+const USUAL_RATE: u64 = 16 << 20;
+/// How long the nodes may take to tell their rates: one that hangs must not hold up the layout.
+const RATES_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The expected duration of rebalancing on an otherwise idle cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RebalanceEstimate {
+    /// The time until the last node has finished; at least a second.
+    pub duration: Duration,
+    /// The name of that node.
+    pub node: String,
+    /// Its rate limit, if it has one.
+    pub bytes_per_second: Option<u64>,
+}
+
+impl RebalanceEstimate {
+    /// None if nothing is to be fetched, or the nodes do not report their rates in time.
+    pub(super) async fn ask(client: &Client, layout: &Layout) -> Option<Self> {
+        if layout.moves.is_empty() {
+            return None;
+        }
+        let told = client.repair(RepairOptions::default());
+        let nodes = tokio::time::timeout(RATES_TIMEOUT, told).await.ok()?.ok()?.nodes;
+        let rate = |it: &NodeRepair| {
+            [it.transfer_bytes_per_second, it.bytes_per_second].into_iter().find(|rate| *rate > 0)
+        };
+        Self::new(layout, |name| nodes.iter().find(|node| node.name == name).and_then(rate))
+    }
+
+    /// Estimates from each node's rate limit in bytes per second, which `rate_of` looks up by name;
+    /// none or 0 means unlimited. Returns none if no replica is to be fetched.
+    pub fn new(layout: &Layout, rate_of: impl Fn(&str) -> Option<u64>) -> Option<Self> {
+        let mut coming: BTreeMap<&str, u64> = BTreeMap::new();
+        for node in layout.moves.iter().filter_map(|it| it.to.as_deref()) {
+            *coming.entry(node).or_default() += 1;
+        }
+        let replica_bytes = layout.bytes.checked_div(coming.values().sum())?;
+        let estimate = |(node, replicas): (&str, u64)| {
+            let (bytes, rate) = (replicas * replica_bytes, rate_of(node).filter(|rate| *rate > 0));
+            let ms = bytes.saturating_mul(1000) / rate.unwrap_or(USUAL_RATE);
+            Self {
+                duration: Duration::from_millis(ms.max(1000)),
+                node: node.to_owned(),
+                bytes_per_second: rate,
+            }
+        };
+        coming.into_iter().map(estimate).max_by_key(|estimate| estimate.duration)
+    }
+}

@@ -1,0 +1,205 @@
+//! The shapes of results about the cluster.
+
+use core::time::Duration;
+
+use crate::{
+    Agreement, ClusterMember, ClusterState, HealthReport, HintQueue, Hints, InStep, Keyspace,
+    Keyspaces, LayoutNode, LayoutReport, Load, Member, MemberEvent, NodeRepair, Place, Problem,
+    Repairs, ReplicaMove, Ring, Share, Status, Unanswered, Verification, VerifiedNode,
+};
+
+shape!(Status, |it| {
+    cluster: it.cluster,
+    epoch: it.epoch,
+    phase: it.phase,
+    partitions: it.partitions,
+    members: it.members,
+    warnings: it.warnings,
+    answered_by: it.answered_by,
+    version: it.version,
+    in_step: it.in_step,
+});
+
+shape!(InStep, |it| { partition: it.partition, for_ms: it.since.map(millis) });
+
+shape!(Member, |it| {
+    name: it.name,
+    id: it.id,
+    client: it.client,
+    peer: it.peer,
+    dc: it.dc,
+    rack: it.rack,
+    weight: it.weight,
+    state: it.state,
+    partitions: it.partitions,
+    bytes: it.bytes,
+    heartbeat_age_ms: it.heartbeat_age_ms,
+    in_doubt: it.in_doubt,
+    pulled: it.pulled,
+    to_pull: it.to_pull,
+    disk_low: it.disk_low,
+    store_failed: it.store_failed,
+    clock_wrong: it.clock_wrong,
+    load: it.load,
+});
+
+shape!(Load, |it| {
+    operations_per_second: it.operations,
+    queue_us: it.queue_us,
+    disk_permille: it.disk_permille,
+    memory_permille: it.memory_permille,
+});
+
+shape!(MemberEvent, |it| {
+    at: it.at_ms,
+    event: it.kind,
+    name: it.name,
+    id: it.id,
+    from: it.from,
+    to: it.to,
+    seen_by: it.seen_by,
+});
+
+shape!(HealthReport, |it| {
+    healthy: it.is_healthy(),
+    problems: it.problems,
+    details: it.details,
+    seen_by: it.answered_by,
+});
+
+shape!(Problem, |it| { kind: it.kind, node: it.node, message: it.message });
+
+shape!(ClusterState, |it| {
+    cluster: it.cluster,
+    version: it.version,
+    recoveries: it.recoveries,
+    protocol: it.protocol,
+    members: it.members,
+    undecidable: it.undecidable,
+});
+
+shape!(ClusterMember, |it| {
+    name: it.name,
+    id: it.id,
+    state: it.state,
+    voter: it.is_voter,
+    version: it.version,
+    protocol: it.protocol,
+});
+
+shape!(Ring, |it| {
+    epoch: it.epoch,
+    partitions: it.partitions,
+    replication: it.replication,
+    shares: it.shares,
+});
+
+shape!(Share, |it| {
+    name: it.name,
+    dc: it.dc,
+    rack: it.rack,
+    weight: it.weight,
+    partitions: it.partitions,
+    first: it.first,
+});
+
+shape!(Place, |it| {
+    token: it.token.to_string(),
+    partition: it.partition,
+    replicas: it.replicas,
+    fallbacks: it.fallbacks,
+});
+
+shape!(LayoutReport, |it| {
+    epoch: it.layout.epoch,
+    partitions: it.layout.partitions,
+    replication: it.layout.replication,
+    nodes: it.layout.nodes,
+    moves: it.layout.moves,
+    bytes: it.layout.bytes,
+    estimate_ms: it.estimate.as_ref().map(|estimate| millis(estimate.duration)),
+    stuck: it.is_stuck,
+    warnings: it.layout.warnings,
+});
+
+shape!(LayoutNode, |it| {
+    name: it.name,
+    id: it.id,
+    dc: it.dc,
+    rack: it.rack,
+    weight: it.weight,
+    state: it.state,
+    partitions: it.partitions,
+    wanted: it.wanted,
+});
+
+shape!(ReplicaMove, |it| { partition: it.partition, from: it.from, to: it.to, begun: it.begun });
+
+shape!(Keyspaces, |it| { keyspaces: it.keyspaces, version: it.version });
+
+shape!(Keyspace, |it| {
+    name: it.name,
+    id: it.id,
+    mode: it.mode,
+    replication: it.replication,
+    read: it.read.map(|level| level.to_string()),
+    write: it.write.map(|level| level.to_string()),
+    min_read: it.min_read,
+    min_write: it.min_write,
+    ttl_ms: it.ttl.map(millis),
+    consistency: it.consistency.to_string(),
+});
+
+shape!(Hints, |it| { hints: it.queues, silent: names(&it.unanswered) });
+
+shape!(HintQueue, |it| {
+    holder: it.holder,
+    target: it.target,
+    count: it.count,
+    bytes: it.bytes,
+    oldest_age_ms: millis(it.oldest_age),
+    owed: it.owed,
+});
+
+shape!(Repairs, |it| { nodes: it.nodes, silent: names(&it.unanswered) });
+
+shape!(NodeRepair, |it| {
+    name: it.name,
+    counted: it.counted,
+    waiting: it.waiting,
+    compared: it.compared,
+    keys: it.keys,
+    bytes: it.bytes,
+    bytes_per_second: it.bytes_per_second,
+    tree_bytes: it.tree_bytes,
+    partitions: it.agreements,
+});
+
+shape!(Agreement, |it| {
+    partition: it.partition,
+    with: it.node,
+    in_step_for_ms: it.in_step_for.map(millis),
+    compared_ms_ago: it.compared_ago.map(millis),
+});
+
+shape!(Verification, |it| {
+    sound: it.unanswered.is_empty() && it.nodes.iter().all(|node| node.damage.is_empty()),
+    nodes: it.nodes,
+    silent: names(&it.unanswered),
+});
+
+shape!(VerifiedNode, |it| {
+    name: it.name,
+    tables: it.tables,
+    bytes: it.bytes,
+    damage: it.damage,
+    note: it.note,
+});
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+fn names(members: &[Unanswered]) -> Vec<&str> {
+    members.iter().map(|member| member.name.as_str()).collect()
+}

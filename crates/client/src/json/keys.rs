@@ -1,0 +1,235 @@
+//! The shapes of results about one key.
+
+use std::borrow::Cow;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use serde::Serialize;
+
+use crate::{
+    Got, Replicas, Row, Trace, TraceEvent, TraceStep, Version, Why, WhyEntry, WhyHint, WhyReplica,
+    WhyVersion, Written,
+};
+
+/// The result of a get. `now_ms`, in milliseconds since the Unix epoch, gives the remaining TTLs.
+#[must_use]
+pub fn get(key: &[u8], got: &Got, now_ms: u64) -> impl Serialize {
+    keyed(key, Read { got, now_ms })
+}
+
+/// The result of a put.
+#[must_use]
+pub fn put(key: &[u8], written: &Written) -> impl Serialize {
+    keyed(key, Write { stored: Some(true), ..Write::new(written) })
+}
+
+/// The result of a delete, with whether the key existed before, if that is known.
+#[must_use]
+pub fn delete(key: &[u8], written: &Written, existed: Option<bool>) -> impl Serialize {
+    keyed(key, Write { deleted: Some(true), existed, ..Write::new(written) })
+}
+
+/// A row of a scan, with its values as in [`get`].
+#[must_use]
+pub fn row(row: &Row, now_ms: u64) -> impl Serialize {
+    keyed(&row.key, Values { values: values(&row.versions, now_ms) })
+}
+
+/// A row of a scan without its values.
+#[must_use]
+pub fn key(key: &[u8]) -> impl Serialize {
+    keyed(key, ())
+}
+
+/// What each replica holds of a key.
+#[must_use]
+pub fn why(key: &[u8], why: &Why) -> impl Serialize {
+    keyed(key, why)
+}
+
+/// The trace of a request.
+#[must_use]
+pub fn trace(key: &[u8], trace: &Trace) -> impl Serialize {
+    keyed(key, trace)
+}
+
+/// A causal context as URL-safe base64 without padding; none if it is empty.
+#[must_use]
+pub fn encode_context(context: &[u8]) -> Option<String> {
+    (!context.is_empty()).then(|| URL_SAFE_NO_PAD.encode(context))
+}
+
+/// The inverse of [`encode_context`]; none if the text is empty or malformed.
+#[must_use]
+pub fn decode_context(text: &str) -> Option<Bytes> {
+    URL_SAFE_NO_PAD.decode(text).ok().filter(|context| !context.is_empty()).map(Bytes::from)
+}
+
+/// A key, followed by the fields of a result.
+#[derive(Serialize)]
+struct Keyed<'a, T> {
+    key: Cow<'a, str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_encoding: Option<&'static str>,
+    #[serde(flatten)]
+    result: T,
+}
+
+struct Read<'a> {
+    got: &'a Got,
+    now_ms: u64,
+}
+
+#[derive(Serialize)]
+struct Values<'a> {
+    values: Vec<Value<'a>>,
+}
+
+#[derive(Serialize)]
+struct Value<'a> {
+    value: Cow<'a, str>,
+    encoding: &'static str,
+    actor: String,
+    timestamp: String,
+    expires_at: Option<u64>,
+    expires_in_ms: Option<u64>,
+}
+
+#[derive(Serialize)]
+struct Write {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stored: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deleted: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    existed: Option<bool>,
+    actor: String,
+    timestamp: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    expires_at: Option<u64>,
+    replicas: Replicas,
+}
+
+impl Write {
+    fn new(written: &Written) -> Write {
+        Write {
+            stored: None,
+            deleted: None,
+            existed: None,
+            actor: actor(written.actor),
+            timestamp: written.timestamp.to_string(),
+            expires_at: written.expires_at_ms,
+            replicas: written.replicas,
+        }
+    }
+}
+
+shape!(Read<'_>, |it| {
+    found: !it.got.versions.is_empty(),
+    values: values(&it.got.versions, it.now_ms),
+    context: encode_context(&it.got.context),
+    replicas: it.got.replicas,
+});
+
+shape!(Replicas, |it| {
+    wanted: it.wanted,
+    answered: it.answered,
+    agreed: it.agreed,
+    sloppy: it.sloppy,
+});
+
+shape!(Why, |it| {
+    mode: it.mode,
+    partition: it.place.as_ref().map(|place| place.partition),
+    replicas: it.replicas,
+    silent: it.silent,
+    unasked: it.unasked,
+    agreements: it.agreements,
+});
+
+shape!(WhyReplica, |it| {
+    name: it.name,
+    error: it.error,
+    found: it.found,
+    versions: it.versions,
+    context: it.context,
+    bytes: it.bytes,
+    hints: it.hints,
+});
+
+shape!(WhyHint, |it| { holder: it.holder, versions: it.versions, owed: it.owed });
+
+shape!(WhyVersion, |it| {
+    actor: actor(it.actor),
+    timestamp: it.timestamp.to_string(),
+    node: it.node,
+    tombstone: it.tombstone,
+    expires_at: it.expires_at_ms,
+    expired: it.expired,
+    bytes: it.bytes,
+});
+
+shape!(WhyEntry, |it| {
+    actor: actor(it.actor),
+    timestamp: it.timestamp.to_string(),
+    node: it.node,
+});
+
+shape!(Trace, |it| {
+    node: it.node,
+    steps: it.steps,
+    error: it.error.as_ref().map(ToString::to_string),
+});
+
+shape!(TraceStep, |it| {
+    us: u64::try_from(it.at.as_micros()).unwrap_or(u64::MAX),
+    event: event_name(it.event),
+    node: it.node,
+});
+
+fn keyed<T>(key: &[u8], result: T) -> Keyed<'_, T> {
+    let (key, key_encoding) = text(key);
+    Keyed { key, key_encoding, result }
+}
+
+fn values(versions: &[Version], now_ms: u64) -> Vec<Value<'_>> {
+    versions
+        .iter()
+        .map(|version| {
+            let (value, encoding) = text(&version.value);
+            Value {
+                value,
+                encoding: encoding.unwrap_or("utf8"),
+                actor: actor(version.actor),
+                timestamp: version.timestamp.to_string(),
+                expires_at: version.expires_at_ms,
+                expires_in_ms: version.expires_at_ms.map(|at| at.saturating_sub(now_ms)),
+            }
+        })
+        .collect()
+}
+
+/// Bytes as a string, and its encoding unless that is UTF-8.
+fn text(bytes: &[u8]) -> (Cow<'_, str>, Option<&'static str>) {
+    match str::from_utf8(bytes) {
+        Ok(text) => (text.into(), None),
+        Err(_) => (STANDARD.encode(bytes).into(), Some("base64")),
+    }
+}
+
+fn actor(actor: u64) -> String {
+    format!("{actor:016x}")
+}
+
+fn event_name(event: TraceEvent) -> &'static str {
+    match event {
+        TraceEvent::Begun => "begun",
+        TraceEvent::HandedOn => "handed_on",
+        TraceEvent::Read => "read",
+        TraceEvent::Sent => "sent",
+        TraceEvent::Answered => "answered",
+        TraceEvent::Done => "done",
+        TraceEvent::Other => "other",
+    }
+}

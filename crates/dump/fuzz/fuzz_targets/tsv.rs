@@ -1,0 +1,6 @@
+//! Fuzzes the reader and the writer of TSV.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
+    kvorum_dump_fuzz::tsv(bytes);
+});

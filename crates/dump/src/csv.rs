@@ -1,0 +1,181 @@
+//! CSV as spreadsheets write it: commas, semicolons, tabs or bars between the cells, quotes around
+//! what holds any of these or a line break, and a header that names the columns. Where a row ends
+//! is `csv/rows.rs`'s matter, and which column is what `csv/header.rs`'s.
+
+mod header;
+mod rows;
+
+use std::io::{self, BufRead};
+
+use ::csv::{ByteRecord, ReaderBuilder};
+use bytes::Bytes;
+
+pub(crate) use header::Columns;
+use header::{Header, Layout};
+use rows::Rows;
+
+use crate::format::content::{OLD_TEXT, looks_like_old_text};
+use crate::limits::MAX_HEADER;
+use crate::read::Parser;
+use crate::{BadLine, Entry, Expiry, Record, Value, expiry};
+
+/// Titles stand above a header, but no more lines than these.
+const HEADER_WITHIN: usize = 10;
+
+/// Reads a file row by row.
+pub(crate) struct CsvReader<R> {
+    rows: ::csv::Reader<Rows<R>>,
+    header: Header,
+    /// Rows that were read while the header was looked for, the last first.
+    read: Vec<(u64, ByteRecord)>,
+    note: Option<String>,
+    has_told_old_text: bool,
+}
+
+impl<R: BufRead> CsvReader<R> {
+    /// # Errors
+    /// When nobody can tell which columns hold keys and values.
+    pub(crate) fn open(text: R, head: &[u8], columns: Columns) -> io::Result<CsvReader<R>> {
+        let separator = rows::separator(head);
+        // Rows come one by one, each without a blank line before it.
+        let mut builder = ReaderBuilder::new();
+        let builder = builder.has_headers(false).flexible(true).delimiter(separator);
+        let mut rows = builder.from_reader(Rows::new(text, separator));
+        let (mut first, mut bytes) = (Vec::new(), 0);
+        while first.len() < HEADER_WITHIN && bytes <= MAX_HEADER {
+            let Some(row) = next_row(&mut rows)? else { break };
+            bytes += row.1.as_slice().len();
+            first.push(row);
+        }
+        let (header, above) = Header::find(&first, &columns)
+            .map_err(|told| io::Error::new(io::ErrorKind::InvalidData, told))?;
+        let note = header.note(&first, above);
+        let read = first.split_off(above).into_iter().rev().collect();
+        Ok(CsvReader { rows, header, read, note, has_told_old_text: false })
+    }
+
+    fn note(&mut self, row: &ByteRecord) -> Option<String> {
+        let is_first =
+            self.note.is_none() && !self.has_told_old_text && row.iter().any(looks_like_old_text);
+        self.has_told_old_text |= is_first;
+        self.note.take().or_else(|| is_first.then(|| OLD_TEXT.into()))
+    }
+}
+
+fn next_row<R: BufRead>(
+    rows: &mut ::csv::Reader<Rows<R>>,
+) -> io::Result<Option<(u64, ByteRecord)>> {
+    let mut row = ByteRecord::new();
+    let is_there = rows.read_byte_record(&mut row).map_err(|error| match error.into_kind() {
+        // Its own conversion would hide what kind of error it is.
+        ::csv::ErrorKind::Io(error) => error,
+        other => io::Error::new(io::ErrorKind::InvalidData, format!("{other:?}")),
+    })?;
+    Ok(is_there.then(|| (rows.get_ref().line(), row)))
+}
+
+impl<R: BufRead + Send> Parser for CsvReader<R> {
+    fn next(&mut self) -> io::Result<Option<Entry>> {
+        loop {
+            let next =
+                self.read.pop().map_or_else(|| next_row(&mut self.rows), |row| Ok(Some(row)))?;
+            let Some((line, row)) = next else { return Ok(None) };
+            if row.iter().any(|cell| !cell.is_empty()) {
+                let note = self.note(&row);
+                return Ok(Some(Entry {
+                    line,
+                    next_line: line + 1,
+                    record: self.header.pair(&row),
+                    note,
+                }));
+            }
+        }
+    }
+}
+
+impl Header {
+    fn pair(&self, row: &ByteRecord) -> Result<Record, BadLine> {
+        let filled = row.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
+        if filled > self.width || row.len() < self.width {
+            let cells = row.len();
+            let told = format!(
+                "it has {cells} cells, and there are {} columns; a cell that holds the separator \
+                 or a quote needs quotes",
+                self.width
+            );
+            return Err(BadLine(told));
+        }
+        let without_blanks: ByteRecord;
+        let row = if self.is_spaced {
+            without_blanks = row.iter().map(without_blank).collect();
+            &without_blanks
+        } else {
+            row
+        };
+        let cell = |column: usize| row.get(column).unwrap_or_default();
+        let key = Bytes::copy_from_slice(cell(self.key));
+        if key.is_empty() {
+            return Err(BadLine("the cell of its key is empty".into()));
+        }
+        let (bytes, expiry) = match &self.layout {
+            Layout::Value { value, end } => {
+                let expiry = end.map_or(Ok(Expiry::Unspecified), |end| spelled(cell(end)))?;
+                (Bytes::copy_from_slice(cell(*value)), expiry)
+            }
+            Layout::Object(names) => (object(names, cell)?.into(), Expiry::Unspecified),
+        };
+        Ok(Record { key, values: vec![Value { bytes, expiry }] })
+    }
+}
+
+/// A cell behind a blank, which hid its quotes from the parser.
+fn without_blank(cell: &[u8]) -> Vec<u8> {
+    let cell = cell.strip_prefix(b" ").unwrap_or(cell);
+    let Some(inner) = cell.strip_prefix(b"\"").and_then(|cell| cell.strip_suffix(b"\"")) else {
+        return cell.to_vec();
+    };
+    let mut after_quote = false;
+    let is_kept = |byte: &u8| {
+        // Of two quotes the second is left away.
+        after_quote = *byte == b'"' && !after_quote;
+        *byte != b'"' || after_quote
+    };
+    inner.iter().copied().filter(is_kept).collect()
+}
+
+fn spelled(cell: &[u8]) -> Result<Expiry, BadLine> {
+    match String::from_utf8_lossy(cell).trim() {
+        "" => Ok(Expiry::Unspecified),
+        text if ["null", "never"].contains(&&*text.to_lowercase()) => Ok(Expiry::Never),
+        text => expiry::parse(text),
+    }
+}
+
+/// A row as JSON, in the order of its columns. Every cell is a text: what looks like a number may
+/// be a postcode.
+fn object<'a>(
+    names: &[(usize, String)],
+    cell: impl Fn(usize) -> &'a [u8],
+) -> Result<Vec<u8>, BadLine> {
+    let mut object = Vec::from(b"{");
+    for (column, name) in names {
+        let text = str::from_utf8(cell(*column)).map_err(|_| {
+            BadLine(format!(
+                "its `{name}` is no UTF-8 text; --encoding windows-1252 would convert an old code \
+                 page"
+            ))
+        })?;
+        if object.len() > 1 {
+            object.push(b',');
+        }
+        for (text, behind) in [(name.as_str(), &b":"[..]), (text, b"")] {
+            serde_json::to_writer(&mut object, text).expect("a text always makes JSON");
+            object.extend(behind);
+        }
+    }
+    object.push(b'}');
+    Ok(object)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,146 @@
+//! Where one row ends and the next begins: a quoted cell may hold line breaks. Rows are handed on
+//! one by one, so that it is known on which line each begins, and a quote that is never closed does
+//! not swallow the file.
+
+use std::io::{self, BufRead, Read};
+
+use crate::limits::MAX_COLUMNS;
+use crate::lines::LONGEST;
+
+const SEPARATORS: &[u8] = b",;\t|";
+
+/// What stands between the cells: of the separators the one that the first line with any has most
+/// often.
+pub(super) fn separator(head: &[u8]) -> u8 {
+    let count = |line: &[u8], separator: u8| {
+        let (mut is_quoted, mut count) = (false, 0);
+        for &byte in line {
+            is_quoted ^= byte == b'"';
+            count += usize::from(byte == separator && !is_quoted);
+        }
+        count
+    };
+    if let Some(named) = named_separator(head) {
+        return named;
+    }
+    let best = |line: &[u8]| {
+        // Of equals the last is the largest, and the comma is to be.
+        let counts = SEPARATORS.iter().rev().map(|separator| (count(line, *separator), *separator));
+        counts.max_by_key(|(count, _)| *count).filter(|(count, _)| *count > 0)
+    };
+    head.split(|byte| *byte == b'\n').find_map(best).map_or(b',', |(_, separator)| separator)
+}
+
+/// `sep=;` in the first line, by which Excel tells itself.
+fn named_separator(first: &[u8]) -> Option<u8> {
+    let line = first.split(|byte| matches!(byte, b'\r' | b'\n')).next()?;
+    let name = line.get(..4).filter(|name| name.eq_ignore_ascii_case(b"sep="));
+    name.and(line.get(4).copied()).filter(|_| line.len() == 5)
+}
+
+/// Rows, each read by itself and ended by a newline.
+#[derive(Debug)]
+pub(super) struct Rows<R> {
+    text: R,
+    separator: u8,
+    /// Of the row at hand.
+    line: u64,
+    next_line: u64,
+    row: Vec<u8>,
+    at: usize,
+}
+
+/// Where in a row a byte stands.
+#[derive(Clone, Copy, PartialEq)]
+enum Place {
+    CellStart,
+    Bare,
+    Quoted,
+    /// Behind a quote in a quoted cell: its end, or half of a quote that it holds.
+    Quote,
+}
+
+impl<R: BufRead> Rows<R> {
+    pub(super) fn new(text: R, separator: u8) -> Rows<R> {
+        Rows { text, separator, line: 0, next_line: 1, row: Vec::new(), at: 0 }
+    }
+
+    /// On which line the row begins that was read last.
+    pub(super) fn line(&self) -> u64 {
+        self.line
+    }
+
+    /// Reads the next row that is not blank; an empty one is the end.
+    fn advance(&mut self) -> io::Result<()> {
+        (self.at, self.line) = (0, self.next_line);
+        self.row.clear();
+        let (mut place, mut cells) = (Place::CellStart, 1);
+        loop {
+            let begin = self.row.len();
+            let left = (LONGEST - begin) as u64 + 1;
+            let read = self.text.by_ref().take(left).read_until(b'\n', &mut self.row)?;
+            let unclosed = |why: &str| {
+                let told = format!(
+                    "the row that begins on line {} {why}; is a quote not closed there?",
+                    self.line
+                );
+                Err(io::Error::new(io::ErrorKind::InvalidData, told))
+            };
+            if read == 0 {
+                return if place == Place::Quoted { unclosed("has no end") } else { Ok(()) };
+            }
+            if self.row.len() > LONGEST {
+                return unclosed("is too long for any pair");
+            }
+            self.next_line += 1;
+            for &byte in &self.row[begin..] {
+                place = self.after(place, byte);
+                cells += usize::from(place == Place::CellStart && byte == self.separator);
+                if cells > MAX_COLUMNS {
+                    let line = self.line;
+                    let message = format!(
+                        "line {line} has more than {MAX_COLUMNS} cells; is it the right file?"
+                    );
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+                }
+            }
+            if place == Place::Quoted {
+                continue;
+            }
+            let is_named = self.line == 1 && named_separator(&self.row).is_some();
+            let length = self.row.trim_ascii_end().len();
+            if length > 0 && !is_named {
+                while matches!(self.row.last(), Some(b'\n' | b'\r')) {
+                    self.row.pop();
+                }
+                self.row.push(b'\n');
+                return Ok(());
+            }
+            (self.line, place, cells) = (self.next_line, Place::CellStart, 1);
+            self.row.clear();
+        }
+    }
+
+    fn after(&self, place: Place, byte: u8) -> Place {
+        match (place, byte) {
+            (Place::CellStart | Place::Quote, b'"') => Place::Quoted,
+            (Place::Quoted, b'"') => Place::Quote,
+            (Place::Quoted, _) => Place::Quoted,
+            // The parser begins a new row after a carriage return.
+            _ if byte == self.separator || byte == b'\r' => Place::CellStart,
+            _ => Place::Bare,
+        }
+    }
+}
+
+impl<R: BufRead> Read for Rows<R> {
+    /// Never of two rows at once.
+    fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        if self.at == self.row.len() {
+            self.advance()?;
+        }
+        let read = (&self.row[self.at..]).read(into)?;
+        self.at += read;
+        Ok(read)
+    }
+}

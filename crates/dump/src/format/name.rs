@@ -1,0 +1,108 @@
+//! What the name of a file tells of its format, in any letter case.
+
+use std::path::Path;
+
+use super::{Format, OutputFormat};
+use crate::Error;
+
+/// What packs a file of another format.
+const PACKED: [&str; 4] = ["gz", "gzip", "zst", "zstd"];
+
+/// Endings of files that hold something else than an export writes.
+const UNWRITABLE: [&str; 16] = [
+    "bz2", "csv", "db", "gz", "gzip", "json", "ods", "parquet", "sql", "sqlite", "xls", "xlsx",
+    "xz", "zip", "zst", "zstd",
+];
+
+impl Format {
+    /// What is asked for, or what the file's name tells.
+    pub(crate) fn of(asked: Option<Format>, file: &Path) -> Format {
+        let named = match ending(file).as_deref() {
+            Some("jsonl" | "ndjson" | "json") => Format::Jsonl,
+            Some("csv") => Format::Csv,
+            _ => Format::Tsv,
+        };
+        asked.unwrap_or(named)
+    }
+}
+
+impl OutputFormat {
+    /// The format `asked` for, or else JSON Lines for `.jsonl` and `.ndjson` and TSV otherwise.
+    ///
+    /// # Errors
+    /// [`Error::UnsupportedExtension`] if the extension implies compression, or, unless a format
+    /// is asked for, a format that cannot be written.
+    pub fn choose(asked: Option<OutputFormat>, file: Option<&Path>) -> Result<OutputFormat, Error> {
+        let last = file.and_then(last_ending).unwrap_or_default();
+        let is_packed = PACKED.contains(&&*last);
+        if is_packed || (asked.is_none() && UNWRITABLE.contains(&&*last)) {
+            return Err(Error::UnsupportedExtension(last));
+        }
+        let named = if ["jsonl", "ndjson"].contains(&&*last) {
+            OutputFormat::Jsonl
+        } else {
+            OutputFormat::Tsv
+        };
+        Ok(asked.unwrap_or(named))
+    }
+}
+
+/// The ending, without that of what packs it.
+fn ending(file: &Path) -> Option<String> {
+    let last = last_ending(file)?;
+    if PACKED.contains(&&*last) { last_ending(Path::new(file.file_stem()?)) } else { Some(last) }
+}
+
+fn last_ending(file: &Path) -> Option<String> {
+    Some(file.extension()?.to_str()?.to_lowercase())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_file_tells_its_format_in_any_letter_case_unless_it_is_asked_for() {
+        for (name, format) in [
+            ("a.jsonl", Format::Jsonl),
+            ("A.JSONL", Format::Jsonl),
+            ("a.ndjson", Format::Jsonl),
+            ("a.Json", Format::Jsonl),
+            ("a.jsonl.gz", Format::Jsonl),
+            ("a.CSV", Format::Csv),
+            ("a.csv.zst", Format::Csv),
+            ("a.tsv", Format::Tsv),
+            ("a.tsv.GZ", Format::Tsv),
+            ("a.txt", Format::Tsv),
+            ("csv", Format::Tsv),
+            ("-", Format::Tsv),
+        ] {
+            assert_eq!(Format::of(None, Path::new(name)), format, "{name}");
+            assert_eq!(Format::of(Some(Format::Tsv), Path::new(name)), Format::Tsv);
+        }
+    }
+
+    #[test]
+    fn an_export_refuses_a_name_that_promises_what_it_cannot_write() {
+        let of = |asked, name| {
+            OutputFormat::choose(asked, Some(Path::new(name))).map_err(|it| it.to_string())
+        };
+        for (name, dump) in [
+            ("a.tsv", OutputFormat::Tsv),
+            ("A.NDJSON", OutputFormat::Jsonl),
+            ("a", OutputFormat::Tsv),
+            ("a.2026", OutputFormat::Tsv),
+        ] {
+            assert_eq!(of(None, name), Ok(dump), "{name}");
+        }
+        assert_eq!(OutputFormat::choose(None, None).unwrap(), OutputFormat::Tsv);
+        for name in ["a.csv", "a.XLSX", "a.json", "a.jsonl.gz"] {
+            assert!(of(None, name).is_err(), "{name}");
+        }
+        assert_eq!(of(Some(OutputFormat::Jsonl), "a.json"), Ok(OutputFormat::Jsonl));
+        assert_eq!(
+            of(Some(OutputFormat::Jsonl), "a.jsonl.gz"),
+            Err(Error::UnsupportedExtension("gz".into()).to_string())
+        );
+    }
+}

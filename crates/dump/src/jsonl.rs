@@ -1,0 +1,257 @@
+//! One JSON object to a line. It carries any bytes, expiry and concurrent values. Files that hold
+//! the same objects in an array, or spread over lines, are taken apart in `jsonl/document.rs`;
+//! what is not quite such an object is `jsonl/loose.rs`'s.
+
+mod document;
+mod loose;
+mod text;
+
+use std::io::{self, BufRead, Cursor, Read};
+
+use bytes::Bytes;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use crate::format::content::HEAD;
+use crate::limits::{MAX_VALUES, check_json};
+use crate::lines::Lines;
+use crate::read::Parser;
+use crate::{BadLine, Entry, Expiry, Loss, Record, expiry};
+use document::Documents;
+use text::Text;
+
+/// A line. With one value its fields stand beside the key, with several in `values`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Object {
+    key: String,
+    #[serde(default, skip_serializing_if = "Encoding::is_utf8")]
+    key_encoding: Encoding,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    encoding: Option<Encoding>,
+    #[serde(default, deserialize_with = "even_null", skip_serializing_if = "Option::is_none")]
+    expires_at: Option<Option<u64>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    values: Option<Vec<Value>>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Value {
+    value: String,
+    #[serde(default, skip_serializing_if = "Encoding::is_utf8")]
+    encoding: Encoding,
+    #[serde(default, deserialize_with = "even_null", skip_serializing_if = "Option::is_none")]
+    expires_at: Option<Option<u64>>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Encoding {
+    #[default]
+    Utf8,
+    Base64,
+}
+
+/// Reads a file of JSON objects.
+pub(crate) struct JsonReader<R> {
+    objects: Objects<R>,
+    has_told_fields: bool,
+}
+
+enum Objects<R> {
+    /// Whose first line has not been read.
+    Unread(Option<R>),
+    Lines(Lines<Again<R>>),
+    /// In an array, or spread over lines.
+    Spread(Documents<Again<R>>),
+}
+
+/// A text whose first line is read once more.
+type Again<R> = io::Chain<Cursor<Vec<u8>>, R>;
+
+impl<R: BufRead> JsonReader<R> {
+    pub(crate) fn new(text: R) -> JsonReader<R> {
+        JsonReader { objects: Objects::Unread(Some(text)), has_told_fields: false }
+    }
+
+    /// The line and the text of the next object, or of what stands in its place.
+    fn next_text(&mut self) -> io::Result<Option<(u64, Option<Vec<u8>>)>> {
+        loop {
+            match &mut self.objects {
+                Objects::Unread(text) => {
+                    self.objects = Objects::begin(text.take().expect("it is begun once"))?;
+                }
+                Objects::Spread(documents) => return documents.next(),
+                Objects::Lines(lines) => {
+                    let Some(line) = lines.next().transpose()? else { return Ok(None) };
+                    if line.text.as_ref().is_none_or(|text| !text.trim_ascii().is_empty()) {
+                        return Ok(Some((line.number, line.text)));
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl<R: BufRead> Objects<R> {
+    /// Looks at the first line that is not blank.
+    fn begin(mut text: R) -> io::Result<Objects<R>> {
+        let mut first = Vec::new();
+        let mut blank = 0;
+        while first.trim_ascii().is_empty() {
+            blank += u64::from(!first.is_empty());
+            first.clear();
+            if text.by_ref().take(HEAD as u64).read_until(b'\n', &mut first)? == 0 {
+                break;
+            }
+        }
+        let is_spread = is_spread(&first);
+        let text = Cursor::new(first).chain(text);
+        Ok(if is_spread {
+            Objects::Spread(Documents::new(text, blank))
+        } else {
+            Objects::Lines(Lines::new(text, blank))
+        })
+    }
+}
+
+/// Whether a first line begins an array, or an object that goes on behind it. One that is merely
+/// broken ends within a text.
+fn is_spread(first: &[u8]) -> bool {
+    let is_cut_off = first.len() == HEAD;
+    let first = first.trim_ascii();
+    // An object so long has its line for itself: nobody sees how that ends.
+    if is_cut_off {
+        return first.starts_with(b"[");
+    }
+    first.starts_with(b"[")
+        || (first.starts_with(b"{") && matches!(first.last(), Some(b'{' | b'[' | b',' | b':')))
+}
+
+impl<R: BufRead + Send> Parser for JsonReader<R> {
+    fn next(&mut self) -> io::Result<Option<Entry>> {
+        let Some((line, text)) = self.next_text()? else { return Ok(None) };
+        let next_line = match &self.objects {
+            Objects::Spread(documents) => documents.line(),
+            Objects::Unread(_) | Objects::Lines(_) => line + 1,
+        };
+        let Some(text) = text else {
+            return Ok(Some(Entry {
+                line,
+                next_line,
+                record: Err(BadLine::too_long()),
+                note: None,
+            }));
+        };
+        let (pair, ignored) =
+            parse(&text).map_or_else(|bad| (Err(bad), None), |(pair, ignored)| (Ok(pair), ignored));
+        let note = ignored.filter(|_| !std::mem::replace(&mut self.has_told_fields, true));
+        Ok(Some(Entry { line, next_line, record: pair, note }))
+    }
+}
+
+/// The pair, and a note of fields that are ignored.
+fn parse(text: &[u8]) -> Result<(Record, Option<String>), BadLine> {
+    check_json(text)?;
+    match serde_json::from_slice::<Object>(text) {
+        // The value is missing or null, and only the loose parser can say which.
+        Ok(Object { value: None, values: None, .. }) => loose::parse(text, ""),
+        Ok(object) => Ok((pair(object)?, None)),
+        Err(error) => loose::parse(text, &error.to_string()),
+    }
+}
+
+/// What an object says, once it is one.
+fn pair(object: Object) -> Result<Record, BadLine> {
+    let key = bytes("key", object.key, object.key_encoding)?;
+    let values = match (object.value, object.values) {
+        (Some(value), None) => {
+            let encoding = object.encoding.unwrap_or_default();
+            vec![Value { value, encoding, expires_at: object.expires_at }]
+        }
+        (None, Some(values)) if object.encoding.is_none() && object.expires_at.is_none() => values,
+        (None, None) => return Err(BadLine("there is no \"value\"".into())),
+        (_, Some(_)) => {
+            return Err(BadLine(
+                "\"values\" and the fields of one value exclude each other".into(),
+            ));
+        }
+    };
+    if values.is_empty() {
+        return Err(BadLine("\"values\" is empty".into()));
+    }
+    if values.len() > MAX_VALUES {
+        return Err(BadLine(format!("\"values\" has more than {MAX_VALUES} elements")));
+    }
+    let value = |Value { value, encoding, expires_at }| {
+        let expiry = match expires_at {
+            None => Expiry::Unspecified,
+            Some(None) => Expiry::Never,
+            Some(Some(unix_ms)) => expiry::checked(unix_ms)?,
+        };
+        Ok(crate::Value { bytes: bytes("value", value, encoding)?, expiry })
+    };
+    Ok(Record { key, values: values.into_iter().map(value).collect::<Result<_, _>>()? })
+}
+
+/// Nothing for a key without any value. Nothing is left away.
+pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> Loss {
+    let (key, key_encoding) = text(&record.key);
+    let mut object =
+        Object { key, key_encoding, value: None, encoding: None, expires_at: None, values: None };
+    match record.values.as_slice() {
+        [] => return Loss::default(),
+        [value] => {
+            let value = Value::of(value);
+            object.value = Some(value.value);
+            object.encoding = Some(value.encoding).filter(|encoding| !encoding.is_utf8());
+            object.expires_at = value.expires_at;
+        }
+        values => {
+            object.values = Some(values.iter().map(Value::of).collect());
+        }
+    }
+    serde_json::to_writer(&mut *out, &object).expect("texts and numbers always make JSON");
+    out.push(b'\n');
+    Loss::default()
+}
+
+impl Value {
+    fn of(value: &crate::Value) -> Value {
+        let expires_at = match value.expiry {
+            Expiry::Unspecified => None,
+            Expiry::Never => Some(None),
+            Expiry::At(unix_ms) => Some(Some(unix_ms)),
+        };
+        let (value, encoding) = text(&value.bytes);
+        Value { value, encoding, expires_at }
+    }
+}
+
+impl Encoding {
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde calls it with a reference")]
+    fn is_utf8(&self) -> bool {
+        *self == Encoding::Utf8
+    }
+}
+
+/// A `null` says something else than nothing.
+fn even_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<u64>>, D::Error> {
+    Deserialize::deserialize(deserializer).map(Some)
+}
+
+fn text(bytes: &[u8]) -> (String, Encoding) {
+    let Text { text, is_base64 } = Text::of(bytes);
+    (text, if is_base64 { Encoding::Base64 } else { Encoding::Utf8 })
+}
+
+fn bytes(what: &str, text: String, encoding: Encoding) -> Result<Bytes, BadLine> {
+    let text = Text { text, is_base64: encoding == Encoding::Base64 };
+    let bytes = text.into_bytes().ok_or_else(|| BadLine(format!("the {what} is no base64")))?;
+    Ok(bytes.into())
+}
+
+#[cfg(test)]
+mod tests;

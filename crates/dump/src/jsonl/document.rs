@@ -1,0 +1,201 @@
+//! Cuts JSON that is not one object to a line into its objects: those of an array, and those that
+//! are spread over lines. What an object says is `jsonl.rs`'s matter. No more is held than
+//! one of them.
+
+use std::io::{self, BufRead};
+
+use crate::limits::MAX_DEPTH;
+use crate::lines::{ENDLESS, LONGEST, endless};
+
+/// The objects of a text, whatever stands between them.
+#[derive(Debug)]
+pub(super) struct Documents<R> {
+    text: R,
+    line: u64,
+    /// The lines on which arrays begin that have not ended.
+    arrays: Vec<u64>,
+}
+
+/// What is being cut out.
+#[derive(Default)]
+struct Cut {
+    bytes: Vec<u8>,
+    is_too_long: bool,
+    /// How many brackets are open.
+    depth: usize,
+    is_in_text: bool,
+    is_escaped: bool,
+}
+
+impl<R: BufRead> Documents<R> {
+    /// `lines` are already read.
+    pub(super) fn new(text: R, lines: u64) -> Documents<R> {
+        Documents { text, line: lines + 1, arrays: Vec::new() }
+    }
+
+    /// The line that is read next, perhaps from its middle on.
+    pub(super) fn line(&self) -> u64 {
+        self.line
+    }
+
+    /// The next object and the line on which it begins; without its text if it is longer than any
+    /// pair. What is no object is given too, for somebody to complain about.
+    ///
+    /// # Errors
+    /// The text cannot be read, or ends within an array: then it may be half a file.
+    pub(super) fn next(&mut self) -> io::Result<Option<(u64, Option<Vec<u8>>)>> {
+        let Some(begin) = self.skip_to_object()? else { return Ok(None) };
+        let (mut cut, mut length) = (Cut::default(), 0);
+        loop {
+            let bytes = self.text.fill_buf()?;
+            if bytes.is_empty() {
+                break;
+            }
+            let (mut taken, mut is_whole) = (0, false);
+            for &byte in bytes {
+                if cut.ends_before(byte) {
+                    is_whole = true;
+                    break;
+                }
+                taken += 1;
+                self.line += u64::from(byte == b'\n');
+                if cut.take(byte) {
+                    is_whole = true;
+                    break;
+                }
+            }
+            self.text.consume(taken);
+            if is_whole {
+                break;
+            }
+            length += taken as u64;
+            if length > ENDLESS {
+                return Err(endless(begin));
+            }
+            if cut.is_too_long && cut.depth > MAX_DEPTH {
+                return Err(too_deep(begin));
+            }
+        }
+        Ok(Some((begin, (!cut.is_too_long).then_some(cut.bytes))))
+    }
+
+    /// Passes over blanks, commas and the brackets of arrays; gives the line of what comes then.
+    fn skip_to_object(&mut self) -> io::Result<Option<u64>> {
+        loop {
+            let bytes = self.text.fill_buf()?;
+            if bytes.is_empty() {
+                return self.arrays.pop().map_or(Ok(None), |line| Err(unended(line)));
+            }
+            let (mut passed, mut is_found) = (0, false);
+            for byte in bytes {
+                match byte {
+                    b'[' if self.arrays.len() == MAX_DEPTH => return Err(too_deep(self.line)),
+                    b'[' => self.arrays.push(self.line),
+                    b']' => drop(self.arrays.pop()),
+                    b'\n' => self.line += 1,
+                    b',' => {}
+                    byte if byte.is_ascii_whitespace() => {}
+                    _ => {
+                        is_found = true;
+                        break;
+                    }
+                }
+                passed += 1;
+            }
+            self.text.consume(passed);
+            if is_found {
+                return Ok(Some(self.line));
+            }
+        }
+    }
+}
+
+fn too_deep(line: u64) -> io::Error {
+    let message =
+        format!("line {line} is nested more than {MAX_DEPTH} levels deep; is it the right file?");
+    io::Error::new(io::ErrorKind::InvalidData, message)
+}
+
+fn unended(line: u64) -> io::Error {
+    let message = format!("the array that begins on line {line} has no end; is the file whole?");
+    io::Error::new(io::ErrorKind::InvalidData, message)
+}
+
+impl Cut {
+    /// Whether this byte is the first behind something that has no brackets, such as a number.
+    fn ends_before(&self, byte: u8) -> bool {
+        let is_bare = self.depth == 0 && !self.is_in_text && !self.bytes.is_empty();
+        is_bare && (byte.is_ascii_whitespace() || matches!(byte, b',' | b']'))
+    }
+
+    /// Whether an object ends with it.
+    fn take(&mut self, byte: u8) -> bool {
+        if self.bytes.len() < LONGEST {
+            self.bytes.push(byte);
+        } else {
+            self.is_too_long = true;
+        }
+        if self.is_in_text {
+            let was_escaped = std::mem::take(&mut self.is_escaped);
+            match byte {
+                b'\\' => self.is_escaped = !was_escaped,
+                b'"' if !was_escaped => self.is_in_text = false,
+                _ => {}
+            }
+            return false;
+        }
+        match byte {
+            b'"' => self.is_in_text = true,
+            b'{' | b'[' => self.depth += 1,
+            b'}' | b']' => {
+                self.depth = self.depth.saturating_sub(1);
+                return self.depth == 0;
+            }
+            _ => {}
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cut(text: &str) -> Vec<(u64, String)> {
+        // A buffer of three bytes ends everywhere.
+        let mut documents = Documents::new(io::BufReader::with_capacity(3, text.as_bytes()), 0);
+        std::iter::from_fn(|| documents.next().unwrap())
+            .map(|(line, text)| (line, String::from_utf8(text.unwrap()).unwrap()))
+            .collect()
+    }
+
+    #[test]
+    fn objects_are_found_in_an_array_and_over_lines_whatever_their_texts_hold() {
+        let objects = [r#"{"a":"}]\"{[\\"}"#, "{\"b\":\n[{}, \"x\"]\n}", "{}"];
+        let [first, second, third] = objects;
+        let found = [(1, first.to_owned()), (2, second.to_owned()), (4, third.to_owned())];
+        assert_eq!(cut(&format!("[{first},\n{second},{third}]\n")), found);
+        assert_eq!(cut(&format!("{first}\n{second}{third}")), found);
+        assert_eq!(cut("[ ]"), []);
+    }
+
+    #[test]
+    fn what_is_no_object_is_given_to_be_complained_about() {
+        let found = |text| cut(text).into_iter().map(|(_, text)| text).collect::<Vec<_>>();
+        assert_eq!(found("1, \"a, b\", null, {\"a\":1"), ["1", "\"a, b\"", "null", "{\"a\":1"]);
+    }
+
+    #[test]
+    fn an_array_without_its_end_may_be_half_a_file() {
+        for text in ["\n[{},{},", "\n[{},{}", "\n[", "[]\n[{}"] {
+            let mut documents = Documents::new(text.as_bytes(), 0);
+            let error = loop {
+                match documents.next() {
+                    Ok(found) => assert!(found.is_some(), "{text}"),
+                    Err(error) => break error.to_string(),
+                }
+            };
+            assert!(error.contains("line 2 has no end"), "{error}");
+        }
+    }
+}

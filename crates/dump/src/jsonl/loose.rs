@@ -1,0 +1,151 @@
+//! An object that is not quite as an export writes it: names in other letter case, fields that mean
+//! nothing here, times in other spellings. And what is wrong with one that is no pair, in words for
+//! people.
+
+use serde_json::{Map, Value as Json};
+
+use super::{BadLine, Encoding, Object, Record, Value, expiry, pair};
+use crate::Expiry;
+
+const SHAPE: &str = "such as {\"key\":\"a\",\"value\":\"b\"}";
+
+/// The pair, and a note of fields that are ignored. `error` is why the line is not exactly right.
+pub(super) fn parse(text: &[u8], error: &str) -> Result<(Record, Option<String>), BadLine> {
+    if str::from_utf8(text).is_err() {
+        let told = "it is no UTF-8 text; --encoding windows-1252 would convert an old code page";
+        return Err(BadLine(told.into()));
+    }
+    let twice =
+        error.split("duplicate field `").nth(1).and_then(|rest| rest.split('`').next().map(quote));
+    if let Some(name) = twice {
+        return Err(BadLine(format!("{name} is there twice")));
+    }
+    match serde_json::from_slice(text) {
+        Ok(Json::Object(fields)) => {
+            let mut ignored = Vec::new();
+            let object = object(fields, &mut ignored)?;
+            let note = format!(
+                "fields that mean nothing to an import are ignored: {}",
+                ignored.join(", ")
+            );
+            Ok((pair(object)?, Some(note).filter(|_| !ignored.is_empty())))
+        }
+        Ok(other) => {
+            Err(BadLine(format!("this is {}, and an object is expected, {SHAPE}", named(&other))))
+        }
+        Err(error) if error.is_eof() => {
+            Err(BadLine(format!("the JSON is cut short: expected an object, {SHAPE}")))
+        }
+        Err(error) => Err(BadLine(format!(
+            "this is no JSON from column {} on: expected {SHAPE}",
+            error.column()
+        ))),
+    }
+}
+
+fn object(fields: Map<String, Json>, ignored: &mut Vec<String>) -> Result<Object, BadLine> {
+    let mut object = Object {
+        key: String::new(),
+        key_encoding: Encoding::Utf8,
+        value: None,
+        encoding: None,
+        expires_at: None,
+        values: None,
+    };
+    let mut has_key = false;
+    for (name, field) in fields {
+        match name.to_lowercase().as_str() {
+            "key" => (object.key, has_key) = (text(&name, field)?, true),
+            "key_encoding" => object.key_encoding = encoding(&name, &field)?,
+            "value" => object.value = Some(text(&name, field)?),
+            "encoding" => object.encoding = Some(encoding(&name, &field)?),
+            "expires_at" => object.expires_at = Some(end(&field)?),
+            "values" => object.values = Some(values(field, ignored)?),
+            _ => ignored.push(name),
+        }
+    }
+    if has_key {
+        Ok(object)
+    } else {
+        Err(BadLine(format!("there is no \"key\": expected an object {SHAPE}")))
+    }
+}
+
+fn values(field: Json, ignored: &mut Vec<String>) -> Result<Vec<Value>, BadLine> {
+    let wrong = |found: &Json| {
+        BadLine(format!(
+            "\"values\" has {}, and an array is expected, such as [{{\"value\":\"a\"}}]",
+            named(found)
+        ))
+    };
+    let Json::Array(elements) = field else { return Err(wrong(&field)) };
+    let value = |element: Json| {
+        let Json::Object(fields) = element else { return Err(wrong(&element)) };
+        let (mut value, mut encoded, mut expires_at) = (None, Encoding::Utf8, None);
+        for (name, field) in fields {
+            match name.to_lowercase().as_str() {
+                "value" => value = Some(text(&name, field)?),
+                "encoding" => encoded = encoding(&name, &field)?,
+                "expires_at" => expires_at = Some(end(&field)?),
+                _ => ignored.push(name),
+            }
+        }
+        let value = value.ok_or_else(|| BadLine("one of \"values\" has no \"value\"".into()))?;
+        Ok(Value { value, encoding: encoded, expires_at })
+    };
+    elements.into_iter().map(value).collect()
+}
+
+fn text(name: &str, field: Json) -> Result<String, BadLine> {
+    match field {
+        Json::String(text) => Ok(text),
+        Json::Number(_) | Json::Bool(_) => Err(BadLine(format!(
+            "{} is {}; write it in quotes: \"{field}\"",
+            quote(name),
+            named(&field)
+        ))),
+        _ => Err(BadLine(format!(
+            "{} is {}, and a text in quotes is expected",
+            quote(name),
+            named(&field)
+        ))),
+    }
+}
+
+fn encoding(name: &str, field: &Json) -> Result<Encoding, BadLine> {
+    match field.as_str().map(str::to_lowercase).as_deref() {
+        Some("utf8" | "utf-8") => Ok(Encoding::Utf8),
+        Some("base64") => Ok(Encoding::Base64),
+        _ => Err(BadLine(format!(
+            "{} is {field}; use \"base64\", or leave it away for text",
+            quote(name)
+        ))),
+    }
+}
+
+fn end(field: &Json) -> Result<Option<u64>, BadLine> {
+    let spelled = match field {
+        Json::Null => return Ok(None),
+        Json::String(text) => text.clone(),
+        other => other.to_string(),
+    };
+    match expiry::parse(&spelled)? {
+        Expiry::At(unix_ms) => Ok(Some(unix_ms)),
+        Expiry::Never | Expiry::Unspecified => Ok(None),
+    }
+}
+
+fn quote(name: &str) -> String {
+    format!("\"{name}\"")
+}
+
+fn named(json: &Json) -> String {
+    match json {
+        Json::Null => "null".into(),
+        Json::Bool(value) => format!("{value}"),
+        Json::Number(number) => format!("the number {number}"),
+        Json::String(_) => "a text".into(),
+        Json::Array(_) => "an array".into(),
+        Json::Object(_) => "an object".into(),
+    }
+}

@@ -1,0 +1,28 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod csv;
+mod error;
+mod expiry;
+mod format;
+mod jsonl;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod laws;
+mod limits;
+mod lines;
+mod partial;
+mod read;
+mod record;
+#[cfg(test)]
+mod testing;
+mod tsv;
+mod write;
+
+pub use error::Error;
+pub use format::{Format, OutputFormat};
+pub use kvorum_textfile::{Encoding, Position};
+pub use partial::{Checkpoint, PartialFile};
+pub use read::{BadLine, Entry, ReadOptions, Reader};
+pub use record::{Expiry, Record, Value};
+pub use write::{Loss, add_bom_if_ambiguous, write_tsv_key};

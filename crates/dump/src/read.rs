@@ -1,0 +1,227 @@
+//! Reads a dump of any format: opens it, checks the options against it, and runs its parser.
+
+use std::path::Path;
+use std::{fmt, io};
+
+use kvorum_textfile::{Encoding, Position, TextFile, has_old_line_ends};
+
+use crate::csv::{Columns, CsvReader};
+use crate::format::content::{HEAD, looks_like, names_expiry};
+use crate::jsonl::JsonReader;
+use crate::limits::shortened;
+use crate::tsv::{self, TsvOptions, TsvReader};
+use crate::{Error, Format, Record};
+
+/// How a dump is read.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ReadOptions {
+    /// The format; by default the one that the file's extension implies, or TSV.
+    pub format: Option<Format>,
+    /// The text encoding; detected by default.
+    pub encoding: Encoding,
+    /// CSV: the column that holds the keys; `key` by default.
+    pub key_column: Option<String>,
+    /// CSV: the column that holds the values. If only the key column is named, the value is a JSON
+    /// object of all other columns.
+    pub value_column: Option<String>,
+    /// TSV: reads every backslash literally.
+    pub no_escapes: bool,
+    /// Skips entries that start before this line. Lines count from 1.
+    pub from_line: u64,
+}
+
+/// One record of a dump, or the bad line in its place.
+#[derive(Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The line on which it starts, from 1.
+    pub line: u64,
+    /// The line to resume from after it; the same line if that may hold further entries.
+    pub next_line: u64,
+    /// The record, or why there is none.
+    pub record: Result<Record, BadLine>,
+    /// A warning that the input may not mean what was read. Each kind is given once.
+    pub note: Option<String>,
+}
+
+/// Why a line holds no record. Reading continues after it.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct BadLine(pub(crate) String);
+
+/// Iterates over the entries of a dump, with bounded memory and blocking reads. It skips blank
+/// lines and ends after the first error.
+pub struct Reader {
+    parser: Option<Box<dyn Parser>>,
+    from_line: u64,
+    format: Format,
+    looks_like: Option<Format>,
+    has_expiries: bool,
+    length: Option<u64>,
+    position: Position,
+}
+
+/// The parser of one format.
+pub(crate) trait Parser: Send {
+    /// The next entry; none at the end.
+    fn next(&mut self) -> io::Result<Option<Entry>>;
+}
+
+impl Reader {
+    /// Opens a file, which may be compressed with gzip or zstd.
+    ///
+    /// # Errors
+    /// If it cannot be read, or its start does not fit the format or the options.
+    pub fn open(path: &Path, options: ReadOptions) -> Result<Reader, Error> {
+        let text = TextFile::open(path, options.encoding).map_err(Error::opening)?;
+        Reader::start(text, Format::of(options.format, path), options)
+    }
+
+    /// Reads from a stream.
+    ///
+    /// # Errors
+    /// As [`Reader::open`].
+    pub fn new(
+        input: impl io::Read + Send + 'static,
+        options: ReadOptions,
+    ) -> Result<Reader, Error> {
+        let text = TextFile::new(input, options.encoding).map_err(Error::opening)?;
+        Reader::start(text, options.format.unwrap_or(Format::Tsv), options)
+    }
+
+    /// The format that is read.
+    #[must_use]
+    pub fn format(&self) -> Format {
+        self.format
+    }
+
+    /// The format that the content suggests, if it differs from the one that was specified.
+    #[must_use]
+    pub fn suspected_format(&self) -> Option<Format> {
+        self.looks_like
+    }
+
+    /// Whether this is JSON with an `expires_at` field in its first 64 KiB. In such a dump, a value
+    /// without the field was exported without an expiry.
+    #[must_use]
+    pub fn has_expiries(&self) -> bool {
+        self.has_expiries
+    }
+
+    /// The first line that is not skipped.
+    #[must_use]
+    pub fn start_line(&self) -> u64 {
+        self.from_line
+    }
+
+    /// The size of the file in bytes, before decompression; none for a stream.
+    #[must_use]
+    pub fn file_size(&self) -> Option<u64> {
+        self.length
+    }
+
+    /// A live count of the input bytes read, for a progress display on another thread.
+    #[must_use]
+    pub fn input_position(&self) -> Position {
+        self.position.clone()
+    }
+
+    fn start(mut text: TextFile, format: Format, options: ReadOptions) -> Result<Reader, Error> {
+        // TSV may arrive line by line through a pipe, and must not wait for more. The other formats
+        // need the whole head to find a header or an expiry.
+        let suffices = |head: &[u8]| format == Format::Tsv && head.contains(&b'\n');
+        let head = text.head_until(HEAD, suffices).map_err(Error::reading)?;
+        let columns = Columns { key: options.key_column, value: options.value_column };
+        if (columns.key.is_some() || columns.value.is_some()) && format != Format::Csv {
+            return Err(Error::ColumnsNeedCsv(format));
+        }
+        if options.no_escapes && format != Format::Tsv {
+            return Err(Error::EscapesNeedTsv(format));
+        }
+        let looks_like = looks_like(&head, format);
+        if let Some(found) = looks_like.filter(|_| options.format.is_none()) {
+            return Err(Error::FormatMismatch { expected: format, found });
+        }
+        let from_line = options.from_line.max(1);
+        let length = text.length();
+        let position = text.position();
+        let tsv = TsvOptions { has_escapes: !options.no_escapes, from_line };
+        let parser = parser(format, text, &head, columns, tsv).map_err(Error::reading)?;
+        let has_expiries = format == Format::Jsonl && names_expiry(&head);
+        Ok(Reader {
+            parser: Some(parser),
+            from_line,
+            format,
+            looks_like,
+            has_expiries,
+            length,
+            position,
+        })
+    }
+}
+
+impl Iterator for Reader {
+    type Item = Result<Entry, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            match self.parser.as_mut()?.next() {
+                Ok(Some(entry)) if entry.line < self.from_line => {}
+                Ok(Some(entry)) => {
+                    let record = entry.record.map_err(|BadLine(why)| BadLine(shortened(why)));
+                    return Some(Ok(Entry { record, note: entry.note.map(shortened), ..entry }));
+                }
+                end => {
+                    self.parser = None;
+                    return end.map_err(Error::reading).transpose();
+                }
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Reader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Reader").field("format", &self.format).finish_non_exhaustive()
+    }
+}
+
+impl BadLine {
+    pub(crate) fn too_long() -> BadLine {
+        BadLine("it is too long for any pair".into())
+    }
+}
+
+/// The parser for a text that starts with `head`.
+pub(crate) fn parser(
+    format: Format,
+    text: TextFile,
+    head: &[u8],
+    columns: Columns,
+    options: TsvOptions,
+) -> io::Result<Box<dyn Parser>> {
+    let is_old = has_old_line_ends(head) && (format != Format::Tsv || tsv::has_old_line_ends(head));
+    let text = if is_old { text.with_newlines() } else { text };
+    Ok(match format {
+        Format::Tsv => Box::new(TsvReader::new(text, head, options)),
+        Format::Jsonl => Box::new(JsonReader::new(text)),
+        Format::Csv => Box::new(CsvReader::open(text, head, columns)?),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reading_starts_at_the_requested_line_and_ends_after_an_error() {
+        let options =
+            ReadOptions { format: Some(Format::Jsonl), from_line: 2, ..Default::default() };
+        let cut = b"[{\"key\":\"a\",\"value\":\"1\"},\n{\"key\":\"b\",\"value\":\"2\"},";
+        let mut reader = Reader::new(&cut[..], options).unwrap();
+        assert_eq!(reader.next().unwrap().unwrap().record.unwrap().key, "b");
+        assert!(matches!(reader.next(), Some(Err(Error::Malformed(_)))));
+        assert!(reader.next().is_none());
+    }
+}

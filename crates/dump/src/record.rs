@@ -1,0 +1,57 @@
+//! The contents of a dump, independent of its format.
+
+use bytes::Bytes;
+
+/// A key and its values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Record {
+    /// The key.
+    pub key: Bytes,
+    /// Its values, newest first. Several values are siblings.
+    pub values: Vec<Value>,
+}
+
+/// One value of a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Value {
+    /// The value.
+    pub bytes: Bytes,
+    /// When it expires.
+    pub expiry: Expiry,
+}
+
+/// When a value expires, according to a dump.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Expiry {
+    /// The dump does not say; the importer chooses a TTL.
+    Unspecified,
+    /// The value never expires.
+    Never,
+    /// Milliseconds since the Unix epoch.
+    At(u64),
+}
+
+impl Record {
+    /// A record with these values, newest first.
+    #[must_use]
+    pub fn new(key: Bytes, values: Vec<Value>) -> Record {
+        Record { key, values }
+    }
+
+    /// The size of the key and all values, in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.key.len() + self.values.iter().map(|value| value.bytes.len()).sum::<usize>()
+    }
+}
+
+impl Value {
+    /// A value with its expiry.
+    #[must_use]
+    pub fn new(bytes: Bytes, expiry: Expiry) -> Value {
+        Value { bytes, expiry }
+    }
+}

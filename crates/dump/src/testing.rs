@@ -1,0 +1,44 @@
+//! Helpers for the tests of all formats.
+
+use std::io;
+
+use bytes::Bytes;
+use kvorum_textfile::TextFile;
+
+use crate::csv::Columns;
+use crate::format::content::HEAD;
+use crate::read::parser;
+use crate::tsv::TsvOptions;
+use crate::{BadLine, Entry, Expiry, Format, Record, Value};
+
+/// A record from values and their optional expiry times.
+pub(crate) fn row(key: &[u8], values: &[(&[u8], Option<u64>)]) -> Record {
+    let value = |&(bytes, at): &(&[u8], Option<u64>)| {
+        Value::new(Bytes::copy_from_slice(bytes), at.map_or(Expiry::Unspecified, Expiry::At))
+    };
+    Record::new(Bytes::copy_from_slice(key), values.iter().map(value).collect())
+}
+
+pub(crate) fn pair(key: &[u8], value: &[u8], expiry: Expiry) -> Record {
+    let bytes = Bytes::copy_from_slice(value);
+    Record { key: Bytes::copy_from_slice(key), values: vec![Value { bytes, expiry }] }
+}
+
+/// All that a file holds, with the numbers of its lines.
+pub(crate) fn read(format: Format, file: &[u8], columns: Columns) -> io::Result<Vec<Entry>> {
+    let text =
+        TextFile::new(io::Cursor::new(file.to_vec()), kvorum_textfile::Encoding::Bytes).unwrap();
+    let options = TsvOptions { has_escapes: true, from_line: 1 };
+    let mut reader = parser(format, text, &file[..file.len().min(HEAD)], columns, options)?;
+    std::iter::from_fn(|| reader.next().transpose()).collect()
+}
+
+/// The lines, keys and first values of all pairs; a bad line is told in the place of its value.
+pub(crate) fn shown(format: Format, file: &[u8], columns: Columns) -> Vec<(u64, String, String)> {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let show = |entry: Entry| match entry.record {
+        Ok(pair) => (entry.line, text(&pair.key), text(&pair.values[0].bytes)),
+        Err(BadLine(reason)) => (entry.line, "-".into(), reason),
+    };
+    read(format, file, columns).unwrap().into_iter().map(show).collect()
+}

@@ -1,0 +1,272 @@
+//! `key<TAB>value`, with tab, newline, carriage return and backslash as `\t`, `\n`, `\r` and `\\`,
+//! and every other byte as it is. A backslash before anything else is a backslash, and is written
+//! as one: so a file of JSON values, say, is read as it is meant, and comes out as it went in.
+
+mod notes;
+
+use std::io::{self, BufRead};
+
+use crate::format::content::HEAD;
+use crate::lines::Lines;
+use crate::read::Parser;
+use crate::{BadLine, Entry, Expiry, Loss, Record, Value};
+use notes::Notes;
+
+/// How TSV is read.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TsvOptions {
+    /// Without them, every backslash is a backslash.
+    pub(crate) has_escapes: bool,
+    /// Earlier lines are not imported, and get no notes.
+    pub(crate) from_line: u64,
+}
+
+/// Reads a file line by line.
+#[derive(Debug)]
+pub(crate) struct TsvReader<R> {
+    lines: Lines<R>,
+    has_escapes: bool,
+    notes: Notes,
+}
+
+impl<R: BufRead> TsvReader<R> {
+    pub(crate) fn new(text: R, head: &[u8], options: TsvOptions) -> TsvReader<R> {
+        let notes = Notes::new(head, options);
+        TsvReader { lines: Lines::new(text, 0), has_escapes: options.has_escapes, notes }
+    }
+}
+
+impl<R: BufRead + Send> Parser for TsvReader<R> {
+    fn next(&mut self) -> io::Result<Option<Entry>> {
+        for line in self.lines.by_ref() {
+            let line = line?;
+            let Some(text) = line.text else {
+                return Ok(Some(Entry {
+                    line: line.number,
+                    next_line: line.number + 1,
+                    record: Err(BadLine::too_long()),
+                    note: None,
+                }));
+            };
+            if !is_blank(&text) {
+                let note = self.notes.of(line.number, &text);
+                let (line, next_line) = (line.number, line.number + 1);
+                return Ok(Some(Entry {
+                    line,
+                    next_line,
+                    record: parse(&text, self.has_escapes),
+                    note,
+                }));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Whether nothing stands there: blanks, or the empty cells of a spreadsheet. A key may be a blank,
+/// but not empty.
+fn is_blank(line: &[u8]) -> bool {
+    line.trim_ascii().is_empty() && (line.starts_with(b"\t") || !line.contains(&b'\t'))
+}
+
+/// Whether carriage returns alone end the lines, and do not stand in values: what they part are
+/// pairs. The last part may be cut off.
+pub(crate) fn has_old_line_ends(head: &[u8]) -> bool {
+    let mut parts = head.split(|byte| *byte == b'\r').rev().skip(1).filter(|part| !part.is_empty());
+    let last = head.rsplit(|byte| *byte == b'\r').next().unwrap_or_default();
+    let is_cut_off = head.len() >= HEAD;
+    parts.all(|part| part.contains(&b'\t'))
+        && (is_cut_off || last.is_empty() || last.contains(&b'\t'))
+}
+
+fn parse(line: &[u8], has_escapes: bool) -> Result<Record, BadLine> {
+    let decode = if has_escapes { unescape } else { <[u8]>::to_vec };
+    let (key, value) = split(line)?;
+    let value = Value { bytes: decode(value).into(), expiry: Expiry::Unspecified };
+    Ok(Record { key: decode(key).into(), values: vec![value] })
+}
+
+/// The newest value; nothing for a key without any.
+pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> Loss {
+    let Some(newest) = record.values.first() else { return Loss::default() };
+    escape(&record.key, out);
+    out.push(b'\t');
+    escape(&newest.bytes, out);
+    out.push(b'\n');
+    Loss { expiry: matches!(newest.expiry, Expiry::At(_)), siblings: record.values.len() > 1 }
+}
+
+fn split(line: &[u8]) -> Result<(&[u8], &[u8]), BadLine> {
+    let tab = line.iter().position(|&byte| byte == b'\t');
+    let tab = tab.ok_or_else(|| BadLine("there is no tab between key and value".into()))?;
+    Ok((&line[..tab], &line[tab + 1..]))
+}
+
+/// The letter that stands for a byte behind a backslash.
+fn letter(byte: u8) -> Option<u8> {
+    match byte {
+        b'\t' => Some(b't'),
+        b'\n' => Some(b'n'),
+        b'\r' => Some(b'r'),
+        b'\\' => Some(b'\\'),
+        _ => None,
+    }
+}
+
+pub(crate) fn escape(bytes: &[u8], out: &mut Vec<u8>) {
+    for (at, &byte) in bytes.iter().enumerate() {
+        let next = bytes.get(at + 1);
+        // A backslash may stand alone unless what follows would make an escape of it.
+        let alone = byte == b'\\'
+            && !next.is_some_and(|&next| unescaped(next).is_some() || letter(next).is_some());
+        match letter(byte) {
+            Some(letter) if !alone => out.extend([b'\\', letter]),
+            _ => out.push(byte),
+        }
+    }
+}
+
+/// The byte that a letter behind a backslash stands for.
+fn unescaped(letter: u8) -> Option<u8> {
+    match letter {
+        b't' => Some(b'\t'),
+        b'n' => Some(b'\n'),
+        b'r' => Some(b'\r'),
+        b'\\' => Some(b'\\'),
+        _ => None,
+    }
+}
+
+fn unescape(text: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text;
+    while let [byte, behind @ ..] = rest {
+        let escape =
+            behind.first().filter(|_| *byte == b'\\').and_then(|&letter| unescaped(letter));
+        bytes.push(escape.unwrap_or(*byte));
+        rest = if escape.is_some() { &behind[1..] } else { behind };
+    }
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::notes::HEADER;
+    use super::*;
+    use crate::Format;
+    use crate::csv::Columns;
+    use crate::format::content::OLD_TEXT;
+    use crate::testing::{row, shown};
+
+    fn parse(line: &[u8]) -> Result<Record, BadLine> {
+        super::parse(line, true)
+    }
+
+    /// Bytes among which those that matter are common.
+    fn bytes() -> impl Strategy<Value = Vec<u8>> {
+        prop::collection::vec(
+            prop_oneof![Just(b'\\'), Just(b't'), Just(b'n'), Just(b'\t'), Just(b'\r'), any::<u8>()],
+            0..12,
+        )
+    }
+
+    fn written(key: &[u8], value: &[u8]) -> Vec<u8> {
+        let mut line = Vec::new();
+        assert_eq!(write(&row(key, &[(value, None)]), &mut line), Loss::default());
+        line
+    }
+
+    #[test]
+    fn what_would_break_a_line_is_escaped_and_nothing_else() {
+        assert_eq!(written(b"a\tb", b"c\nd\re\\n\"\0\xff"), b"a\\tb\tc\\nd\\re\\\\n\"\0\xff\n");
+    }
+
+    #[test]
+    fn a_backslash_before_anything_else_is_a_backslash() {
+        let value = |line: &[u8]| parse(line).unwrap().values[0].bytes.to_vec();
+        assert_eq!(
+            value(br#"k	{"summary":"say \"hello\" \x"}"#),
+            br#"{"summary":"say \"hello\" \x"}"#
+        );
+        assert_eq!(value(b"k\tends with \\"), b"ends with \\");
+        assert_eq!(value(br"k	\\r and \\\\n"), br"\r and \\n");
+        assert!(parse(b"no tab").unwrap_err().0.contains("tab"));
+        assert!(parse(b"").is_err());
+    }
+
+    #[test]
+    fn a_line_of_json_comes_out_as_it_went_in() {
+        for line in [&br#"k	{"a":"\"b\" \\n \\r \u00e9"}"#[..], br"k	a\\\\n", br"k\x	\\\t\"] {
+            let pair = parse(line).unwrap();
+            assert_eq!(
+                written(&pair.key, &pair.values[0].bytes).strip_suffix(b"\n").unwrap(),
+                line
+            );
+        }
+    }
+
+    #[test]
+    fn blank_lines_are_no_pairs_and_any_end_ends_a_line() {
+        let tsv = |file: &str| shown(Format::Tsv, file.as_bytes(), Columns::default());
+        let pair = |line, key: &str, value: &str| (line, key.to_owned(), value.to_owned());
+        assert_eq!(tsv("a\tb\n\n  \r\nc\td"), [pair(1, "a", "b"), pair(4, "c", "d")]);
+        assert_eq!(tsv("a\tb\rc\td\r"), [pair(1, "a", "b"), pair(2, "c", "d")]);
+        assert_eq!(tsv("a\tb\rc"), [pair(1, "a", "b\rc")], "this one stands in a value");
+        assert_eq!(
+            tsv("\t\t\n \t\n"),
+            [pair(2, " ", "")],
+            "a row of empty cells is none, and a blank is a key"
+        );
+        assert_eq!(
+            tsv("a\t\n\tb"),
+            [pair(1, "a", ""), pair(2, "", "b")],
+            "the nodes refuse an empty key"
+        );
+    }
+
+    #[test]
+    fn old_text_and_a_header_are_noted_once_and_stored() {
+        let entries = crate::testing::read(
+            Format::Tsv,
+            b"Key\tValue\na\t\xe9\nb\t\xe9\n",
+            Columns::default(),
+        );
+        let notes: Vec<_> =
+            entries.unwrap().into_iter().map(|entry| (entry.record.is_ok(), entry.note)).collect();
+        assert_eq!(
+            notes,
+            [(true, Some(HEADER.into())), (true, Some(OLD_TEXT.into())), (true, None)]
+        );
+        let quoted = b"a\t\"b\"\n\"a\"\tb\nc\t\"{\"\"d\"\":1}\"\n";
+        let quoted = crate::testing::read(Format::Tsv, quoted, Columns::default()).unwrap();
+        assert_eq!(
+            quoted.iter().map(|entry| entry.note.is_some()).collect::<Vec<_>>(),
+            [false, true, false]
+        );
+        let binary = crate::testing::read(Format::Tsv, b"a\t\xe9\x00\n", Columns::default());
+        assert_eq!(binary.unwrap()[0].note, None);
+    }
+
+    #[test]
+    fn what_a_line_leaves_away_is_told() {
+        let mut line = Vec::new();
+        let loss = write(&row(b"k", &[(b"new", Some(1)), (b"old", None)]), &mut line);
+        assert_eq!(loss, Loss { expiry: true, siblings: true });
+        assert_eq!(line, b"k\tnew\n");
+        line.clear();
+        write(&row(b"k", &[]), &mut line);
+        assert!(line.is_empty());
+    }
+
+    proptest! {
+        #[test]
+        fn any_bytes_come_back(key in bytes(), value in bytes()) {
+            let line = written(&key, &value);
+            prop_assert_eq!(line.iter().filter(|&&byte| byte == b'\n').count(), 1);
+            let pair = parse(line.strip_suffix(b"\n").unwrap()).unwrap();
+            prop_assert_eq!((&pair.key[..], &pair.values[0].bytes[..]), (&key[..], &value[..]));
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Notices lines of TSV that probably mean something other than what is stored: what spreadsheets
+//! and other programs write. It never changes a pair, because an export may contain the same bytes.
+
+use super::{TsvOptions, unescaped};
+use crate::format::content::{OLD_TEXT, looks_like_old_text};
+
+pub(super) const HEADER: &str = "this names columns, and is stored as a pair; tsv has no header, \
+                                 --from-line 2 would pass it over";
+const QUOTES: &str =
+    "its quotes are stored too; if a spreadsheet put them there, --format csv takes them away";
+const ESCAPES: &str = "the escapes \\t, \\n, \\r and \\\\ are decoded, here and below; if these \
+                       are plain backslashes, as in Windows paths, use --no-escapes";
+const EMPTY_COLUMNS: &str = "it ends with empty columns, whose tabs are stored in the value; \
+                             --format csv drops them";
+
+/// Words that are usual in the names of columns.
+const COLUMN_WORDS: [&str; 12] = [
+    "key",
+    "value",
+    "id",
+    "name",
+    "code",
+    "email",
+    "sku",
+    "uuid",
+    "username",
+    "title",
+    "description",
+    "number",
+];
+/// The longest name of a column, in bytes, and how many lines are compared with a header.
+const LONGEST_NAME: usize = 64;
+const SAMPLE: usize = 20;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Kind {
+    Columns,
+    EmptyColumns,
+    Quotes,
+    Escapes,
+    OldText,
+}
+
+/// Gives each kind of note once.
+#[derive(Debug)]
+pub(super) struct Notes {
+    options: TsvOptions,
+    /// The first cell of the file as a shell argument, if it may name a column.
+    key: Option<String>,
+    has_header: bool,
+    given: Vec<Kind>,
+}
+
+impl Notes {
+    pub(super) fn new(head: &[u8], options: TsvOptions) -> Notes {
+        let lines = head.split(|byte| matches!(byte, b'\n' | b'\r'));
+        let lines: Vec<_> = lines.filter(|line| !line.is_empty()).take(SAMPLE).collect();
+        let key = lines.first().and_then(|line| name(cells(line).next()?));
+        let key = key.map(|key| if key.contains(' ') { format!("'{key}'") } else { key.into() });
+        Notes { options, key, has_header: has_header(&lines), given: Vec::new() }
+    }
+
+    /// The note on a line that is not blank.
+    pub(super) fn of(&mut self, line: u64, text: &[u8]) -> Option<String> {
+        let is_header = std::mem::take(&mut self.has_header);
+        if line < self.options.from_line {
+            return None;
+        }
+        let is_wide = cells(text).skip(2).any(|cell| !cell.is_empty());
+        let as_csv = format_args!("--format csv --key {}", self.key.as_deref().unwrap_or("COLUMN"));
+        let mut notes = Vec::new();
+        if line == 1 && text.eq_ignore_ascii_case(b"key\tvalue") {
+            notes.push(HEADER.into());
+        } else if is_header && !is_wide {
+            notes.push(format!(
+                "each row is a key and its value; if this is a header, use {as_csv}, or skip it \
+                 with --from-line {}",
+                line + 1
+            ));
+        }
+        for kind in [Kind::Columns, Kind::EmptyColumns, Kind::Quotes, Kind::Escapes, Kind::OldText]
+        {
+            if self.given.contains(&kind) {
+                continue;
+            }
+            notes.push(match kind {
+                Kind::Columns if is_wide => format!(
+                    "it has {} columns, and everything after the first tab is stored as the \
+                     value; for a table with a header, use {as_csv}",
+                    cells(text).count()
+                ),
+                Kind::EmptyColumns if !is_wide && cells(text).nth(2).is_some() => {
+                    EMPTY_COLUMNS.into()
+                }
+                Kind::Quotes if is_quoted(text) => QUOTES.into(),
+                Kind::Escapes if self.options.has_escapes && has_escape(text) => ESCAPES.into(),
+                Kind::OldText if looks_like_old_text(text) => OLD_TEXT.into(),
+                _ => continue,
+            });
+            self.given.push(kind);
+        }
+        (!notes.is_empty()).then(|| notes.join(". Also, "))
+    }
+}
+
+fn cells(line: &[u8]) -> impl Iterator<Item = &[u8]> {
+    line.split(|byte| *byte == b'\t')
+}
+
+/// The cell as the name of a column, if it could be one.
+fn name(cell: &[u8]) -> Option<&str> {
+    let name = str::from_utf8(cell).ok()?.trim_matches('"');
+    let is_plain = name.chars().all(|c| c.is_alphabetic() || " _-.".contains(c));
+    (is_plain && (2..=LONGEST_NAME).contains(&name.len())).then_some(name)
+}
+
+/// Whether the first two cells are names, and one is a usual name or stands above numbers.
+fn has_header(lines: &[&[u8]]) -> bool {
+    let [first, rest @ ..] = lines else { return false };
+    let names: Vec<_> = cells(first).take(2).filter_map(name).collect();
+    let is_usual = |word: &str| COLUMN_WORDS.iter().any(|usual| word.eq_ignore_ascii_case(usual));
+    let has_numbers = |column| {
+        let is_number = |cell: &[u8]| cell.first().is_some_and(u8::is_ascii_digit);
+        !rest.is_empty() && rest.iter().all(|line| cells(line).nth(column).is_some_and(is_number))
+    };
+    names.len() == 2
+        && (names.iter().flat_map(|name| name.split([' ', '_', '-', '.'])).any(is_usual)
+            || (0..2).any(has_numbers))
+}
+
+/// Whether a spreadsheet put quotes around a cell: around all, or around one with a quote, a comma,
+/// a tab or a line break. The last two leave the quote open.
+fn is_quoted(line: &[u8]) -> bool {
+    cells(line).enumerate().any(|(column, cell)| match cell {
+        [b'"', inner @ .., b'"'] => {
+            column == 0 || inner.contains(&b',') || inner.windows(2).any(|two| two == b"\"\"")
+        }
+        [b'"', rest @ ..] => rest.iter().filter(|byte| **byte == b'"').count() % 2 == 0,
+        _ => false,
+    })
+}
+
+fn has_escape(line: &[u8]) -> bool {
+    line.contains(&b'\\')
+        && line.windows(2).any(|two| two[0] == b'\\' && unescaped(two[1]).is_some())
+}
