@@ -28,6 +28,23 @@ fn keys() -> impl Iterator<Item = String> {
     (0..40).map(|number| number.to_string())
 }
 
+/// Reads until a request reaches `replica`, then checks that the following ones all go there. The
+/// deadline is shorter than the client's periodic refresh, which would hide a missing trigger.
+async fn assert_switches_to(client: &Client, replica: &Fake) {
+    let switches = async {
+        while replica.log().count() == 0 {
+            client.get("key").await.unwrap();
+        }
+    };
+    let switched = tokio::time::timeout(Duration::from_secs(20), switches).await;
+    assert!(switched.is_ok(), "no request reached the replica {}", replica.address);
+    let before = replica.log().count();
+    for key in keys() {
+        client.get(key).await.unwrap();
+    }
+    assert_eq!(replica.log().count() - before, keys().count(), "some requests went elsewhere");
+}
+
 #[tokio::test]
 async fn a_request_goes_to_a_replica_of_its_key() {
     let (low, high) = (Fake::willing().await, Fake::willing().await);
@@ -99,9 +116,7 @@ async fn a_broken_session_refreshes_the_topology() {
     old.break_sessions();
     endpoint.until("another question", |log| log.topologies == 2).await;
     // The answer is on its way when the question is logged; the old node never stops answering.
-    while new.log().count() == 0 {
-        client.get("key").await.unwrap();
-    }
+    assert_switches_to(&client, &new).await;
 }
 
 #[tokio::test]
@@ -110,12 +125,7 @@ async fn a_client_follows_partitions_that_move_without_waiting_for_its_next_refr
     old.topology(halves(&old.address, &old.address));
     let client = Client::connect(Config::new([&old.address])).await.unwrap();
     old.topology(v1::TopologyResponse { epoch: 2, ..halves(&new.address, &new.address) });
-    let follows = async {
-        while new.log().count() == 0 {
-            client.get("key").await.unwrap();
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), follows).await.unwrap();
+    assert_switches_to(&client, &new).await;
     // Like older nodes, these answer at once that nothing has changed. They are left alone then.
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(old.log().topologies, 2, "at the start, and for the next one");
@@ -127,9 +137,7 @@ async fn a_lazy_client_learns_the_topology_by_itself() {
     let (low, high) = (Fake::willing().await, Fake::willing().await);
     low.topology(halves(&high.address, &high.address));
     let client = Client::lazy(Config::new([&low.address])).unwrap();
-    while high.log().count() == 0 {
-        client.get("key").await.unwrap();
-    }
+    assert_switches_to(&client, &high).await;
 }
 
 #[tokio::test]
