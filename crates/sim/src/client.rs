@@ -17,15 +17,15 @@ use kvorum_node::{ClientRef, Consistency, Copied, KeyspaceId, Mode, Operation, R
 use kvorum_quorum::Level;
 use kvorum_ring::Partitions;
 
-use crate::clock::{exact_unix_ms, virtual_time_of};
+use crate::config::retries::Retries;
+use crate::config::sabotage::Sabotage;
+use crate::config::scenario::Scenario;
 use crate::config::{Levels, SimConfig};
 use crate::environment::Environment;
-use crate::event::{Event, HostIndex};
+use crate::environment::clock::{exact_unix_ms, virtual_time_of};
+use crate::environment::event::{Event, HostIndex};
 use crate::random::{Purpose, Random};
-use crate::retries::Retries;
-use crate::sabotage::Sabotage;
-use crate::scenario::Scenario;
-use crate::watch::moment;
+use crate::verdict::watch::moment;
 use crate::workload::{KeyIndex, Keys, Mix, Task, value_of};
 use again::Named;
 pub(crate) use outcome::knows;

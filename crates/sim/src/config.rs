@@ -5,6 +5,10 @@
 //! can do, so that some are heavy in one thing and silent in another (Groce and others, "Swarm
 //! Testing", ISSTA 2012).
 
+pub(crate) mod retries;
+pub(crate) mod sabotage;
+pub(crate) mod scenario;
+
 use core::time::Duration;
 
 use kvorum_lsm::{Compression, Options};
@@ -12,12 +16,12 @@ use kvorum_node::{Consistency, DEFAULT_KEYSPACE, KeyspaceId, Limits, Mode};
 use kvorum_quorum::Level;
 use kvorum_ring::Replication;
 
-use crate::event::HostIndex;
+use crate::config::retries::Retries;
+use crate::config::sabotage::Sabotage;
+use crate::config::scenario::Scenario;
+use crate::environment::event::HostIndex;
 use crate::faults::{FaultRates, LosableDisks};
 use crate::random::{Purpose, Random};
-use crate::retries::Retries;
-use crate::sabotage::Sabotage;
-use crate::scenario::Scenario;
 use crate::workload::Mix;
 
 /// The most nodes a simulated cluster has.

@@ -15,9 +15,9 @@ use kvorum_node::{
 use kvorum_vclock::Timestamp;
 
 use crate::config::SimConfig;
-use crate::event::HostIndex;
+use crate::config::sabotage::Sabotage;
+use crate::environment::event::HostIndex;
 use crate::random::Random;
-use crate::sabotage::Sabotage;
 
 pub(crate) mod store;
 

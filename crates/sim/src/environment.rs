@@ -1,6 +1,11 @@
 //! What every simulated process shares: virtual time, the queue, the network, the trace and the
 //! counts. It carries messages to where they go, and runs no machine.
 
+pub(crate) mod clock;
+pub(crate) mod event;
+pub(crate) mod network;
+pub(crate) mod trace;
+
 use core::time::Duration;
 use std::collections::VecDeque;
 
@@ -9,16 +14,16 @@ use kvorum_node::{
     RowVersion,
 };
 
-use crate::agreement::Agreement;
-use crate::clock::WallClock;
 use crate::config::SimConfig;
-use crate::event::{Event, HostIndex, Life, Local, Queue, Sent, Way};
-use crate::network::{Fate, HostSet, Network};
+use crate::config::sabotage::Sabotage;
+use crate::environment::clock::WallClock;
+use crate::environment::event::{Event, HostIndex, Life, Local, Queue, Sent, Way};
+use crate::environment::network::{Fate, HostSet, Network};
+use crate::environment::trace::{Trace, TraceSink};
 use crate::random::{Purpose, Random};
 use crate::report::Stats;
-use crate::sabotage::Sabotage;
-use crate::trace::{Trace, TraceSink};
-use crate::watch::Watch;
+use crate::verdict::agreement::Agreement;
+use crate::verdict::watch::Watch;
 
 pub(crate) struct Environment {
     pub(crate) now: Duration,

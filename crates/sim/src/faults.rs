@@ -5,8 +5,8 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::config::SimConfig;
-use crate::event::HostIndex;
-use crate::network::{Cut, HostSet, Weather};
+use crate::environment::event::HostIndex;
+use crate::environment::network::{Cut, HostSet, Weather};
 use crate::random::Random;
 
 /// Something that goes wrong for a while.

@@ -20,39 +20,30 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-mod agreement;
 mod client;
-mod clock;
 mod config;
 mod disk;
 mod environment;
-mod event;
 mod faults;
-mod network;
 mod process;
 mod random;
 mod report;
-mod retries;
-mod sabotage;
-mod scenario;
 mod shrink;
-mod trace;
 mod verdict;
-mod watch;
 pub mod workload;
 mod world;
 
+pub use config::retries::Retries;
+pub use config::sabotage::Sabotage;
+pub use config::scenario::Scenario;
 pub use config::{Clocks, Levels, MOST_NODES, SimConfig};
+pub use environment::network::{Cut, HostSet, Weather};
+pub use environment::trace::TraceSink;
 pub use faults::{Fault, FaultRates, LosableDisks, Trouble};
-pub use network::{Cut, HostSet, Weather};
 pub use report::{Report, Stats};
-pub use retries::Retries;
-pub use sabotage::Sabotage;
-pub use scenario::Scenario;
 pub use shrink::shrink;
-pub use trace::TraceSink;
 pub use verdict::Violation;
-pub use watch::Place;
+pub use verdict::watch::Place;
 pub use workload::Mix;
 pub use world::World;
 

@@ -22,11 +22,11 @@ use kvorum_node::{
 use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
+use crate::config::sabotage::Sabotage;
 use crate::disk::{Disk, Saving};
 use crate::environment::Environment;
-use crate::event::{HostIndex, Local};
-use crate::sabotage::Sabotage;
-use crate::watch::Place;
+use crate::environment::event::{HostIndex, Local};
+use crate::verdict::watch::Place;
 
 /// Beyond this, timestamps are refused. It exceeds the clock's lease, and each jump of a clock; not
 /// all of them together, so that now and then nodes refuse each other.

@@ -1,6 +1,9 @@
 //! The verdict: which checkers judge which run, and what they found. Most checkers are in
 //! `kvorum-history`.
 
+pub(crate) mod agreement;
+pub(crate) mod watch;
+
 mod repetition;
 
 use core::fmt;
@@ -25,7 +28,7 @@ pub(crate) use repetition::judge_repetition;
 use crate::client::Clients;
 use crate::config::SimConfig;
 use crate::report::Stats;
-use crate::watch::{Place, Watch};
+use crate::verdict::watch::{Place, Watch};
 
 /// Something that must not happen.
 #[derive(Clone, Debug)]

@@ -22,18 +22,18 @@ use kvorum_ring::Partitions;
 
 use crate::SimConfig;
 use crate::client::Clients;
+use crate::config::scenario::Scenario;
 use crate::disk::Disk;
 use crate::disk::store::Work;
 use crate::environment::Environment;
-use crate::event::{Event, HostIndex, Sent};
+use crate::environment::event::{Event, HostIndex, Sent};
+use crate::environment::trace::TraceSink;
 use crate::faults::{self, Trouble};
 use crate::process::{Process, Settings, Slip};
 use crate::random::{Purpose, Random};
 use crate::report::Report;
-use crate::scenario::Scenario;
-use crate::trace::TraceSink;
+use crate::verdict::watch::moment;
 use crate::verdict::{Violation, judge, judge_repetition};
-use crate::watch::moment;
 
 /// How long after the last fault, or the start of a calm founding, every node may take to get
 /// ready.

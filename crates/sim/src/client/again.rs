@@ -9,7 +9,7 @@ use kvorum_node::{ActorId, Attempt, Operation};
 
 use super::{Clients, One, Question, Waiting};
 use crate::environment::Environment;
-use crate::event::HostIndex;
+use crate::environment::event::HostIndex;
 
 /// A write that has a name.
 #[derive(Clone, Copy)]

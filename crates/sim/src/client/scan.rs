@@ -14,8 +14,8 @@ use super::outcome::{check_replicas, outcome_of};
 use super::{Clients, Question};
 use crate::config::Levels;
 use crate::environment::Environment;
-use crate::event::HostIndex;
-use crate::watch::moment;
+use crate::environment::event::HostIndex;
+use crate::verdict::watch::moment;
 use crate::workload::{KeyIndex, set_prefix};
 
 impl Clients {

@@ -12,9 +12,9 @@ use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey, row
 use kvorum_ring::PartitionId;
 
 use crate::config::SimConfig;
-use crate::event::HostIndex;
+use crate::config::sabotage::Sabotage;
+use crate::environment::event::HostIndex;
 use crate::random::{Purpose, Random};
-use crate::sabotage::Sabotage;
 
 /// The directory of the database.
 const DATABASE: &str = "db";

@@ -6,7 +6,7 @@ use kvorum_node::{Input, StoreError};
 use super::Process;
 use crate::disk::Disk;
 use crate::environment::Environment;
-use crate::event::Local;
+use crate::environment::event::Local;
 
 impl Process {
     /// The group under way is durable, or never will be.

@@ -13,10 +13,10 @@ use kvorum_node::{
 };
 
 use super::Process;
+use crate::config::sabotage::Sabotage;
 use crate::disk::{Disk, File};
 use crate::environment::Environment;
-use crate::event::{Event, Local};
-use crate::sabotage::Sabotage;
+use crate::environment::event::{Event, Local};
 
 impl Process {
     /// `merges`: the effects come of another coordinator's write.

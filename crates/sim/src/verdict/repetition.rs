@@ -10,7 +10,7 @@ use super::Violation;
 use crate::client::Clients;
 use crate::config::SimConfig;
 use crate::report::Stats;
-use crate::watch::Watch;
+use crate::verdict::watch::Watch;
 
 /// Judges it by all reads but pages, which leave nothing behind in the replicas they asked.
 pub(crate) fn judge_repetition(

@@ -10,7 +10,7 @@ use kvorum_node::{Layout, StoredKey};
 
 use super::{Host, World};
 use crate::disk::Lack;
-use crate::event::{Event, HostIndex};
+use crate::environment::event::{Event, HostIndex};
 use crate::process::Process;
 use crate::verdict::Violation;
 

@@ -12,11 +12,11 @@ use kvorum_ring::PartitionId;
 
 use super::{READY_WITHIN, World};
 use crate::config::Levels;
-use crate::event::HostIndex;
+use crate::config::scenario::Scenario;
+use crate::environment::event::HostIndex;
 use crate::process::Process;
-use crate::scenario::Scenario;
 use crate::verdict::Violation;
-use crate::watch::moment;
+use crate::verdict::watch::moment;
 use crate::workload::KeyIndex;
 
 /// How long clients may take to end what they had under way, with all they try again.

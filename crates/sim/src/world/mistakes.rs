@@ -11,9 +11,9 @@ use kvorum_ring::Replication;
 
 use super::World;
 use crate::disk::store::Death;
-use crate::event::Event;
+use crate::environment::event::Event;
+use crate::environment::network::HostSet;
 use crate::faults::{Fault, Trouble};
-use crate::network::HostSet;
 use crate::process::Slip;
 use crate::verdict::Violation;
 

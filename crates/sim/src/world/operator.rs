@@ -8,10 +8,10 @@ use std::sync::Arc;
 use kvorum_node::{Alteration, CatalogChange, ClusterVersion, ControlInput, DirectoryId, Settings};
 
 use super::{Host, World};
-use crate::event::{Event, HostIndex};
+use crate::config::scenario::Scenario;
+use crate::environment::event::{Event, HostIndex};
+use crate::environment::network::HostSet;
 use crate::faults::{Fault, Trouble};
-use crate::network::HostSet;
-use crate::scenario::Scenario;
 use crate::verdict::Violation;
 
 /// How long an operator waits for an answer.

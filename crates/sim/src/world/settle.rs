@@ -14,7 +14,7 @@ use super::heal::DONE_WITHIN;
 use super::{Host, World};
 use crate::client::knows;
 use crate::disk::store::Death;
-use crate::event::HostIndex;
+use crate::environment::event::HostIndex;
 use crate::process::Process;
 use crate::verdict::Violation;
 

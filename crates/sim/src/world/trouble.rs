@@ -2,14 +2,14 @@
 //! misbehave. What happens when was drawn by `faults`.
 
 use super::{Host, World};
+use crate::config::scenario::Scenario;
 use crate::disk::Lack;
 use crate::disk::store::Death;
-use crate::event::{Event, HostIndex};
+use crate::environment::event::{Event, HostIndex};
+use crate::environment::network::HostSet;
 use crate::faults::{Fault, Trouble};
-use crate::network::HostSet;
 use crate::process::Process;
-use crate::scenario::Scenario;
-use crate::watch::moment;
+use crate::verdict::watch::moment;
 
 impl World {
     pub(super) fn begin(&mut self, Trouble { id, lasts, fault, .. }: Trouble) {

@@ -10,7 +10,7 @@ use kvorum_lsm::disk::Disk as _;
 use kvorum_lsm::disk::sim::{Operation, SimDisk, SyncCall};
 
 use super::Store;
-use crate::sabotage::Sabotage;
+use crate::config::sabotage::Sabotage;
 
 /// A file beside the database, see [`Store::withdraw`].
 const SCRATCH: &str = "scratch";

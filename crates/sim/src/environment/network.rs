@@ -10,7 +10,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use crate::config::MOST_NODES;
-use crate::event::HostIndex;
+use crate::environment::event::HostIndex;
 use crate::random::Random;
 
 /// Some hosts, as bits.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use kvorum_node::control::ChangeOutcome;
 use kvorum_node::{ChangeId, Cluster, ClusterVersion};
 
-use crate::event::HostIndex;
+use crate::environment::event::HostIndex;
 
 #[derive(Debug, Default)]
 pub(crate) struct Agreement {

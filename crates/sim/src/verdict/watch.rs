@@ -18,9 +18,9 @@ use kvorum_node::{
 };
 use kvorum_vclock::{Dot, Timestamp};
 
-use crate::clock::exact_unix_ms;
 use crate::config::{Levels, SimConfig};
-use crate::event::HostIndex;
+use crate::environment::clock::exact_unix_ms;
+use crate::environment::event::HostIndex;
 use crate::workload::operation_of;
 
 use given_up::GivenUp;

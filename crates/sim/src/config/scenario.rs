@@ -6,10 +6,10 @@ use clap::ValueEnum;
 use kvorum_node::{Consistency, Limits, MAX_DRIFT, Mode};
 use kvorum_quorum::Level;
 
+use crate::config::retries::Retries;
 use crate::config::{Clocks, Levels, SimConfig};
+use crate::environment::network::{Cut, HostSet, Weather};
 use crate::faults::{Fault, FaultRates, LosableDisks};
-use crate::network::{Cut, HostSet, Weather};
-use crate::retries::Retries;
 use crate::workload::Mix;
 
 /// The bound of a clock's offset from its peers' median is half of what replicas allow.
