@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
+use kvorum_server::config::{Settings, SettingsError};
 
-use crate::layers::Settings;
+use crate::flags::Flags;
 
 /// A node of Kvorum, a leaderless replicated key-value store.
 #[derive(Debug, Parser)]
@@ -84,7 +85,16 @@ pub(crate) struct LayerArgs {
     pub(crate) config: Option<PathBuf>,
 
     #[command(flatten)]
-    pub(crate) flags: Settings,
+    pub(crate) flags: Flags,
+}
+
+impl LayerArgs {
+    /// The settings from these flags, the environment and the file.
+    pub(crate) fn load(&self) -> Result<Settings, SettingsError> {
+        let variable = |name: &str| std::env::var_os(name);
+        let settings = Settings::load(self.flags.0.clone(), self.config.as_deref(), variable)?;
+        Ok(settings.with_detected_addresses())
+    }
 }
 
 #[derive(Debug, Parser)]
@@ -117,12 +127,16 @@ pub(crate) struct DevArgs {
     pub(crate) base_port: u16,
 
     #[command(flatten)]
-    pub(crate) flags: Settings,
+    pub(crate) flags: Flags,
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ffi::OsString;
+    use std::os::unix::ffi::OsStringExt;
+
     use clap::CommandFactory;
+    use kvorum_server::config::Setting;
 
     use super::*;
 
@@ -151,6 +165,15 @@ mod tests {
         };
         assert_eq!(run.layers.flags, config.layers.flags);
         assert_eq!(run.layers.config, config.layers.config);
+        assert_eq!(run.layers.flags.0.get("seeds"), Some("a:1,b:2,c:3"));
+    }
+
+    #[test]
+    fn a_flag_that_is_not_utf_8_is_named() {
+        let wrong = OsString::from_vec(b"n\xff".to_vec());
+        let line = ["kvnode".into(), "run".into(), "--name".into(), wrong];
+        let error = Args::try_parse_from(line).unwrap_err().to_string();
+        assert!(error.contains("flag --name: `n\u{fffd}` is not UTF-8 text"), "{error}");
     }
 
     #[test]
@@ -158,15 +181,11 @@ mod tests {
         let mut command = Args::command();
         let help = command.find_subcommand_mut("run").unwrap().render_long_help().to_string();
         let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
-        for setting in &crate::settings::SETTINGS {
-            assert!(help.contains(&format!("--{} <", setting.key)), "{}", setting.key);
-            let rest = format!(
-                "{} [default: {}] [env: {}]",
-                setting.allowed,
-                setting.fallback.words(),
-                setting.variable()
-            );
-            assert!(help.contains(&rest), "{rest}");
+        for setting in Setting::all() {
+            let flag =
+                format!("--{} <{}> {}", setting.key(), setting.placeholder(), setting.help());
+            assert!(help.contains(&flag), "{flag}");
         }
+        assert!(help.contains("a path [default: ./kvorum-data] [env: KVORUM_DATA_DIR]"), "{help}");
     }
 }

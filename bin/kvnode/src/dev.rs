@@ -9,11 +9,10 @@ use anyhow::{Context, Result};
 use kvorum_devcluster::{Cluster, Directory, Event, shell_command};
 
 use crate::args::DevArgs;
-use crate::layers::unknown;
-use crate::{Failure, KVNODE};
+use crate::{Failure, KVNODE, warn_about_unknown_variables};
 
 pub(crate) fn dev(args: &DevArgs) -> Result<(), Failure> {
-    unknown::print_warnings();
+    warn_about_unknown_variables();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let directory = Directory::new(&args.dir);
     if args.add {

@@ -1,19 +1,17 @@
 //! `kvnode`: one node (`run`), what it would be started with (`config`), or a whole local cluster
 //! as child processes (`dev`). Arguments become a configuration, and that becomes one call.
 
-mod address;
 mod args;
 mod config;
 mod dev;
-mod effective;
-mod layers;
+mod flags;
 mod run;
-mod settings;
 
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser as _};
 use kvorum_cli::{Exit, Program};
+use kvorum_server::config::unknown_variable_warnings;
 
 use args::{Args, Command};
 
@@ -39,6 +37,13 @@ fn main() -> ExitCode {
     }
 }
 
+/// For the commands that have no log.
+fn warn_about_unknown_variables() {
+    for warning in unknown_variable_warnings(std::env::vars_os()) {
+        KVNODE.complain(&format!("warning: {warning}"));
+    }
+}
+
 /// Why a command ended, and the exit code that says so.
 struct Failure {
     error: anyhow::Error,
@@ -46,8 +51,8 @@ struct Failure {
 }
 
 impl Failure {
-    fn usage(error: anyhow::Error) -> Self {
-        Self { error, exit: Exit::Usage }
+    fn usage(error: impl Into<anyhow::Error>) -> Self {
+        Self { error: error.into(), exit: Exit::Usage }
     }
 }
 

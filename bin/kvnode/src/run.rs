@@ -1,37 +1,34 @@
 //! `kvnode run`: one node in the foreground.
 
+use std::ffi::OsStr;
 use std::io::Write;
+use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result, anyhow};
-use kvorum_server::ServerError;
+use kvorum_server::config::{Validated, unknown_variable_warnings};
+use kvorum_server::{BootstrapSetting, ServerError};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::Failure;
 use crate::args::RunArgs;
-use crate::effective::Log;
-use crate::layers::{Settings, seen, unknown};
-use crate::{Failure, address, effective};
+
+/// Overrides the versions of the peer protocol that a node speaks, for upgrade tests.
+const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
 
 pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
-    let settings =
-        Settings::gather(&args.layers, |name| std::env::var_os(name)).map_err(Failure::usage)?;
-    let settings = settings.seen_by_seeds();
-    let log = effective::log(&settings).map_err(Failure::usage)?;
-    let config = effective::config(&settings).map_err(Failure::usage)?;
-    let protocols = std::env::var_os(effective::PROTOCOLS);
-    let tuning = effective::tuning(&settings, protocols).map_err(Failure::usage)?;
-    start_log(log)?;
-    for warning in unknown::warnings(std::env::vars_os()) {
+    let settings = args.layers.load().map_err(Failure::usage)?;
+    let Validated { config, mut tuning, log_filter, log_json, .. } =
+        settings.validate().map_err(Failure::usage)?;
+    if let Some(range) = std::env::var_os(PROTOCOLS) {
+        tuning.peer_protocols = protocols(&range).map_err(Failure::usage)?;
+    }
+    start_log(&log_filter, log_json)?;
+    for warning in unknown_variable_warnings(std::env::vars_os()) {
         tracing::warn!("{warning}");
     }
     stop_on_panic();
     raise_file_limit();
-    for seed in &config.seeds {
-        if let Some(why) = address::everywhere(seed) {
-            tracing::warn!("the seed {seed} is tried on this machine alone: {why}");
-        }
-    }
-    let (seeds, is_advertised) = (config.seeds.clone(), config.peer_advertise.is_some());
-    seen::warn_if_hidden(seeds, config.peer_listen, is_advertised);
+    config.warn_about_seeds();
     let stop_with_stdin = args.stop_with_stdin;
     let stop = async move {
         tokio::select! {
@@ -46,16 +43,25 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
         let _ = writeln!(out, "ready name={name} id={id} client={client} peer={peer} http={http}")
             .and_then(|()| out.flush());
     };
-    let explicit = effective::explicit_bootstrap_settings(&settings);
+    let mut explicit = BootstrapSetting::ALL.to_vec();
+    explicit.retain(|setting| settings.get(setting.key()).is_some());
     kvorum_server::run_checked(config, &tuning, &explicit, ready, stop).map_err(|error| match error
     {
         // The file was named by a setting, which is wrong.
-        ServerError::ClusterKey(_) => Failure::usage(error.into()),
+        ServerError::ClusterKey(_) => Failure::usage(error),
         error => error.into(),
     })
 }
 
-fn start_log(Log { filter, json }: Log) -> Result<()> {
+fn protocols(range: &OsStr) -> Result<RangeInclusive<u32>> {
+    let range = range.to_str().and_then(|text| {
+        let (oldest, newest) = text.split_once('-')?;
+        Some(oldest.parse().ok()?..=newest.parse().ok()?)
+    });
+    range.with_context(|| format!("variable {PROTOCOLS}: it is a range, such as 7-8"))
+}
+
+fn start_log(filter: &str, json: bool) -> Result<()> {
     let log = tracing_subscriber::fmt()
         // A line that cannot be written is lost. To say so on standard error would panic.
         .log_internal_errors(false)
@@ -118,4 +124,16 @@ async fn stdin_ended() {
         drop(ends);
     });
     let _ = ended.await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_protocols_of_a_node_are_a_range() {
+        assert_eq!(protocols("7-8".as_ref()).unwrap(), 7..=8);
+        let error = protocols("seven".as_ref()).unwrap_err().to_string();
+        assert!(error.starts_with("variable KVORUM_TEST_PEER_PROTOCOLS"), "{error}");
+    }
 }

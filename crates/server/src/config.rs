@@ -1,6 +1,28 @@
-//! What a node is configured with. Everything here is valid: text from files and flags is parsed
-//! before.
+//! A node's configuration, and how it is made from flags, environment variables and a file.
+//!
+//! [`Config`] and [`Tuning`] hold valid values only. [`Settings`] holds text, with the origin of
+//! each value, and [`Settings::validate`] parses it. [`Setting::all`] is the table from which
+//! flags, help, errors and `kvnode config` are generated.
+//!
+//! ```
+//! use kvorum_server::config::Settings;
+//!
+//! let mut settings = Settings::default();
+//! settings.set("name", "n1");
+//! settings.set("memory", "128MiB");
+//! assert_eq!(settings.validate()?.config.memory, 128 << 20);
+//! # Ok::<(), kvorum_server::config::SettingsError>(())
+//! ```
 
+mod address;
+mod error;
+mod file;
+mod layers;
+mod render;
+mod seeds;
+mod table;
+mod unknown_variables;
+mod validate;
 mod warnings;
 
 use std::net::SocketAddr;
@@ -8,12 +30,15 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use kvorum_engine::{Durability, EngineKind, MIN_MEMORY};
 pub use kvorum_node::{DEFAULT_PAIR_BYTES, PAIR_BYTES_RANGE, Plan};
-
 pub use kvorum_wire::PEER_PROTOCOLS;
 
-use crate::engine::{Durability, EngineKind};
-use crate::memory::MIN_MEMORY;
+pub use self::error::SettingsError;
+pub use self::layers::Settings;
+pub use self::table::{Setting, format_size};
+pub use self::unknown_variables::unknown_variable_warnings;
+pub use self::validate::Validated;
 
 /// The configuration of one node.
 #[derive(Clone, Debug)]
@@ -49,7 +74,7 @@ pub struct Config {
     pub durability: Durability,
     /// Used if it founds a cluster.
     pub founding: Plan,
-    /// What memory it may use, in bytes: see [`Shares`](crate::memory::Shares).
+    /// What memory it may use, in bytes: see [`Shares`](kvorum_engine::Shares).
     pub memory: u64,
     /// How many bytes are kept for absent nodes, all shards together.
     pub hint_bytes: u64,

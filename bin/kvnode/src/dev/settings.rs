@@ -2,14 +2,11 @@
 
 use anyhow::{Result, bail};
 use kvorum_devcluster::{Directory, Node};
-use kvorum_server::config::default_memory;
+use kvorum_server::config::{Setting, Settings, default_memory, format_size};
 use kvorum_server::data_dir::{DataDir, DataDirError};
 use kvorum_server::memory::MIN_MEMORY;
 
 use crate::args::DevArgs;
-use crate::effective;
-use crate::layers::{Settings, Source};
-use crate::settings::{SETTINGS, Setting, size};
 
 const DEFAULT_NODES: u16 = 3;
 
@@ -23,18 +20,18 @@ pub(super) fn refuse_if_running(directory: &Directory) -> Result<()> {
 pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> {
     let known = directory.node_count();
     let count = args.nodes.unwrap_or(if known == 0 { DEFAULT_NODES } else { known });
-    let given = common(&args.flags, |name| std::env::var_os(name))?;
+    let given = common(&args.flags.0, |name| std::env::var_os(name))?;
     let nodes = directory.plan(count, args.base_port)?;
     let mut defaults = Settings::default();
     let seeds: Vec<&str> = nodes.iter().map(Node::peer_address).collect();
-    defaults.set("seeds", seeds.join(","), Source::Default);
+    defaults.set("seeds", seeds.join(","));
     // A cluster that has grown since its bootstrap would warn about the new count.
     if known == 0 {
-        defaults.set("initial-nodes", count.to_string(), Source::Default);
+        defaults.set("initial-nodes", count.to_string());
     }
     // The nodes share the memory that a single node would use.
     let memory = (default_memory() / u64::from(count)).max(MIN_MEMORY);
-    defaults.set("memory", size(memory), Source::Default);
+    defaults.set("memory", format_size(memory));
     let shared = given.over(defaults);
     nodes.iter().try_for_each(|node| node.write_settings(&file(shared.clone(), node)))?;
     Ok(nodes)
@@ -42,15 +39,12 @@ pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> 
 
 /// The settings file of an added node.
 pub(super) fn like_first(directory: &Directory, node: &Node) -> Result<String> {
-    Ok(file(Settings::read(&directory.settings_file(1), "`kvnode dev`")?, node))
+    Ok(file(Settings::from_file(&directory.settings_file(1), "`kvnode dev`")?, node))
 }
 
 fn file(mut settings: Settings, node: &Node) -> String {
-    node.settings().for_each(|(key, value)| settings.set(key, value, Source::Default));
-    let line =
-        |setting: &'static Setting| settings.given(setting).map(|value| value.to_toml() + "\n");
-    let head = "# Written by `kvnode dev` at every start.\n".to_owned();
-    std::iter::once(head).chain(SETTINGS.iter().filter_map(line)).collect()
+    node.settings().for_each(|(key, value)| settings.set(key, value));
+    format!("# Written by `kvnode dev` at every start.\n{}", settings.to_toml())
 }
 
 /// What holds for every node: flags, over variables. A setting that is wrong is told before
@@ -59,19 +53,17 @@ fn common(
     flags: &Settings,
     variable: impl Fn(&str) -> Option<std::ffi::OsString>,
 ) -> Result<Settings> {
-    let common = flags.clone().over(Settings::from_variables(variable)?);
-    let chosen = SETTINGS.iter().filter(|setting| Node::RESERVED_SETTINGS.contains(&setting.key));
-    if let Some(value) = chosen.into_iter().find_map(|setting| common.given(setting)) {
+    let common = flags.clone().over(Settings::from_env(variable)?);
+    let keys = Setting::all().iter().map(Setting::key);
+    let mut reserved = keys.filter(|key| Node::RESERVED_SETTINGS.contains(key));
+    if let Some(origin) = reserved.find_map(|key| common.origin(key)) {
         bail!(
-            "{}: `kvnode dev` chooses it for each node; leave it away, or use `kvnode run`",
-            value.place()
+            "{origin}: `kvnode dev` chooses it for each node; leave it away, or use `kvnode run`"
         );
     }
     let mut node = common.clone();
-    node.set("name", "n1", Source::Default);
-    effective::log(&node)?;
-    effective::config(&node)?;
-    effective::tuning(&node, None)?;
+    node.set("name", "n1");
+    node.validate()?;
     Ok(common)
 }
 
@@ -103,7 +95,7 @@ mod tests {
         let variable = |name: &str| {
             variable.filter(|(given, _)| *given == name).map(|(_, value)| value.into())
         };
-        common(&dev_args(line).flags, variable).unwrap_err().to_string()
+        common(&dev_args(line).flags.0, variable).unwrap_err().to_string()
     }
 
     #[test]
@@ -141,7 +133,7 @@ mod tests {
             plan(&dev_args(&["--dir", dir, "--engine", "memory", "--base-port", "8400"])).unwrap();
         let read = |node: &Node| {
             let file = directory.path().join(node.name()).with_extension("toml");
-            effective::config(&Settings::read(&file, "flag --config").unwrap()).unwrap()
+            Settings::from_file(&file, "flag --config").unwrap().validate().unwrap().config
         };
         let configs: Vec<_> = nodes.iter().map(read).collect();
         assert_eq!(

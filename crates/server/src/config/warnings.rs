@@ -1,7 +1,8 @@
 //! What an operator should know of a configuration.
 
+use kvorum_engine::{Durability, EngineKind};
+
 use super::Config;
-use crate::engine::{Durability, EngineKind};
 
 impl Config {
     /// What it may cost that an operator might not expect.

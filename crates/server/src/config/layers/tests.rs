@@ -1,27 +1,37 @@
+use std::error::Error;
 use std::os::unix::ffi::OsStringExt;
 
-use clap::Parser;
-
 use super::*;
-use crate::args::Args;
-use crate::effective::config;
+use crate::config::Config;
+
+fn config(settings: &Settings) -> Result<Config> {
+    settings.validate().map(|validated| validated.config)
+}
+
+/// The error followed by its causes, as `kvnode` prints it.
+fn chain(error: &(dyn Error + 'static)) -> String {
+    let errors = std::iter::successors(Some(error), |error| (*error).source());
+    errors.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}
 
 /// What `kvnode run` gathers from a line, a variable, and a file that is named by `--config`.
 fn gather(line: &[&str], variable: Option<(&str, &str)>, file: Option<&str>) -> Result<Settings> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("node.toml");
-    let mut line: Vec<OsString> =
-        ["kvnode", "run"].iter().chain(line).map(OsString::from).collect();
-    if let Some(text) = file {
+    let mut named = file.map(|text| {
         std::fs::write(&path, text).unwrap();
-        line.extend(["--config".into(), path.clone().into()]);
+        path.as_path()
+    });
+    let mut flags = Settings::default();
+    for pair in line.chunks(2) {
+        match Setting::find(&pair[0][2..]) {
+            Some(setting) => flags.set_flag(setting, [pair[1]])?,
+            None => named = Some(Path::new(pair[1])),
+        }
     }
-    let crate::args::Command::Run(run) = Args::try_parse_from(line).unwrap().command else {
-        panic!()
-    };
     let variable =
         |name: &str| variable.filter(|(given, _)| *given == name).map(|(_, value)| value.into());
-    Settings::gather(&run.layers, variable)
+    Settings::load(flags, named, variable)
 }
 
 /// The name that a file of these bytes gives.
@@ -29,13 +39,13 @@ fn name_in(saved: &[u8]) -> Result<String> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("node.toml");
     std::fs::write(&path, saved).unwrap();
-    Ok(source(&Settings::read(&path, "flag --config")?, "name").0)
+    Ok(source(&Settings::from_file(&path, "flag --config")?, "name").0)
 }
 
 /// The error of what is wrong in a file of this text, from the file's name on.
 fn complaint_about(file: &str) -> String {
     let error = gather(&[], None, Some(file)).and_then(|settings| config(&settings)).unwrap_err();
-    let error = format!("{error:#}");
+    let error = chain(&error);
     assert!(!error.contains('\n'), "{error}");
     error.split_once("node.toml").unwrap_or_else(|| panic!("{error}")).1.to_owned()
 }
@@ -63,10 +73,9 @@ fn a_flag_wins_over_a_variable_that_over_the_file_and_that_over_the_default() {
 }
 
 #[test]
-fn a_list_is_given_with_commas_repeated_or_as_a_list() {
+fn a_list_is_given_with_commas_or_as_a_list() {
     for settings in [
         gather(&["--seeds", "a:1, b:2"], None, None),
-        gather(&["--seeds", "a:1", "--seeds", "b:2"], None, None),
         gather(&[], Some(("KVORUM_SEEDS", "a:1,b:2,")), None),
         gather(&[], None, Some("seeds = ['a:1', \"b:2\"]")),
     ] {
@@ -165,9 +174,9 @@ fn a_file_is_read_however_an_editor_saves_it() {
     ] {
         assert_eq!(name_in(&saved).unwrap(), "n1", "{}", saved.escape_ascii());
     }
-    let error = format!("{:#}", name_in(b"name = 'n1'\ndc = 'caf\xe9'").unwrap_err());
+    let error = chain(&name_in(b"name = 'n1'\ndc = 'caf\xe9'").unwrap_err());
     assert!(error.contains("line 2 is no UTF-8 text; save the file as UTF-8"), "{error}");
-    let error = format!("{:#}", name_in(b"PK\x03\x04").unwrap_err());
+    let error = chain(&name_in(b"PK\x03\x04").unwrap_err());
     assert!(error.contains("ZIP"), "{error}");
 }
 
@@ -200,7 +209,7 @@ fn a_text_without_its_quotes_is_told_so() {
 #[test]
 fn a_file_that_is_missing_unreadable_or_no_toml_is_told_with_who_named_it() {
     let complaint = |line: &[&str], variable: Option<(&str, &str)>| {
-        let error = format!("{:#}", gather(line, variable, None).unwrap_err());
+        let error = chain(&gather(line, variable, None).unwrap_err());
         assert!(!error.contains('\n'), "{error}");
         error
     };
@@ -221,10 +230,7 @@ fn a_file_that_is_missing_unreadable_or_no_toml_is_told_with_who_named_it() {
 #[test]
 fn text_that_is_not_utf_8_is_told_with_its_place() {
     let wrong = || OsString::from_vec(b"n\xff".to_vec());
-    let line = ["kvnode".into(), "run".into(), "--name".into(), wrong()];
-    let error = Args::try_parse_from(line).unwrap_err().to_string();
-    assert!(error.contains("flag --name: `n\u{fffd}` is not UTF-8 text"), "{error}");
     let error =
-        Settings::from_variables(|name| (name == "KVORUM_DC").then(wrong)).unwrap_err().to_string();
+        Settings::from_env(|name| (name == "KVORUM_DC").then(wrong)).unwrap_err().to_string();
     assert!(error.contains("variable KVORUM_DC: ") && error.contains("not UTF-8"), "{error}");
 }

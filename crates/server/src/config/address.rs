@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 /// Why a text is no address, as the end of a sentence: `; write [::1]:7401`. Empty when there is
 /// nothing to advise.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Wrong(pub(crate) String);
+pub(super) struct Wrong(pub(super) String);
 
 impl Wrong {
     fn write(address: &str) -> Self {
@@ -15,7 +15,7 @@ impl Wrong {
 }
 
 /// An address to listen on, or one of another machine. `port` is what such addresses usually have.
-pub(crate) fn parse(text: &str, port: u16) -> Result<String, Wrong> {
+pub(super) fn parse(text: &str, port: u16) -> Result<String, Wrong> {
     if let Some((_, rest)) = text.split_once("://") {
         let place = rest.split(['/', '?', '#']).next().unwrap_or(rest);
         return Err(parse(place, port).map_or_else(|wrong| wrong, |address| Wrong::write(&address)));
@@ -48,13 +48,13 @@ pub(crate) fn parse(text: &str, port: u16) -> Result<String, Wrong> {
 }
 
 /// An address at which others can be reached.
-pub(crate) fn parse_reachable(text: &str, port: u16) -> Result<String, Wrong> {
+pub(super) fn parse_reachable(text: &str, port: u16) -> Result<String, Wrong> {
     let address = parse_seed(text, port)?;
     everywhere(&address).map_or(Ok(address), |why| Err(Wrong(format!("; {why}"))))
 }
 
 /// What to say of an address that names no machine: systems take it for the one they run on.
-pub(crate) fn everywhere(address: &str) -> Option<String> {
+pub(super) fn everywhere(address: &str) -> Option<String> {
     let (host, _) = address.rsplit_once(':')?;
     let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
     ip.is_ok_and(|ip| ip.is_unspecified()).then(|| {
@@ -63,7 +63,7 @@ pub(crate) fn everywhere(address: &str) -> Option<String> {
 }
 
 /// An address to connect to.
-pub(crate) fn parse_seed(text: &str, port: u16) -> Result<String, Wrong> {
+pub(super) fn parse_seed(text: &str, port: u16) -> Result<String, Wrong> {
     let address = parse(text, port)?;
     if address.rsplit_once(':').and_then(|(_, own_port)| number(own_port)) == Some(0) {
         return Err(Wrong(

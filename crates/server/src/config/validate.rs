@@ -1,43 +1,60 @@
 //! From settings to a valid configuration: every value is parsed here, once, and what may not be is
 //! refused with the place it came from and what is allowed.
 
-use std::ffi::OsString;
 use std::fmt::Display;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::str::FromStr;
 
-use anyhow::{Context, Result, anyhow, bail};
 use bytesize::ByteSize;
+use kvorum_engine::{Durability, EngineKind, MIN_MEMORY};
 use kvorum_ring::{MAX_WEIGHT, Partitions, Replication};
-use kvorum_server::config::{PAIR_BYTES_RANGE, Plan, is_name};
-use kvorum_server::engine::{Durability, EngineKind};
-use kvorum_server::memory::MIN_MEMORY;
-use kvorum_server::{BootstrapSetting, Config, Tuning};
 use tracing_subscriber::EnvFilter;
 
-use crate::address::{self, Wrong};
-use crate::layers::{Settings, Value};
-use crate::settings::Setting;
+use super::address::{self, Wrong};
+use super::error::{Result, invalid};
+use super::layers::{Settings, Value};
+use super::table::Setting;
+use super::{Config, PAIR_BYTES_RANGE, Plan, Tuning, is_name};
 
 /// The ports that nodes have unless they are told others.
-pub(crate) const CLIENT_PORT: u16 = 7400;
-pub(crate) const PEER_PORT: u16 = 7401;
+pub(super) const CLIENT_PORT: u16 = 7400;
+pub(super) const PEER_PORT: u16 = 7401;
 const HTTP_PORT: u16 = 7402;
 /// What a seed is.
 const SEED: &str = "HOST:PORT, such as 10.0.0.1:7401";
 
-/// The versions of the peer protocol that a node speaks, for tests of upgrades.
-pub(crate) const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
+/// The result of [`Settings::validate`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Validated {
+    /// The node's configuration.
+    pub config: Config,
+    /// Its rate limits and join mode.
+    pub tuning: Tuning,
+    /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
+    pub log_filter: String,
+    /// Whether to log JSON instead of text.
+    pub log_json: bool,
+}
 
-/// What is logged, and how.
-#[derive(Debug)]
-pub(crate) struct Log {
-    pub(crate) filter: EnvFilter,
-    pub(crate) json: bool,
+impl Settings {
+    /// Parses every setting, and resolves the listen addresses.
+    ///
+    /// # Errors
+    /// The first value that is not allowed, with its origin.
+    pub fn validate(&self) -> Result<Validated> {
+        let formats = [("text", false), ("json", true)];
+        Ok(Validated {
+            log_filter: parse(self, "log", filter)?,
+            log_json: parse(self, "log-format", |text| one_of(&formats, text))?,
+            config: config(self)?,
+            tuning: tuning(self)?,
+        })
+    }
 }
 
 /// The configuration of a node.
-pub(crate) fn config(settings: &Settings) -> Result<Config> {
+fn config(settings: &Settings) -> Result<Config> {
     let engines =
         [("lsm", EngineKind::Lsm), ("sled", EngineKind::Sled), ("memory", EngineKind::Memory)];
     let durabilities = [
@@ -92,37 +109,13 @@ pub(crate) fn config(settings: &Settings) -> Result<Config> {
     })
 }
 
-/// What most nodes leave as it is. `protocols` are those of [`PROTOCOLS`], if given.
-pub(crate) fn tuning(settings: &Settings, protocols: Option<OsString>) -> Result<Tuning> {
+/// What most nodes leave as it is.
+fn tuning(settings: &Settings) -> Result<Tuning> {
     let rate = |text: &str| size(text).filter(|bytes| *bytes >= 1 << 10);
     let repair_rate = parse_given(settings, "repair-rate", rate)?;
     let transfer_rate = parse_given(settings, "transfer-rate", rate)?;
     let joins = parse(settings, "join", |text| one_of(&[("auto", true), ("manual", false)], text))?;
-    let tuning = Tuning { repair_rate, transfer_rate, joins, ..Tuning::default() };
-    let Some(protocols) = protocols else { return Ok(tuning) };
-    let range = protocols.to_str().and_then(|text| {
-        let (oldest, newest) = text.split_once('-')?;
-        Some(oldest.parse().ok()?..=newest.parse().ok()?)
-    });
-    let peer_protocols =
-        range.with_context(|| format!("variable {PROTOCOLS}: it is a range, such as 7-8"))?;
-    Ok(Tuning { peer_protocols, ..tuning })
-}
-
-/// The bootstrap settings that were given, as opposed to left at their defaults.
-pub(crate) fn explicit_bootstrap_settings(settings: &Settings) -> Vec<BootstrapSetting> {
-    let all = BootstrapSetting::ALL.iter().copied();
-    all.filter(|it| settings.given(setting(it.key())).is_some()).collect()
-}
-
-/// The log of a node.
-pub(crate) fn log(settings: &Settings) -> Result<Log> {
-    Ok(Log {
-        filter: parse(settings, "log", filter)?,
-        json: parse(settings, "log-format", |text| {
-            one_of(&[("text", false), ("json", true)], text)
-        })?,
-    })
+    Ok(Tuning { repair_rate, transfer_rate, joins, ..Tuning::default() })
 }
 
 /// The value that holds, parsed.
@@ -145,7 +138,7 @@ fn value<'a>(settings: &'a Settings, key: &str) -> Result<Value<'a>> {
     let setting = setting(key);
     let value = settings.value(setting);
     value.ok_or_else(|| {
-        anyhow!(
+        invalid!(
             "{key} has no default, for this machine does not tell {}; give --{key}",
             setting.fallback.words()
         )
@@ -166,10 +159,10 @@ fn listen(
     let address = address(settings, key, port)?;
     if address.ip().is_unspecified() && advertised.is_none() {
         let place = value(settings, key)?.place();
-        bail!(
+        return Err(invalid!(
             "{place}: `{address}` is every address of this machine: set --{advertise} HOST:PORT, \
              the one others should use"
-        );
+        ));
     }
     Ok(address)
 }
@@ -181,9 +174,9 @@ fn address(settings: &Settings, key: &str, port: u16) -> Result<SocketAddr> {
         return Ok(address);
     }
     let text = address::parse(&value.text, port)
-        .map_err(|Wrong(advice)| anyhow!("{}{advice}", value.refused()))?;
+        .map_err(|Wrong(advice)| invalid!("{}{advice}", value.refused()))?;
     let unknown = |why: &dyn Display| {
-        anyhow!(
+        invalid!(
             "{}: `{text}` has no address here: {why}; use an address of this machine",
             value.place()
         )
@@ -196,13 +189,13 @@ fn address(settings: &Settings, key: &str, port: u16) -> Result<SocketAddr> {
 fn advertised(settings: &Settings, key: &str, port: u16) -> Result<Option<String>> {
     let Some(value) = settings.given(setting(key)) else { return Ok(None) };
     let address = address::parse_reachable(&value.text, port);
-    address.map(Some).map_err(|Wrong(advice)| anyhow!("{}{advice}", value.refused()))
+    address.map(Some).map_err(|Wrong(advice)| invalid!("{}{advice}", value.refused()))
 }
 
 fn seeds(settings: &Settings) -> Result<Vec<String>> {
     let Some(value) = settings.given(setting("seeds")) else { return Ok(Vec::new()) };
     let seed = |text: &str| {
-        let refused = |Wrong(advice)| anyhow!("{}: `{text}` is not {SEED}{advice}", value.place());
+        let refused = |Wrong(advice)| invalid!("{}: `{text}` is not {SEED}{advice}", value.place());
         address::parse_seed(text, PEER_PORT).map_err(refused)
     };
     value.elements().map(seed).collect()
@@ -227,11 +220,11 @@ fn one_of<T: Copy>(choices: &[(&str, T)], text: &str) -> Option<T> {
 
 /// A bare word would be the name of a module, and nothing else would be logged: more likely it is a
 /// level misspelt.
-fn filter(text: &str) -> Option<EnvFilter> {
+fn filter(text: &str) -> Option<String> {
     const LEVELS: [&str; 6] = ["error", "warn", "info", "debug", "trace", "off"];
     let is_level = |part: &str| LEVELS.contains(&part.trim().to_lowercase().as_str());
     let is_told = |part: &str| is_level(part) || part.contains(['=', '[', ']', '{', '}']);
-    text.split(',').all(is_told).then(|| EnvFilter::try_new(text).ok())?
+    (text.split(',').all(is_told) && EnvFilter::try_new(text).is_ok()).then(|| text.to_owned())
 }
 
 #[cfg(test)]

@@ -1,28 +1,24 @@
 use super::*;
-use crate::layers::Source;
-use crate::settings::SETTINGS;
+use crate::config::layers::Source;
+use crate::config::table::SETTINGS;
 
 fn with(key: &str, text: &str) -> Settings {
     let mut settings = Settings::default();
-    settings.set(key, text, Source::Flag);
+    settings.insert(key, text, Source::Flag);
     settings
 }
 
 fn complaint(key: &str, text: &str) -> String {
-    let settings = with(key, text);
-    let results =
-        [config(&settings).map(drop), tuning(&settings, None).map(drop), log(&settings).map(drop)];
-    results.into_iter().collect::<Result<()>>().unwrap_err().to_string()
+    with(key, text).validate().unwrap_err().to_string()
 }
 
 #[test]
 fn every_default_is_allowed_and_the_table_agrees_with_the_constants() {
-    let config = config(&Settings::default()).unwrap();
-    log(&Settings::default()).unwrap();
-    assert_eq!(config.founding.pair_bytes, kvorum_server::config::DEFAULT_PAIR_BYTES);
-    assert_eq!(config.memory, kvorum_server::config::default_memory());
-    assert_eq!(config.shards, kvorum_server::config::default_shards());
-    let hints = kvorum_server::config::default_hints();
+    let config = Settings::default().validate().unwrap().config;
+    assert_eq!(config.founding.pair_bytes, crate::config::DEFAULT_PAIR_BYTES);
+    assert_eq!(config.memory, crate::config::default_memory());
+    assert_eq!(config.shards, crate::config::default_shards());
+    let hints = crate::config::default_hints();
     assert_eq!((config.hint_bytes, config.hint_age), (hints.bytes, hints.max_age));
     let allowed = |key: &str| setting(key).allowed;
     assert!(allowed("weight").ends_with(&format!(" {MAX_WEIGHT}")));
@@ -71,16 +67,6 @@ fn what_may_not_be_is_refused_with_what_is_allowed() {
             );
         }
     }
-}
-
-#[test]
-fn the_protocols_of_a_node_are_a_range() {
-    let protocols = |text: &str| {
-        let tuning = tuning(&Settings::default(), Some(text.into()));
-        tuning.map(|tuning| tuning.peer_protocols).map_err(|error| error.to_string())
-    };
-    assert_eq!(protocols("7-8"), Ok(7..=8));
-    assert!(protocols("seven").unwrap_err().starts_with("variable KVORUM_TEST_PEER_PROTOCOLS"));
 }
 
 #[test]
@@ -142,7 +128,7 @@ fn listening_everywhere_needs_an_address_for_others() {
     let peers = complaint("peer-listen", "[::]:7401");
     assert!(peers.contains("--peer-advertise HOST:PORT"), "{peers}");
     let mut settings = with("listen", "0.0.0.0:7400");
-    settings.set("advertise", "db1.example:7400", Source::Flag);
+    settings.insert("advertise", "db1.example:7400", Source::Flag);
     assert_eq!(config(&settings).unwrap().advertise.as_deref(), Some("db1.example:7400"));
 }
 
@@ -160,7 +146,7 @@ fn a_name_without_an_address_is_told_as_such() {
 #[test]
 fn a_log_filter_is_a_level_or_names_what_it_is_for() {
     for text in ["info", "WARN", "off", "info,kvorum_server=debug", "kvorum_node=trace, warn"] {
-        assert!(log(&with("log", text)).is_ok(), "{text}");
+        assert!(with("log", text).validate().is_ok(), "{text}");
     }
-    assert!(log(&with("log-format", "json")).unwrap().json);
+    assert!(with("log-format", "json").validate().unwrap().log_json);
 }

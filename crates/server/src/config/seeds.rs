@@ -5,17 +5,19 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket}
 use std::sync::mpsc;
 use std::time::Duration;
 
-use super::{Settings, Source};
-use crate::address;
-use crate::effective::{CLIENT_PORT, PEER_PORT};
-use crate::settings::Setting;
+use super::layers::{Settings, Source};
+use super::table::Setting;
+use super::validate::{CLIENT_PORT, PEER_PORT};
+use super::{Config, address};
 
 /// How long name servers may take.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 impl Settings {
-    /// These settings, with addresses to listen on that the seeds can reach.
-    pub(crate) fn seen_by_seeds(self) -> Settings {
+    /// If a seed is on another machine, defaults the listen addresses to the local address that
+    /// routes to it. May block for up to two seconds to resolve names.
+    #[must_use]
+    pub fn with_detected_addresses(self) -> Settings {
         self.seen_by(|mut seeds| {
             // No name server is asked for what is an address.
             seeds.sort_by_key(|seed| seed.parse::<SocketAddr>().is_err());
@@ -38,7 +40,7 @@ impl Settings {
         let is_open = given("listen").is_none() && given("advertise").is_none();
         if let Some(ip) = seeds.and_then(seen_by) {
             let mut listen = |key, port| {
-                self.set(key, SocketAddr::new(ip, port).to_string(), Source::Seeds);
+                self.insert(key, SocketAddr::new(ip, port).to_string(), Source::Seeds);
             };
             listen("peer-listen", PEER_PORT);
             if is_open {
@@ -70,8 +72,21 @@ fn elsewhere(seed: &str) -> Option<SocketAddr> {
     found.find(|it| !it.ip().is_loopback() && !is_on_a_link(it.ip()))
 }
 
+impl Config {
+    /// Logs a warning for each seed with a wildcard address, and one if remote seeds cannot reach
+    /// this node. Names are resolved in the background.
+    pub fn warn_about_seeds(&self) {
+        for seed in &self.seeds {
+            if let Some(why) = address::everywhere(seed) {
+                tracing::warn!("the seed {seed} is tried on this machine alone: {why}");
+            }
+        }
+        warn_if_hidden(self.seeds.clone(), self.peer_listen, self.peer_advertise.is_some());
+    }
+}
+
 /// Says so if a node whose seeds are on other machines can be reached from this one only.
-pub(crate) fn warn_if_hidden(seeds: Vec<String>, peer: SocketAddr, is_advertised: bool) {
+fn warn_if_hidden(seeds: Vec<String>, peer: SocketAddr, is_advertised: bool) {
     if !peer.ip().is_loopback() || is_advertised {
         return;
     }
@@ -92,7 +107,7 @@ mod tests {
 
     fn listens(given: &[(&str, &str)]) -> [(String, bool); 2] {
         let mut settings = Settings::default();
-        given.iter().for_each(|(key, text)| settings.set(key, *text, Source::Flag));
+        given.iter().for_each(|(key, text)| settings.insert(key, *text, Source::Flag));
         let settings = settings.seen_by(|seeds| {
             let is_far = seeds.iter().any(|seed| seed.starts_with("10."));
             is_far.then(|| "10.0.0.7".parse().unwrap())

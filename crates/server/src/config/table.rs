@@ -1,26 +1,26 @@
 //! The table of settings: what each is called, what it means, what it may be, and what holds when
 //! it is not set. Flags, help, errors, and what `kvnode config` prints come from here. How values
-//! are layered is in `layers.rs`, how they become a valid configuration in `effective.rs`.
+//! are layered is in `layers.rs`, how they become a valid configuration in `validate.rs`.
 
-use kvorum_server::config::{default_memory, default_shards};
+use super::{default_memory, default_shards};
 
-/// One thing that may be set.
+/// An entry in the table of settings.
 #[derive(Debug)]
-pub(crate) struct Setting {
+pub struct Setting {
     /// As a file has it. The flag is `--key`, the variable `KVORUM_KEY`.
-    pub(crate) key: &'static str,
-    pub(crate) kind: Kind,
+    pub(super) key: &'static str,
+    pub(super) kind: Kind,
     /// What stands for the value in the help.
-    pub(crate) placeholder: &'static str,
-    pub(crate) meaning: &'static str,
+    pub(super) placeholder: &'static str,
+    pub(super) meaning: &'static str,
     /// What it may be; "`x` is not ..." makes a sentence of it.
-    pub(crate) allowed: &'static str,
-    pub(crate) fallback: Fallback,
+    pub(super) allowed: &'static str,
+    pub(super) fallback: Fallback,
 }
 
 /// How a file writes it.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Kind {
+pub(super) enum Kind {
     Text,
     Number,
     /// Written as a text, and read as a number too.
@@ -30,7 +30,7 @@ pub(crate) enum Kind {
 
 /// What holds when it is not set.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Fallback {
+pub(super) enum Fallback {
     /// This value is used.
     Value(&'static str),
     /// What the machine has; in words, and how it is found.
@@ -42,7 +42,7 @@ pub(crate) enum Fallback {
 const ADDRESS: &str = "HOST:PORT, such as 127.0.0.1:7400";
 const WORD: &str = "a word of at most 255 bytes, without blanks, commas and equals signs";
 
-pub(crate) const SETTINGS: [Setting; 27] = [
+pub(super) static SETTINGS: [Setting; 27] = [
     Setting {
         key: "name",
         kind: Kind::Text,
@@ -210,7 +210,7 @@ pub(crate) const SETTINGS: [Setting; 27] = [
         allowed: "a size of at least 64MiB, such as 512MiB",
         fallback: Fallback::Machine(
             "a quarter of the memory of the machine, or of its container",
-            || Some(size(default_memory())),
+            || Some(format_size(default_memory())),
         ),
     },
     Setting {
@@ -275,25 +275,56 @@ pub(crate) const SETTINGS: [Setting; 27] = [
 ];
 
 impl Setting {
+    /// Every setting, in the order in which help and `kvnode config` list them.
+    #[must_use]
+    pub fn all() -> &'static [Setting] {
+        &SETTINGS
+    }
+
+    /// The key in a settings file, and the flag without its dashes.
+    #[must_use]
+    pub fn key(&self) -> &'static str {
+        self.key
+    }
+
+    /// The name of the value in help, such as `HOST:PORT`.
+    #[must_use]
+    pub fn placeholder(&self) -> &'static str {
+        self.placeholder
+    }
+
+    /// One line of help: meaning, allowed values, default and environment variable.
+    #[must_use]
+    pub fn help(&self) -> String {
+        let Self { meaning, allowed, fallback, .. } = self;
+        format!("{meaning}: {allowed} [default: {}] [env: {}]", fallback.words(), self.variable())
+    }
+
+    /// Whether the value is a list, so that the flag may be repeated.
+    #[must_use]
+    pub fn is_list(&self) -> bool {
+        self.kind == Kind::List
+    }
+
     /// The setting of this key.
-    pub(crate) fn find(key: &str) -> Option<&'static Setting> {
+    pub(super) fn find(key: &str) -> Option<&'static Setting> {
         SETTINGS.iter().find(|setting| setting.key == key)
     }
 
     /// The environment variable that sets it.
-    pub(crate) fn variable(&self) -> String {
+    pub(super) fn variable(&self) -> String {
         format!("KVORUM_{}", self.key.to_uppercase().replace('-', "_"))
     }
 }
 
 impl Fallback {
-    pub(crate) fn words(self) -> &'static str {
+    pub(super) fn words(self) -> &'static str {
         match self {
             Fallback::Value(words) | Fallback::Machine(words, _) | Fallback::Open(words) => words,
         }
     }
 
-    pub(crate) fn value(self) -> Option<String> {
+    pub(super) fn value(self) -> Option<String> {
         match self {
             Fallback::Value(text) => Some(text.to_owned()),
             Fallback::Machine(_, find) => find(),
@@ -304,7 +335,7 @@ impl Fallback {
 
 impl Kind {
     /// "`x` is not ..." makes a sentence of it.
-    pub(crate) fn words(self) -> &'static str {
+    pub(super) fn words(self) -> &'static str {
         match self {
             Kind::Text => "a text in quotes",
             Kind::Number => "a number without quotes",
@@ -319,8 +350,9 @@ fn host_name() -> Option<String> {
     system.nodename().to_str().ok().filter(|name| !name.is_empty()).map(str::to_owned)
 }
 
-/// Exactly so many bytes, in the largest unit that divides them.
-pub(crate) fn size(bytes: u64) -> String {
+/// Formats a size for a setting, in the largest binary unit that is exact: `512MiB`, `1025B`.
+#[must_use]
+pub fn format_size(bytes: u64) -> String {
     let units = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     let unit = units.iter().find(|(_, unit)| bytes.is_multiple_of(*unit));
     unit.map_or_else(|| format!("{bytes}B"), |(name, unit)| format!("{}{name}", bytes / unit))
@@ -346,7 +378,7 @@ mod tests {
     #[test]
     fn a_size_is_exact() {
         assert_eq!(
-            [0, 1 << 30, 3 << 20, 5 << 10, 1025].map(size),
+            [0, 1 << 30, 3 << 20, 5 << 10, 1025].map(format_size),
             ["0GiB", "1GiB", "3MiB", "5KiB", "1025B"]
         );
     }

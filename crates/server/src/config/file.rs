@@ -3,21 +3,26 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, anyhow, bail};
 use kvorum_textfile::read_to_string;
 use toml::de::{DeTable, DeValue};
 
-use super::{Settings, Source};
-use crate::settings::{Kind, SETTINGS, Setting};
+use super::error::{Result, invalid};
+use super::layers::{Settings, Source};
+use super::table::{Kind, SETTINGS, Setting};
 
 /// All settings with their comments are a hundredth of that.
 const LONGEST: u64 = 1 << 20;
 
 impl Settings {
-    /// Reads a settings file that was named in `place`.
-    pub(crate) fn read(path: &Path, place: &str) -> Result<Settings> {
-        let text = read_to_string(path, LONGEST).with_context(|| {
-            format!("cannot read {} ({place}), which must be a TOML file", path.display())
+    /// Reads a TOML settings file. `named_by` tells error messages where the path came from, such
+    /// as `flag --config`.
+    ///
+    /// # Errors
+    /// The file is unreadable or not TOML, or has an unknown key or a value of the wrong type.
+    pub fn from_file(path: &Path, named_by: &str) -> Result<Settings> {
+        let text = read_to_string(path, LONGEST).map_err(|error| {
+            invalid!("cannot read {} ({named_by}), which must be a TOML file", path.display())
+                .caused_by(error)
         })?;
         // TOML knows no lines that end with a carriage return alone.
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
@@ -28,20 +33,28 @@ impl Settings {
             let complaint = odd_blank(written).or_else(|| unquoted(written)).unwrap_or_else(|| {
                 format!("this is not TOML: {}", error.message().replace('\n', ", "))
             });
-            anyhow!("{}:{line}: {complaint}", path.display())
+            invalid!("{}:{line}: {complaint}", path.display())
         })?;
         let mut settings = Settings::default();
         for (key, value) in table.get_ref() {
             let source = Source::File { path: path.to_owned(), line: line(key.span().start) };
             let key = key.get_ref();
             let Some(setting) = Setting::find(key) else {
-                bail!("{}: there is no such setting; {}", source.place(key), instead_of(key));
+                return Err(invalid!(
+                    "{}: there is no such setting; {}",
+                    source.place(key),
+                    instead_of(key)
+                ));
             };
             let Some(found) = text_of(setting.kind, value.get_ref()) else {
                 let (place, written) = (source.place(key), &text[value.span()]);
-                bail!("{place}: `{written}` is not {} ({})", setting.kind.words(), setting.allowed);
+                return Err(invalid!(
+                    "{place}: `{written}` is not {} ({})",
+                    setting.kind.words(),
+                    setting.allowed
+                ));
             };
-            settings.set(setting.key, found, source);
+            settings.insert(setting.key, found, source);
         }
         Ok(settings)
     }
@@ -51,7 +64,7 @@ impl Settings {
 fn instead_of(key: &str) -> String {
     match Setting::find(&key.to_lowercase().replace('_', "-")) {
         Some(setting) => format!("it is written {}", setting.key),
-        None => format!("use one of {}", SETTINGS.map(|setting| setting.key).join(", ")),
+        None => format!("use one of {}", SETTINGS.each_ref().map(Setting::key).join(", ")),
     }
 }
 

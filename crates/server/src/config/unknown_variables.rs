@@ -3,8 +3,7 @@
 
 use std::ffi::OsString;
 
-use crate::KVNODE;
-use crate::settings::{SETTINGS, Setting};
+use super::table::{SETTINGS, Setting};
 
 const PREFIX: &str = "KVORUM_";
 /// Variables that are not settings of a node, but that a Kvorum program reads or sets.
@@ -12,15 +11,11 @@ const OTHERS: [&str; 4] = ["KVORUM_CONFIG", "KVORUM_ENDPOINT", "KVORUM_KEYSPACES
 /// The Jaro-Winkler similarity from which a known variable is suggested.
 const SIMILAR: f64 = 0.8;
 
-/// Prints the warnings about this process's environment, for commands that have no log.
-pub(crate) fn print_warnings() {
-    for warning in warnings(std::env::vars_os()) {
-        KVNODE.complain(&format!("warning: {warning}"));
-    }
-}
-
-/// A warning for each unknown variable. Values are never shown: they may be secrets.
-pub(crate) fn warnings(variables: impl Iterator<Item = (OsString, OsString)>) -> Vec<String> {
+/// A warning for each `KVORUM_*` environment variable that sets nothing. Values are never shown:
+/// they may be secrets.
+pub fn unknown_variable_warnings(
+    variables: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Vec<String> {
     let known: Vec<String> =
         SETTINGS.iter().map(Setting::variable).chain(OTHERS.map(String::from)).collect();
     let warning = |(name, value): (OsString, OsString)| {
@@ -39,7 +34,7 @@ pub(crate) fn warnings(variables: impl Iterator<Item = (OsString, OsString)>) ->
         };
         Some(format!("unknown environment variable {} is ignored; {advice}", name.escape_debug()))
     };
-    let mut warnings: Vec<String> = variables.filter_map(warning).collect();
+    let mut warnings: Vec<String> = variables.into_iter().filter_map(warning).collect();
     warnings.sort();
     warnings
 }
@@ -78,7 +73,7 @@ mod tests {
     use super::*;
 
     fn warning(name: &str, value: &str) -> Option<String> {
-        warnings([(name.into(), value.into())].into_iter()).pop()
+        unknown_variable_warnings([(name.into(), value.into())]).pop()
     }
 
     #[test]

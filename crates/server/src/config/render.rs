@@ -1,0 +1,117 @@
+//! Settings as TOML that [`Settings::from_file`] reads back.
+
+use super::layers::{Settings, Source, Value};
+use super::table::{SETTINGS, Setting};
+
+const HEAD: &str = "\
+# The effective configuration of a node. Behind each value stands where it came from: a flag wins
+# over a variable, a variable over the file, the file over the default. `kvnode run --config` takes
+# this as it is.
+";
+
+impl Settings {
+    /// One line of TOML for each value that was set.
+    #[must_use]
+    pub fn to_toml(&self) -> String {
+        let given = SETTINGS.iter().filter_map(|setting| self.given(setting));
+        given.map(|value| value.to_toml() + "\n").collect()
+    }
+
+    /// Every setting as TOML, defaults included, with comments that give its meaning and origin.
+    #[must_use]
+    pub fn to_annotated_toml(&self) -> String {
+        let one = |setting: &'static Setting| {
+            let Setting { key, meaning, allowed, fallback, .. } = setting;
+            let explained =
+                format!("\n# {meaning}. Default: {}. Allowed: {allowed}.\n", fallback.words());
+            match self.value(setting) {
+                Some(value) => format!("{explained}{}  # {}\n", value.to_toml(), origin(&value)),
+                None => format!("{explained}# {key} =  # default: {}\n", fallback.words()),
+            }
+        };
+        std::iter::once(HEAD.to_owned()).chain(SETTINGS.iter().map(one)).collect()
+    }
+}
+
+fn origin(value: &Value<'_>) -> String {
+    match &value.source {
+        Source::Default => "default".to_owned(),
+        Source::File { path, line } => {
+            // A line break in the path would end the comment.
+            let escape =
+                |c: char| if c.is_control() { c.escape_default().to_string() } else { c.into() };
+            format!("file {}:{line}", path.display()).chars().map(escape).collect()
+        }
+        Source::Variable | Source::Flag => value.place(),
+        Source::Seeds => "as the seeds see this machine".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn debug(settings: &Settings) -> String {
+        format!("{:?}", settings.validate().unwrap())
+    }
+
+    fn fed_back(settings: &Settings) -> Settings {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("node.toml");
+        std::fs::write(&path, settings.to_annotated_toml()).unwrap();
+        Settings::from_file(&path, "flag --config").unwrap()
+    }
+
+    fn settings(given: &[(&str, &str)]) -> Settings {
+        let mut settings = Settings::default();
+        given.iter().for_each(|(key, text)| settings.insert(key, *text, Source::Flag));
+        settings
+    }
+
+    #[test]
+    fn what_is_printed_gives_the_same_configuration() {
+        let full = settings(&[
+            ("name", "n1"),
+            ("data-dir", "a \"dir\"\\ with\nall ' of # it"),
+            ("listen", "0.0.0.0:0"),
+            ("advertise", "db1.example:7400"),
+            ("seeds", "10.0.0.1:7401, 10.0.0.2:7401"),
+            ("weight", "007"),
+            ("replication", "dc1=3,dc2=2"),
+            ("max-pair", "20480"),
+            ("memory", "1.5GiB"),
+            ("log", "info,kvorum_server=debug"),
+        ]);
+        for settings in [Settings::default(), full] {
+            let again = fed_back(&settings);
+            assert_eq!(debug(&again), debug(&settings));
+            assert_eq!(debug(&fed_back(&again)), debug(&settings));
+        }
+    }
+
+    #[test]
+    fn every_setting_is_explained_in_one_line_and_tells_where_it_came_from() {
+        let mut settings = settings(&[("name", "n1")]);
+        settings.insert("engine", "memory", Source::Variable);
+        settings.insert("weight", "3", Source::File { path: "a\nb.toml".into(), line: 7 });
+        let text = settings.to_annotated_toml();
+        for (comment, line) in [
+            (
+                "# The node's name, unique in the cluster. Default: the host name. Allowed: a word",
+                "name = \"n1\"  # flag --name",
+            ),
+            ("# What its data is kept in; ", "engine = \"memory\"  # variable KVORUM_ENGINE"),
+            ("# How much it takes, relative to the others; ", "weight = 3  # file a\\nb.toml:7"),
+            ("# For other nodes; ", "peer-listen = \"127.0.0.1:7401\"  # default"),
+            ("# The address clients should use. ", "# advertise =  # default: the listen address"),
+        ] {
+            let lines: Vec<&str> = text.lines().collect();
+            let at = lines
+                .iter()
+                .position(|one| *one == line)
+                .unwrap_or_else(|| panic!("{line} is not in {text}"));
+            assert!(lines[at - 1].starts_with(comment), "{}", lines[at - 1]);
+        }
+        assert_eq!(text.matches(" Allowed: ").count(), SETTINGS.len());
+    }
+}
