@@ -3,3 +3,5 @@
 pub(crate) mod clock;
 pub mod descriptors;
 pub mod memory_limit;
+pub(crate) mod random;
+pub(crate) mod resident;

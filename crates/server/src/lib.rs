@@ -5,6 +5,8 @@ mod wiring;
 
 mod frontend;
 
+mod api;
+
 mod runtime;
 
 mod peer;

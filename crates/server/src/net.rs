@@ -3,5 +3,6 @@
 pub(crate) mod accept;
 pub(crate) mod arrival;
 pub(crate) mod outbox;
+pub(crate) mod socket;
 pub(crate) mod transit;
 pub(crate) mod wrong_port;

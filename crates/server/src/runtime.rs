@@ -4,9 +4,11 @@
 pub(crate) mod control_inbox;
 pub(crate) mod control_loop;
 pub(crate) mod disk_pool;
+pub(crate) mod disk_watch;
 pub(crate) mod duplicate;
 pub(crate) mod load;
 pub(crate) mod mailbox;
 pub(crate) mod seed_names;
 pub(crate) mod shard_loop;
+pub(crate) mod tickets;
 pub(crate) mod transfer_rate;

@@ -3,6 +3,7 @@
 pub(crate) mod bootstrap_settings;
 pub(crate) mod checkup;
 pub(crate) mod identity;
+pub(crate) mod listener_thread;
 pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod running;

@@ -24,6 +24,7 @@ mod frame;
 pub mod fuzz;
 mod incoming;
 mod outgoing;
+mod shared;
 #[cfg(test)]
 mod tests;
 
@@ -36,6 +37,7 @@ use std::io;
 use futures_core::Stream;
 use hyper_util::client::legacy::connect::HttpConnector;
 use prost::Message;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 use tonic::codegen::{Service, StdError};
@@ -44,6 +46,7 @@ use tonic::{Response, Status};
 
 pub use incoming::Incoming;
 use outgoing::Outgoing;
+use shared::Shared;
 
 /// The first bytes of a connection, which name the call.
 pub type Preface = [u8; 24];
@@ -76,9 +79,9 @@ pub async fn connect(address: &str, timeout: Duration) -> Result<TcpStream, StdE
 
 /// A call that the server has accepted. Requests leave while answers are waited for.
 #[derive(Debug)]
-pub struct Call<A> {
-    incoming: Incoming<A>,
-    outgoing: Outgoing,
+pub struct Call<A, S = TcpStream> {
+    incoming: Incoming<A, S>,
+    outgoing: Outgoing<S>,
     /// No more can be sent. Why, reading tells, after all that the server has said before.
     has_sent: bool,
 }
@@ -95,7 +98,22 @@ impl<A: Message + Default> Call<A> {
         metadata: &MetadataMap,
         limit_bytes: usize,
     ) -> Result<Option<Response<Self>>, Status> {
-        let (reading, writing) = socket.into_split();
+        Self::open_stream(socket, preface, metadata, limit_bytes).await
+    }
+}
+
+impl<A: Message + Default, S: AsyncRead + AsyncWrite + Unpin> Call<A, S> {
+    /// [`Call::open`] on any byte stream, such as a TLS connection.
+    ///
+    /// # Errors
+    /// The server rejected the call or did not respond, or the connection broke.
+    pub async fn open_stream(
+        stream: S,
+        preface: &Preface,
+        metadata: &MetadataMap,
+        limit_bytes: usize,
+    ) -> Result<Option<Response<Self>>, Status> {
+        let (reading, writing) = Shared::pair(stream);
         let mut incoming = Incoming::new(reading, limit_bytes, CALLER_PATIENCE);
         let mut outgoing = Outgoing::new(writing, preface);
         outgoing.begin(metadata);
@@ -149,7 +167,21 @@ pub async fn serve<R, A, S>(
     A: Message,
     S: Stream<Item = Result<A, Status>> + Unpin,
 {
-    let (reading, writing) = socket.into_split();
+    serve_stream(socket, preface, limit_bytes, handler).await;
+}
+
+/// [`serve`] on any byte stream, such as a TLS connection.
+pub async fn serve_stream<R, A, S, T>(
+    stream: T,
+    preface: &Preface,
+    limit_bytes: usize,
+    handler: impl FnOnce(&MetadataMap, Incoming<R, T>) -> Result<Response<S>, Status>,
+) where
+    A: Message,
+    S: Stream<Item = Result<A, Status>> + Unpin,
+    T: AsyncRead + AsyncWrite + Unpin,
+{
+    let (reading, writing) = Shared::pair(stream);
     let mut incoming = Incoming::new(reading, limit_bytes, SERVER_PATIENCE);
     let mut outgoing = Outgoing::new(writing, preface);
     let sent = match incoming.metadata().await.and_then(|metadata| handler(&metadata, incoming)) {

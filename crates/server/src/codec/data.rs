@@ -305,10 +305,18 @@ pub(crate) struct Unpacked {
     pub(crate) message: Message,
 }
 
-/// When the frames behind this one left, by the time of the lane, if it is one that says so.
-pub(crate) fn left_ms(frame: &v1::Frame) -> Option<i64> {
-    let Some(Wire::LeftMs(left_ms)) = frame.message else { return None };
-    Some(i64::try_from(left_ms).unwrap_or(i64::MAX))
+/// A frame that a peer has sent.
+pub(crate) enum Received {
+    /// The frames after this one left at this time, in milliseconds since the lane was opened.
+    LeftAt(i64),
+    Message(Unpacked),
+}
+
+pub(crate) fn receive(frame: v1::Frame) -> Result<Received, BadFrame> {
+    match frame.message {
+        Some(Wire::LeftMs(ms)) => Ok(Received::LeftAt(i64::try_from(ms).unwrap_or(i64::MAX))),
+        _ => unpack(frame).map(Received::Message),
+    }
 }
 
 /// Says that what follows leaves now.

@@ -1,10 +1,122 @@
 //! The client port: the gRPC services, and sessions over raw TCP.
 
-pub(crate) mod admin;
-pub(crate) mod batch;
-pub(crate) mod call_time;
-pub(crate) mod cluster_guard;
-pub(crate) mod health;
-pub(crate) mod kv;
-pub(crate) mod outcome;
-pub(crate) mod session;
+mod admin;
+mod batch;
+mod call;
+mod call_time;
+mod cluster_guard;
+mod convert;
+mod health;
+mod kv;
+mod outcome;
+mod session;
+mod status;
+mod unread;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_node::ActorId;
+use kvorum_wire::{MAX_REQUEST_BYTES, plain, v1};
+use tokio::sync::{mpsc, watch};
+use tonic::service::InterceptorLayer;
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::Server;
+use tower::util::MapResponseLayer;
+use v1::admin_server::AdminServer;
+use v1::cluster_server::ClusterServer;
+use v1::kv_server::KvServer;
+use v1::maintenance_server::MaintenanceServer;
+
+use crate::api::Principal;
+use crate::api::admin::NodeHandle;
+use crate::net::accept::{Accepted, ConnectionInfo, for_grpc};
+use crate::net::arrival::{Arrivals, StallWatch};
+use admin::AdminService;
+use cluster_guard::ClusterGuard;
+use kv::KvService;
+use session::SessionStream;
+
+const STREAM_WINDOW: u32 = 1 << 20;
+const CONNECTION_WINDOW: u32 = 4 << 20;
+/// The largest that leaves: a record merged from siblings of several replicas may be larger than
+/// any that was written.
+const MAX_CLIENT_ANSWER: usize = 16 << 20;
+/// The longest health or reflection request, which holds only a name.
+const MAX_LOOKUP: usize = 16 << 10;
+const STREAMS_PER_CONNECTION: u32 = 256;
+
+/// Serves the client connections of one shard thread. Returns when the node is stopping and all of
+/// them have ended.
+pub(crate) async fn serve(
+    connections: mpsc::Receiver<Accepted>,
+    stalls: Arc<StallWatch>,
+    node: Arc<NodeHandle>,
+    process: ActorId,
+) {
+    const COMPILED: &str = "the descriptors were compiled with this crate";
+    let (reporter, health_service) = tonic_health::server::health_reporter();
+    health::begin(&reporter).await;
+    let reflection = || {
+        tonic_reflection::server::Builder::configure()
+            .register_encoded_file_descriptor_set(kvorum_wire::CLIENT_DESCRIPTORS)
+            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+    };
+    tokio::spawn(health::follow(reporter, node.snapshot.clone(), node.stopped.clone()));
+    let mut stopped = node.stopped.clone();
+    let stopping = async move { drop(stopped.wait_for(|stopped| *stopped).await) };
+    let guard = ClusterGuard(node.snapshot.clone());
+    let admin = AdminService(node);
+    let kv = KvServer::new(KvService::new(process))
+        .max_decoding_message_size(MAX_REQUEST_BYTES)
+        .max_encoding_message_size(MAX_CLIENT_ANSWER);
+    // Each plain session holds a receiver until its last answer has left.
+    let (plain_sessions, is_open) = watch::channel(());
+    let plain_guard = guard.clone();
+    let clients = for_grpc(connections, stalls, move |socket, address, backlog| {
+        let guard = plain_guard.clone();
+        let is_open = is_open.clone();
+        async move {
+            let open = |metadata: &_, requests: plain::Incoming<_, _>| {
+                let requests = Arrivals::plain(requests.limited(), backlog);
+                let principal = Principal::anonymous(address);
+                guard.open_plain(metadata, || SessionStream::open(principal, requests, process))
+            };
+            plain::serve_stream(socket, plain::SESSION, MAX_REQUEST_BYTES, open).await;
+            drop(is_open);
+        }
+    });
+    let interceptor = InterceptorLayer::new(guard.clone());
+    let server = builder()
+        .layer(MapResponseLayer::new(move |response| guard.stamp(response)))
+        .layer(interceptor)
+        .layer(MapResponseLayer::new(unread::count_until_sent))
+        .layer(MapResponseLayer::new(outcome::mark_refusal))
+        .add_service(InterceptedService::new(kv, call_time::note))
+        .add_service(AdminServer::new(admin.clone()))
+        .add_service(ClusterServer::new(admin.clone()))
+        .add_service(MaintenanceServer::with_interceptor(admin, call_time::note))
+        .add_service(health_service.max_decoding_message_size(MAX_LOOKUP))
+        .add_service(reflection().build_v1().expect(COMPILED).max_decoding_message_size(MAX_LOOKUP))
+        // What grpc_cli, Postman and others still speak.
+        .add_service(
+            reflection().build_v1alpha().expect(COMPILED).max_decoding_message_size(MAX_LOOKUP),
+        )
+        .serve_with_incoming_shutdown(clients, stopping);
+    let _ = server.await;
+    plain_sessions.closed().await;
+}
+
+/// The HTTP/2 settings of the client and peer ports.
+pub(super) fn builder() -> Server {
+    Server::builder()
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_concurrent_streams(STREAMS_PER_CONNECTION)
+        .http2_keepalive_interval(Some(Duration::from_secs(20)))
+        .http2_keepalive_timeout(Some(Duration::from_secs(10)))
+}
+
+fn principal<T>(request: &tonic::Request<T>) -> Principal {
+    Principal::anonymous(ConnectionInfo::of(request).caller)
+}

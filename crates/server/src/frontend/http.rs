@@ -21,8 +21,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Sleep, sleep};
 
-use crate::frontend::http::metrics::{Format, Metrics};
+use crate::frontend::http::metrics::{Format, Metrics, Sources};
 use crate::host::descriptors::Bound;
+use crate::net::wrong_port::WrongPort;
 use crate::runtime::control_loop::Snapshot;
 use crate::storage::disk_space::Room;
 
@@ -34,7 +35,21 @@ const LIFETIME: Duration = Duration::from_secs(10);
 /// What may be sent to one in that time, in bytes.
 const MOST_READ: usize = 64 << 10;
 
-pub(crate) fn router(
+/// Serves probes and scrapes until it is dropped.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    descriptors: Bound,
+    sources: Sources,
+    stopped: watch::Receiver<bool>,
+    wrong_port: WrongPort,
+) {
+    let (snapshot, room) = (sources.snapshot.clone(), Arc::clone(&sources.room));
+    let router = router(snapshot, stopped, room, Arc::new(Metrics::new(sources)));
+    let listener = Bounded { listener, descriptors, open: VecDeque::new() };
+    let _ = axum::serve(listener, wrong_port.explain(router, "HTTP")).await;
+}
+
+fn router(
     snapshot: watch::Receiver<Snapshot>,
     stopped: watch::Receiver<bool>,
     room: Arc<Room>,
@@ -66,17 +81,11 @@ pub(crate) fn router(
 }
 
 /// A listener whose connections are bounded in number, time and size.
-pub(crate) struct Bounded {
+struct Bounded {
     listener: TcpListener,
     descriptors: Bound,
     /// The connections, oldest first; dropping one of these ends its connection.
     open: VecDeque<oneshot::Sender<()>>,
-}
-
-impl Bounded {
-    pub(crate) fn new(listener: TcpListener, descriptors: Bound) -> Self {
-        Self { listener, descriptors, open: VecDeque::new() }
-    }
 }
 
 impl axum::serve::Listener for Bounded {
@@ -115,7 +124,7 @@ impl axum::serve::Listener for Bounded {
 }
 
 /// A connection that does not last.
-pub(crate) struct Brief {
+struct Brief {
     stream: TcpStream,
     /// How much more is read.
     left: usize,

@@ -9,26 +9,49 @@ use std::time::Instant;
 
 use futures_core::Stream;
 use kvorum_node::{ActorId, ClusterId, ControlMessage, NodeId, PeerShard, ShardIndex};
-use kvorum_wire::v1;
+use kvorum_wire::{plain, v1};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::StreamExt as _;
 use tonic::metadata::MetadataMap;
+use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
+use v1::peer_server::PeerServer;
 
+use super::grpc::builder;
 use crate::codec;
-use crate::net::accept::ConnectionInfo;
-use crate::net::arrival::Arrivals;
+use crate::net::accept::{Accepted, ConnectionInfo, for_grpc};
+use crate::net::arrival::{Arrivals, StallWatch};
 use crate::net::outbox::ResponseStream;
 use crate::net::transit::Transit;
-use crate::peer::lane::{NEWEST, OLDEST};
+use crate::net::wrong_port::WrongPort;
+use crate::peer::lane::{MAX_MESSAGE, NEWEST, OLDEST, PROCESS};
 use crate::peer::protocols::Protocols;
 use crate::peer::seal::{Refusal, Seal};
 use crate::peer::traffic::{Traffic, told_of};
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::shard_loop;
 
-/// Which process answers a control stream: whoever asks may find that it is itself.
-pub(crate) const PROCESS: &str = "kvorum-process";
+/// Serves the peer connections of one shard thread, until it is aborted.
+pub(crate) async fn serve(
+    connections: mpsc::Receiver<Accepted>,
+    stalls: Arc<StallWatch>,
+    peer_service: Arc<PeerService>,
+    wrong_port: WrongPort,
+) {
+    let lanes = Arc::clone(&peer_service);
+    let peers = for_grpc(connections, stalls, move |socket, _, backlog| {
+        let lanes = Arc::clone(&lanes);
+        let open = move |metadata: &_, frames: plain::Incoming<_, _>| {
+            lanes.open_lane(metadata, Arrivals::plain(frames.limited(), backlog))
+        };
+        plain::serve_stream(socket, plain::LANE, MAX_MESSAGE, open)
+    });
+    let peer_service = PeerServer::from_arc(peer_service)
+        .max_decoding_message_size(MAX_MESSAGE)
+        .max_encoding_message_size(MAX_MESSAGE);
+    let peer_routes = wrong_port.explain(Routes::new(peer_service).into_axum_router(), "peer");
+    let _ = builder().add_routes(peer_routes.into()).serve_with_incoming(peers).await;
+}
 
 /// The `Peer` service.
 pub(crate) struct PeerService {
@@ -140,7 +163,7 @@ async fn deliver_control(
 
 impl PeerService {
     /// Takes on a lane, which comes by gRPC or by a plain stream.
-    pub(crate) fn open_lane(
+    fn open_lane(
         &self,
         metadata: &MetadataMap,
         incoming: Arrivals<v1::Frames>,
@@ -171,11 +194,12 @@ impl PeerService {
             return Err(Status::unavailable("this node has not heard of the caller yet"));
         }
         let mut transit = shard_loop::with(|shard_loop| {
-            Transit::accepted(shard_loop.elapsed(), incoming.is_delayed())
+            Transit::accepted(shard_loop.clock().elapsed(), incoming.is_delayed())
         });
         let deliver = move |(message, arrived): (v1::Frames, Instant)| {
             shard_loop::with(|shard_loop| {
-                shard_loop.peer_frames(from, &mut transit, message.frames, arrived);
+                let frames = message.frames.into_iter().map(codec::data::receive);
+                shard_loop.peer_frames(from, &mut transit, frames, arrived);
                 if transit.is_always_late() {
                     return Err(Status::unavailable(
                         "nothing comes in time on this lane; open another",

@@ -25,7 +25,8 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::transport::server::Connected;
 
 use crate::host::descriptors::Bound;
-use crate::net::arrival::{Backlog, STALL, SharedBacklog, StallWatch, has_unread_bytes};
+use crate::net::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
+use crate::net::socket::Socket;
 
 pub(crate) use refusals::Refusals;
 
@@ -169,7 +170,8 @@ async fn greet(
 
 /// A connection at its shard thread. While it lives it counts against the limit.
 pub(crate) struct Connection {
-    stream: TcpStream,
+    stream: Socket,
+    caller: Option<SocketAddr>,
     /// What is left of the preface, which was taken from the stream and is read first.
     preface: &'static [u8],
     backlog: SharedBacklog,
@@ -193,15 +195,16 @@ impl ConnectionInfo {
 pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
     connections: mpsc::Receiver<Accepted>,
     stalls: Arc<StallWatch>,
-    serve_plain: impl Fn(TcpStream, Backlog) -> F,
+    serve_plain: impl Fn(Socket, Option<SocketAddr>, Backlog) -> F,
 ) -> impl Stream<Item = io::Result<Connection>> {
     ReceiverStream::new(connections).filter_map(move |accepted| {
         if accepted.preface == PREFACE {
             return Some(Connection::open(accepted, &stalls));
         }
         let backlog = accepted.backlog(&stalls);
+        let caller = accepted.stream.peer_addr().ok();
         let serving = match TcpStream::from_std(accepted.stream) {
-            Ok(stream) => serve_plain(stream, backlog),
+            Ok(stream) => serve_plain(Box::new(stream), caller, backlog),
             Err(error) => return Some(Err(error)),
         };
         tokio::spawn(async move {
@@ -224,7 +227,8 @@ impl Connection {
     fn open(accepted: Accepted, stalls: &Arc<StallWatch>) -> io::Result<Self> {
         Ok(Self {
             backlog: SharedBacklog::new(accepted.backlog(stalls)),
-            stream: TcpStream::from_std(accepted.stream)?,
+            caller: accepted.stream.peer_addr().ok(),
+            stream: Box::new(TcpStream::from_std(accepted.stream)?),
             preface: accepted.preface,
             _permit: accepted.permit,
         })
@@ -235,7 +239,7 @@ impl Connected for Connection {
     type ConnectInfo = ConnectionInfo;
 
     fn connect_info(&self) -> ConnectionInfo {
-        ConnectionInfo { caller: self.stream.peer_addr().ok(), backlog: self.backlog.clone() }
+        ConnectionInfo { caller: self.caller, backlog: self.backlog.clone() }
     }
 }
 
@@ -255,7 +259,7 @@ impl AsyncRead for Connection {
         let polled = Pin::new(&mut self.stream).poll_read(cx, buf);
         let mut backlog = self.backlog.lock();
         backlog.record_read(None, || buf.filled().len() - before);
-        backlog.check_drained(|| !has_unread_bytes(&self.stream));
+        backlog.check_drained(|| !self.stream.has_unread_bytes());
         polled
     }
 }

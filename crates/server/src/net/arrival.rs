@@ -19,6 +19,6 @@ mod backlog;
 mod messages;
 mod stalls;
 
-pub(crate) use backlog::{Backlog, SharedBacklog, has_unread_bytes};
+pub(crate) use backlog::{Backlog, SharedBacklog};
 pub(crate) use messages::Arrivals;
 pub(crate) use stalls::{STALL, StallWatch};

@@ -15,10 +15,9 @@ use tonic::Request;
 use tonic::metadata::MetadataMap;
 
 use crate::codec;
-use crate::frontend::peer::PROCESS;
 use crate::host::clock::Clock;
 use crate::net::outbox::Outbox;
-use crate::peer::lane::{Backoff, connect, describe, peer_metadata};
+use crate::peer::lane::{Backoff, PROCESS, connect, describe, peer_metadata};
 use crate::peer::seal::Seal;
 use crate::peer::seeds::{Met, Seeds};
 use crate::peer::traffic::Traffic;

@@ -21,7 +21,6 @@ use crate::codec;
 use crate::host::clock::Clock;
 use crate::net::outbox::Outbox;
 use crate::peer::seal::Seal;
-use crate::runtime::shard_loop;
 
 /// What may wait for a peer, in bytes, on the lane of reads and writes and on the one of scans.
 const REQUESTS_LIMIT: usize = 16 << 20;
@@ -41,6 +40,9 @@ const CONNECTION_WINDOW: u32 = 4 << 20;
 /// By which a caller tells the versions of the protocol that it speaks.
 pub(crate) const NEWEST: &str = "kvorum-protocol";
 pub(crate) const OLDEST: &str = "kvorum-protocol-least";
+
+/// Names the process that accepts a control stream, so that a node can recognise itself.
+pub(crate) const PROCESS: &str = "kvorum-process";
 
 /// What every call on the peer port carries.
 pub(crate) fn peer_metadata(
@@ -148,6 +150,9 @@ impl Outgoing {
     }
 }
 
+/// Called when a lane's connection breaks or cannot be made, with the frames that were not sent.
+pub(crate) type OnLost = fn(NodeId, Lane, Vec<Outgoing>);
+
 /// The lanes of one shard thread to one peer. Dropping them ends their connections.
 pub(crate) struct PeerLanes {
     address: Address,
@@ -161,6 +166,7 @@ impl PeerLanes {
         address: Address,
         metadata: MetadataMap,
         clock: Clock,
+        on_lost: OnLost,
     ) -> Self {
         let start = |lane, limit| {
             // Answers wait for a connection: who asked is there. What is asked is better asked
@@ -174,6 +180,7 @@ impl PeerLanes {
                 metadata,
                 Arc::clone(&outbox),
                 clock,
+                on_lost,
             ));
             (outbox, task)
         };
@@ -206,6 +213,7 @@ async fn keep_connected(
     metadata: MetadataMap,
     outbox: Arc<Outbox<Outgoing>>,
     clock: Clock,
+    on_lost: OnLost,
 ) {
     let mut backoff = Backoff::new();
     let mut told = false;
@@ -237,7 +245,7 @@ async fn keep_connected(
             }
         }
         let unsent = outbox.close();
-        shard_loop::with(|shard_loop| shard_loop.lane_lost(node, lane, unsent));
+        on_lost(node, lane, unsent);
         backoff.wait(began).await;
     }
 }

@@ -2,26 +2,18 @@
 //! clock's ceiling live on a runtime of their own, so that a busy shard never makes a node look
 //! dead.
 
+mod log;
+mod messages;
+
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvorum_gossip::State;
-use kvorum_node::control::{
-    ChangeError, ChangeOutcome, ClusterStatus, DoubtEnd, Figures, Health, LayoutRequest,
-    MemberEvent, Note, Problem, Status,
-};
-use kvorum_node::{
-    Address, CatalogChange, Cluster, Control, ControlEffect, ControlInput, HintQueue, Input,
-    Layout, NodeId, Secret, View,
-};
-use kvorum_ring::PartitionId;
-use tokio::sync::{mpsc, oneshot, watch};
+use kvorum_node::control::Note;
+use kvorum_node::{Control, ControlEffect, ControlInput, Input, NodeId};
+use tokio::sync::{mpsc, watch};
 
 use crate::engine::Engine;
-use crate::frontend::grpc::admin::keyspaces::Changes;
-use crate::frontend::grpc::admin::repair::Repairs;
-use crate::frontend::grpc::admin::verify::{Progress, Verifier};
 use crate::host::clock::{Clock, JudgedClock};
 use crate::peer::control_lane::{Lanes, SeedWatch};
 use crate::peer::seal::Seal;
@@ -29,99 +21,19 @@ use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::{ControlInbox, Received};
 use crate::runtime::load::LoadMeter;
 use crate::runtime::mailbox::{Mail, Mailbox};
+use crate::runtime::tickets::Tickets;
 use crate::runtime::transfer_rate::TransferLimit;
 use crate::storage::data_dir::{DataDirError, Run};
-use crate::storage::data_loss;
 use crate::storage::dropped_data::DroppedData;
+use crate::storage::scrub::Verifier;
 use crate::storage::split_brain;
+
+use log::log;
+pub(crate) use messages::{ControlEvent, RepairChange, RepairStatus, Snapshot};
 
 const STORE_SIZE_INTERVAL: Duration = Duration::from_secs(2);
 /// Saving is tried many times a second; that it fails is said this often.
 const SAVE_FAILURE_INTERVAL: Duration = Duration::from_secs(10);
-
-/// A request to the control thread, from an operator or from the seed resolver.
-#[derive(Debug)]
-pub(crate) enum ControlEvent {
-    /// The current addresses of a seed's host name.
-    SeedResolved { seed: Address, addresses: Vec<Address> },
-    /// An operator asks for the status.
-    Status(oneshot::Sender<Status>),
-    /// An operator asks for the cluster's problems.
-    Health(oneshot::Sender<Health>),
-    /// An operator asks what blocks the moves of a current or planned layout.
-    Stalls { layout: Arc<Layout>, reply: oneshot::Sender<Vec<Problem>> },
-    /// An operator asks what has become of the members after the event with this number.
-    Events { after: u64, reply: oneshot::Sender<Result<Vec<MemberEvent>, u64>> },
-    /// An operator asks how replicas are repaired, and may have everything compared now, or change
-    /// the pace.
-    Repair {
-        begin: bool,
-        bytes_per_second: Option<u64>,
-        /// The same for partitions that come here.
-        transfer: Option<u64>,
-        reply: oneshot::Sender<Repairs>,
-    },
-    /// An operator asks what is kept for others.
-    Hints(oneshot::Sender<Vec<HintQueue>>),
-    /// An operator asks to check the store; none if that is being done.
-    Verify(oneshot::Sender<Option<watch::Receiver<Progress>>>),
-    /// An operator asks what the nodes have agreed on.
-    ClusterStatus(oneshot::Sender<ClusterStatus>),
-    /// Most of the voters are lost.
-    Recover { is_forced: bool, secret: Secret, reply: oneshot::Sender<Result<(), String>> },
-    /// An operator asks for a change of the keyspaces.
-    ChangeCatalog {
-        change: CatalogChange,
-        timeout: Duration,
-        reply: oneshot::Sender<ChangeOutcome>,
-    },
-    /// An operator asks for a change of who holds data.
-    ChangeNodes { change: LayoutRequest, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
-    /// An operator asks what would follow on that.
-    PlanNodes { change: LayoutRequest, reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>> },
-}
-
-/// What the rest of the node may know of the control part at any time.
-#[derive(Clone, Debug)]
-pub(crate) struct Snapshot {
-    pub(crate) view: Arc<View>,
-    /// Requests are answered, if only by saying what is missing.
-    pub(crate) serving: bool,
-    /// Data is served.
-    pub(crate) ready: bool,
-    /// Why not, if it is not.
-    pub(crate) not_ready_because: Option<Arc<str>>,
-    /// The peer protocol that the cluster uses, once it is known.
-    pub(crate) protocol: Option<u32>,
-    pub(crate) figures: Figures,
-    /// The cluster state, once this node has one.
-    pub(crate) cluster: Option<Arc<Cluster>>,
-    /// See [`Control::duplicate_of`].
-    pub(crate) duplicate_of: Option<NodeId>,
-    /// Since when partitions have been in step, see [`Control::in_step`].
-    pub(crate) in_step: Arc<[(PartitionId, Option<u64>)]>,
-}
-
-impl Snapshot {
-    /// Before the control part has told anything.
-    pub(crate) fn of_nothing(view: &Arc<View>) -> Self {
-        let (serving, ready, not_ready_because) = (false, false, None);
-        let (view, figures) = (Arc::clone(view), Figures::default());
-        let in_step = Arc::default();
-        let protocol = None;
-        Self {
-            view,
-            serving,
-            ready,
-            not_ready_because,
-            protocol,
-            figures,
-            in_step,
-            cluster: None,
-            duplicate_of: None,
-        }
-    }
-}
 
 pub(crate) struct ControlLoop {
     pub(crate) me: NodeId,
@@ -140,7 +52,7 @@ pub(crate) struct ControlLoop {
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) seeds: SeedWatch,
     pub(crate) took_over: watch::Sender<bool>,
-    pub(crate) changes: Changes,
+    pub(crate) changes: Tickets,
     pub(crate) dropped_data: DroppedData,
     pub(crate) judged_clock: Arc<JudgedClock>,
     /// How often operators had everything compared, and the bytes a second that they want.
@@ -216,18 +128,21 @@ impl ControlLoop {
             ControlEvent::PlanNodes { change, reply } => {
                 drop(reply.send(control.plan_layout(&change)));
             }
-            ControlEvent::Repair { begin, bytes_per_second, transfer, reply } => {
-                self.change_repair(begin, bytes_per_second);
-                if let Some(rate) = transfer {
+            ControlEvent::Repair { change, reply } => {
+                self.change_repair(change.start, change.bytes_per_second);
+                if let Some(rate) = change.transfer_bytes_per_second {
                     self.transfer.bytes_per_second = Some(rate).filter(|rate| *rate > 0);
                     self.post_transfer_rate();
                 }
                 let (progress, agreements) = control.repairs();
                 let (run, bytes_per_second) = self.repair;
-                let bytes_per_second = bytes_per_second.unwrap_or(0);
-                let transfer = self.transfer.bytes_per_second.unwrap_or(0);
-                let repairs = Repairs { progress, agreements, run, bytes_per_second, transfer };
-                drop(reply.send(repairs));
+                drop(reply.send(RepairStatus {
+                    progress,
+                    agreements,
+                    run,
+                    bytes_per_second: bytes_per_second.unwrap_or(0),
+                    transfer_bytes_per_second: self.transfer.bytes_per_second.unwrap_or(0),
+                }));
             }
             ControlEvent::Health(reply) => drop(reply.send(control.health())),
             ControlEvent::Stalls { layout, reply } => {
@@ -420,104 +335,5 @@ impl ControlLoop {
         });
         let last = control.events().last();
         self.last_event.send_if_modified(|told| std::mem::replace(told, last) != last);
-    }
-}
-
-/// Tells the operator.
-fn log(note: &Note) {
-    match note {
-        Note::MemberJoined { name, id } => tracing::info!(member = name, %id, "member is present"),
-        Note::MemberChanged { name, from, to } => match to {
-            State::Up => tracing::info!(member = name, %from, "member is up"),
-            State::Suspect => {
-                tracing::info!(member = name, "member is suspected: its heartbeat has stalled");
-            }
-            State::Unreachable | State::Down => tracing::warn!(member = name, "member is {to}"),
-            State::Left => tracing::info!(member = name, "member has left"),
-        },
-        Note::StandsOtherwise { differences } => tracing::warn!(
-            "the cluster has this node otherwise than its settings say, and goes by its own ({}): \
-             mend the settings, or see `kvctl node set`, which changes all but the name",
-            differences.join("; ")
-        ),
-        Note::Joined { cluster } => tracing::info!(%cluster, "joined the cluster"),
-        Note::LayoutAdopted { epoch, partitions, share } => {
-            tracing::info!(
-                epoch,
-                partitions,
-                share,
-                "layout adopted: this node holds {share} of {partitions} partitions"
-            );
-        }
-        Note::CatalogAdopted { version, keyspaces } => {
-            tracing::info!(version, keyspaces, "the keyspaces have changed");
-        }
-        Note::ForeignCluster { address, theirs } => {
-            tracing::error!(
-                %address,
-                cluster = %theirs,
-                "a node of another cluster spoke to this one; it is ignored: check the seeds of \
-                 both"
-            );
-        }
-        Note::NameTaken { name, by, address } => {
-            tracing::error!(
-                name,
-                %by,
-                %address,
-                "another member has this node's name and was seen alive, so this node will not \
-                 take its place; give this node another --name. To replace that member, stop both, \
-                 then start this node with an empty data directory"
-            );
-        }
-        Note::Refuted => {
-            tracing::info!("this node was taken for dead by others, and has contradicted");
-        }
-        Note::Contested { address } => {
-            tracing::error!(
-                %address,
-                "a process that was started later speaks with this node's identity, or did; it was \
-                 contradicted: is a copy of this node's data directory in use?"
-            );
-        }
-        Note::Twin { address } => {
-            tracing::error!(
-                %address,
-                "another process that was started earlier runs with this node's identity; this one \
-                 serves nothing more: stop it, and start it with a --data-dir of its own. If the \
-                 other process took this name by mistake, stop that one and restart this one"
-            );
-        }
-        Note::InDoubt { why } => {
-            tracing::error!("{}", data_loss::account(why));
-        }
-        Note::DoubtEnded { how: DoubtEnd::Pulled } => {
-            tracing::info!("no longer in doubt: what may have been lost is here");
-        }
-        Note::DoubtEnded { how: DoubtEnd::Alone } => {
-            tracing::warn!(
-                "acknowledged writes may be lost, and no other node holds what this one holds: \
-                 going on with what is left"
-            );
-        }
-        Note::ClockOff(fault) => tracing::error!("{}", fault.account("this node")),
-        Note::ClockMended => {
-            tracing::info!("this node's clock agrees with its peers'; it coordinates writes again");
-        }
-        Note::SaveFailed { error } => tracing::error!(
-            "cannot save this node's state: {error}; trying again: check the data directory and \
-             the free space"
-        ),
-        Note::ClockDrift { name, ahead_ms } => {
-            tracing::error!(
-                member = name,
-                ahead_ms,
-                "refused a write from the future: the clock of this node or of that member is wrong"
-            );
-        }
-        Note::StoreFailed { error } => {
-            tracing::error!("this node serves no more data: {error}");
-        }
-        Note::BadLayout { error } => tracing::error!("the layout cannot be made: {error}"),
     }
 }

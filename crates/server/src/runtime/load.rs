@@ -9,7 +9,7 @@ use std::time::Instant;
 use kvorum_node::Phases;
 use kvorum_node::control::Load;
 
-use crate::frontend::http::metrics::resident_bytes;
+use crate::host::resident::resident_bytes;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk_space::Room;
 

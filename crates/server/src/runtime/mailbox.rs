@@ -5,10 +5,9 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use kvorum_node::{ClientRef, Input, LogSeq, Request, Response};
+use kvorum_node::{ClientRef, Input, LogSeq, Request, Response, TraceStep};
 use tokio::sync::{Notify, oneshot};
 
-use crate::frontend::grpc::admin::trace::Followed;
 use crate::runtime::load::Question;
 
 /// What was read from disks may wait here in this many bytes before those who read more wait in
@@ -28,12 +27,19 @@ pub(crate) enum Mail {
     Request(ClientRef, Request, Duration),
     /// For a client of this thread, from another thread's shard.
     Reply(ClientRef, Response),
-    /// A request of the node's own services that is followed, and its deadline.
-    Followed(Request, Duration, oneshot::Sender<Followed>),
+    /// A request to be traced, and its deadline.
+    Trace(Request, Duration, oneshot::Sender<Traced>),
     /// How long does mail wait here, and how much was served?
     Question(Question),
     /// Finish what is under way and take no more requests.
     Drain,
+}
+
+/// The response to a traced request, and the steps that led to it.
+#[derive(Debug)]
+pub(crate) struct Traced {
+    pub(crate) response: Response,
+    pub(crate) steps: Vec<TraceStep>,
 }
 
 #[derive(Debug, Default)]

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use kvorum_node::{
     DEFAULT_PAIR_BYTES, Effect, Input, LogSeq, NodeId, Now, PeerShard, RequestPhase, Shard,
-    ShardIndex,
+    ShardIndex, View,
 };
 use kvorum_ring::PartitionId;
 use tokio::sync::Notify;
@@ -34,9 +34,11 @@ mod unread;
 
 use next_batch::NextBatch;
 use peers::Peers;
-pub(crate) use sessions::SESSION_BYTES;
 use sessions::Sessions;
-pub(crate) use unread::{Answered, Unread, keep_until_read};
+pub(crate) use sessions::{
+    CallReply, Destination, Reply, ReplySink, RequestKind, SESSION_BYTES, SessionId, Ticket,
+};
+pub(crate) use unread::Unread;
 
 thread_local! {
     static CURRENT: RefCell<Option<ShardLoop>> = const { RefCell::new(None) };
@@ -160,9 +162,12 @@ impl ShardLoop {
         layout.map_or(DEFAULT_PAIR_BYTES, |layout| layout.pair_bytes()) as usize
     }
 
-    /// The time of requests' deadlines.
-    pub(crate) fn elapsed(&self) -> Duration {
-        self.shared.clock.elapsed()
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.shared.clock
+    }
+
+    pub(crate) fn view(&self) -> &Arc<View> {
+        self.shard.view()
     }
 
     fn owner(&self, partition: Option<PartitionId>) -> ShardIndex {
@@ -193,10 +198,10 @@ impl ShardLoop {
                     self.durable(seq);
                 }
                 Mail::Request(from, request, until) => {
-                    self.begin_request(from, request, until, now.elapsed);
+                    self.start_here(from, request, until, now.elapsed);
                 }
                 Mail::Reply(to, response) => self.reply(to, response),
-                Mail::Followed(request, until, reply) => self.begin_followed(request, until, reply),
+                Mail::Trace(request, until, reply) => self.trace_here(request, until, reply),
                 Mail::Question(question) => {
                     question.answer(self.shard.served(), self.shard.phases());
                 }
@@ -207,13 +212,13 @@ impl ShardLoop {
             }
             self.work(now);
         }
-        self.leave();
+        self.end_turn();
     }
 
     /// A whole turn.
     fn run(&mut self) {
         self.work(self.shared.clock.now());
-        self.leave();
+        self.end_turn();
     }
 
     /// Hands the shard what has come, until nothing is left to do at once. Who has many inputs
@@ -293,7 +298,7 @@ impl ShardLoop {
     }
 
     /// Ends a turn: what it has for other threads leaves, in one post for each.
-    fn leave(&mut self) {
+    pub(crate) fn end_turn(&mut self) {
         for (shard, mail) in std::mem::take(&mut self.mail) {
             self.shared.mailboxes[usize::from(shard.0)].post(mail);
         }

@@ -2,22 +2,13 @@
 //! store whose write fails has failed. Below a reserve no more is taken in; what is in memory by
 //! then finds its place, and deletions can be compacted.
 //!
-//! What decides is [`Room::judge`], from a reading of the disk; [`watch`] reads it, and tells the
-//! shards and the others.
+//! What decides is [`Room::judge`], from a reading of the disk.
 
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
-
-use kvorum_node::{ControlInput, Input};
-use tokio::sync::mpsc;
 
 use crate::memory::Shares;
-use crate::runtime::mailbox::{Mail, Mailbox};
 
-/// How often the disk is read. What may be written in that time is part of the reserve.
-const EVERY: Duration = Duration::from_millis(250);
 /// The reserve in memtables: three that wait to be flushed, their logs, what two compactions write
 /// before they can delete what they have read, and what comes in until the disk is read again.
 const RESERVED_MEMTABLES: u64 = 32;
@@ -111,48 +102,6 @@ impl Room {
     pub(crate) fn free_and_reserved(&self) -> Option<(u64, u64)> {
         let total = self.total.load(Ordering::Relaxed);
         (total > 0).then(|| (self.free.load(Ordering::Relaxed), self.reserve_of(total)))
-    }
-}
-
-/// Looks at the disk for as long as the node runs, and tells of it whenever that has changed.
-pub(crate) async fn watch(
-    room: Arc<Room>,
-    directory: PathBuf,
-    mailboxes: Arc<[Arc<Mailbox>]>,
-    control: mpsc::Sender<ControlInput>,
-) {
-    let mut ticks = tokio::time::interval(EVERY);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        let place = directory.clone();
-        // A disk that hangs must not hang gossip.
-        let Ok(Ok(reading)) = tokio::task::spawn_blocking(move || Reading::of(&place)).await else {
-            continue;
-        };
-        if !room.judge(reading) {
-            continue;
-        }
-        let is_low = room.is_low();
-        for mailbox in mailboxes.iter() {
-            mailbox.post([Mail::Input(Input::DiskLow(is_low))]);
-        }
-        let (free, reserved) = room.free_and_reserved().unwrap_or_default();
-        let (place, free, reserved) = (directory.display(), free >> 20, reserved >> 20);
-        if is_low {
-            tracing::error!(
-                "the disk of {place} is almost full: {free} MiB are free, and {reserved} are \
-                 needed to write what is in memory; this node takes no writes and serves reads; \
-                 make room, and it goes on by itself"
-            );
-        } else {
-            tracing::info!(
-                "the disk of {place} has room again, {free} MiB: this node takes writes"
-            );
-        }
-        if control.send(ControlInput::DiskLow(is_low)).await.is_err() {
-            return;
-        }
     }
 }
 

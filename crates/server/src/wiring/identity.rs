@@ -2,26 +2,21 @@
 //! it acknowledged.
 
 use kvorum_node::control::Founding;
-use kvorum_node::{ClusterId, DirectoryId, NodeId, Secret};
+use kvorum_node::{ClusterId, DirectoryId, NodeId};
 
 use crate::config::Config;
 use crate::engine::EngineKind;
+use crate::host::random;
 use crate::storage::data_dir::{DataDir, DataDirError, Identity};
 use crate::storage::data_loss::{self, Circumstances};
 use crate::wiring::server::ServerError;
 
 pub(crate) fn random() -> Result<u64, ServerError> {
-    getrandom::u64()
-        .map_err(|error| ServerError::System { what: "random numbers", why: error.to_string() })
+    getrandom::u64().map_err(no_randomness)
 }
 
-/// A secret for a cluster that is still to be founded.
-pub(crate) fn random_secret() -> Result<Secret, ServerError> {
-    let mut secret = [0; 32];
-    let filled = getrandom::fill(&mut secret);
-    filled
-        .map_err(|error| ServerError::System { what: "random numbers", why: error.to_string() })?;
-    Ok(Secret(secret))
+fn no_randomness(error: getrandom::Error) -> ServerError {
+    ServerError::System { what: "random numbers", why: error.to_string() }
 }
 
 /// Finds the node's identity or draws a new one, and counts this start before anything else is done
@@ -67,6 +62,7 @@ pub(crate) fn take(
 
 /// What this node brings if it has to found a cluster.
 pub(crate) fn founding(config: &Config) -> Result<Founding, ServerError> {
+    let secret = random::secret().map_err(no_randomness)?;
     let plan = config.founding.clone();
-    Ok(Founding { cluster: ClusterId(random()?), secret: random_secret()?, plan })
+    Ok(Founding { cluster: ClusterId(random()?), secret, plan })
 }

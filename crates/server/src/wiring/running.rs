@@ -4,23 +4,19 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use kvorum_node::{Address, Control, HintsConfig, Limits, Shard, ShardIndex, View};
-use kvorum_wire::plain;
 use tokio::sync::{Barrier, watch};
 use tokio::task::JoinHandle;
 
+use crate::api::admin::NodeHandle;
 use crate::config::{Config, Tuning, default_hints};
 use crate::engine::EngineKind;
-use crate::frontend::grpc::admin::keyspaces::Changes;
-use crate::frontend::grpc::admin::verify::Verifier;
-use crate::frontend::http;
-use crate::frontend::http::metrics::{Metrics, Sources};
-use crate::host::descriptors::{self, Bounds};
+use crate::frontend::http::metrics::Sources;
+use crate::frontend::peer::PeerService;
 use crate::memory::Shares;
-use crate::net::accept::{self, Refusals, accept};
-use crate::net::arrival::StallWatch;
+use crate::net::accept::Refusals;
 use crate::net::wrong_port::WrongPort;
 use crate::peer::cluster_key::ClusterKey;
 use crate::peer::control_lane::SeedWatch;
@@ -29,30 +25,30 @@ use crate::peer::seeds::{Seeds, Word};
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::ControlInbox;
 use crate::runtime::control_loop::{ControlLoop, Snapshot};
+use crate::runtime::disk_watch;
 use crate::runtime::duplicate;
 use crate::runtime::load::{LoadMeter, Shards};
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::runtime::seed_names;
 use crate::runtime::shard_loop::Shared;
+use crate::runtime::tickets::Tickets;
 use crate::runtime::transfer_rate::TransferLimit;
 use crate::storage::corruption::Damages;
 use crate::storage::data_dir::{DataDir, Run};
 use crate::storage::data_loss;
-use crate::storage::disk_space::{self, Room};
+use crate::storage::disk_space::Room;
 use crate::storage::dropped_data::DroppedData;
+use crate::storage::scrub::Verifier;
 use crate::storage::store_failure::{Pauses, StoreFailure};
 use crate::wiring::bootstrap_settings::{self, BootstrapSetting};
 use crate::wiring::identity::random;
-use crate::wiring::ports::{Port, Ports};
+use crate::wiring::listener_thread::ListenerThread;
+use crate::wiring::ports::Ports;
 use crate::wiring::process::Process;
 use crate::wiring::server::{Ready, ServerError};
 use crate::wiring::shard_thread::{Services, ShardThread};
 use crate::wiring::store::Store;
 
-/// Connections of clients at a time.
-const MAX_CLIENTS: usize = 4096;
-/// So many other nodes can be connected.
-const MAX_PEERS: usize = 1024;
 /// When it is tried again to note that the store has failed.
 const NOTED_AGAIN: Duration = Duration::from_secs(1);
 
@@ -80,8 +76,7 @@ pub(crate) struct Running {
     snapshots: watch::Receiver<Snapshot>,
     took_over: watch::Receiver<bool>,
     stopping: watch::Sender<bool>,
-    /// Those that take in connections, and end first.
-    accepting: [JoinHandle<()>; 2],
+    listener: ListenerThread,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -93,8 +88,7 @@ impl Running {
         data_dir: Arc<DataDir>,
         damages: Arc<Damages>,
     ) -> Result<Self, ServerError> {
-        // Opening the store blocks this thread, while requests wait in the listen backlog.
-        let stalls = StallWatch::start();
+        let ports_opened = Instant::now();
         let key = config.cluster_key_file.as_deref().map(ClusterKey::read).transpose()?;
         let (cluster_key, key_warning) = key.unzip();
         let saves = Run::begin(&data_dir);
@@ -160,7 +154,7 @@ impl Running {
             traffic: Arc::clone(&traffic),
             seeds: SeedWatch { process: actor, clock, seeds: Arc::new(Mutex::new(unmet)) },
             took_over: taking_over,
-            changes: Changes::new(random()?),
+            changes: Tickets::new(random()?),
             dropped_data: DroppedData::new(Arc::clone(&store.engine)),
             judged_clock: Arc::clone(&store.judged_clock),
             repair: (0, tuning.repair_rate),
@@ -182,20 +176,27 @@ impl Running {
             protocols: tuning.peer_protocols.clone(),
         };
         let wrong_port = WrongPort { node: config.name.clone(), clients: process.client.clone() };
-        let services = Services {
+        let node = NodeHandle {
             name: config.name.clone(),
-            wrong_port: wrong_port.clone(),
-            process: actor,
             control: to_control.operators,
-            peer_messages: to_control.peers,
             snapshot: snapshots.clone(),
             clock,
             warnings,
             last_event: events_told,
-            seal,
-            protocols: tuning.peer_protocols.clone(),
-            traffic: Arc::clone(&traffic),
             stopped: stopped.clone(),
+        };
+        let peers = PeerService {
+            protocols: tuning.peer_protocols.clone(),
+            process: actor,
+            control: to_control.peers,
+            snapshot: snapshots.clone(),
+            seal,
+            traffic: Arc::clone(&traffic),
+        };
+        let services = Services {
+            node: Arc::new(node),
+            peers: Arc::new(peers),
+            wrong_port: wrong_port.clone(),
             all_drained: Arc::new(Barrier::new(config.shards)),
         };
         let limits = limits(config, tuning, &store.memory);
@@ -218,15 +219,13 @@ impl Running {
         if config.engine != EngineKind::Memory {
             let directory = data_dir.path().join(config.engine.to_string());
             let (room, mailboxes) = (Arc::clone(&room), Arc::clone(&mailboxes));
-            tasks.push(tokio::spawn(disk_space::watch(
+            tasks.push(tokio::spawn(disk_watch::watch(
                 room,
                 directory,
                 mailboxes,
                 to_control.local,
             )));
         }
-        let descriptors = Bounds::of(descriptors::limit());
-        let refusals = ["client", "peer"].map(|port| Arc::new(Refusals::new(port)));
         let sources = Sources {
             node: [
                 ("name", config.name.clone()),
@@ -242,14 +241,13 @@ impl Running {
             snapshot: snapshots.clone(),
             clock,
             traffic,
-            refusals: refusals.clone(),
+            refusals: ["client", "peer"].map(|port| Arc::new(Refusals::new(port))),
             shards: answers,
         };
         let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
         let ready = Ready { name: config.name.clone(), id: me, client, peer, http };
-        let listener = http::Bounded::new(ports.http.listener, descriptors.http);
-        tasks.push(tokio::spawn(serve_http(listener, sources, stopped, wrong_port)));
-        let accepting = take_in(ports.client, ports.peer, &threads, &descriptors, refusals, stalls);
+        let listener =
+            ListenerThread::start(ports, ports_opened, &threads, sources, stopped, wrong_port)?;
         Ok(Self {
             ready,
             data_dir,
@@ -261,7 +259,7 @@ impl Running {
             snapshots,
             took_over,
             stopping,
-            accepting,
+            listener,
             tasks,
         })
     }
@@ -311,7 +309,7 @@ impl Running {
     pub(crate) async fn stop(self, ended: Ended) -> Result<(), ServerError> {
         tracing::info!("stopping: finishing what is under way");
         let _ = self.stopping.send(true);
-        self.accepting.iter().for_each(JoinHandle::abort);
+        self.listener.stop_accepting();
         for mailbox in self.mailboxes.iter() {
             mailbox.post([Mail::Drain]);
         }
@@ -321,8 +319,8 @@ impl Running {
             tracing::error!("a shard thread panicked");
         }
         self.tasks.iter().for_each(JoinHandle::abort);
-        // What they hold, ports above all, is free when they are gone.
-        for task in self.tasks.into_iter().chain(self.accepting) {
+        self.listener.stop().await;
+        for task in self.tasks {
             let _ = task.await;
         }
         let Store { engine, disks, failure, .. } = self.store;
@@ -387,45 +385,6 @@ fn start_threads(
         ShardThread::start(index, shard, shared.clone(), services.clone())
     };
     (0..).map(ShardIndex).take(config.shards).map(start).collect()
-}
-
-/// Takes in connections, and hands them to the shard threads.
-fn take_in(
-    client: Port,
-    peer: Port,
-    threads: &[ShardThread],
-    descriptors: &Bounds,
-    [of_clients, of_peers]: [Arc<Refusals>; 2],
-    stalls: Arc<StallWatch>,
-) -> [JoinHandle<()>; 2] {
-    let queues = threads.iter().map(|thread| (thread.clients.clone(), thread.peers.clone()));
-    let (client_queues, peer_queues) = queues.unzip();
-    let limits = accept::Limits { connections: MAX_CLIENTS, descriptors: descriptors.clients };
-    let clients = accept(
-        client.listener,
-        plain::SESSION,
-        client_queues,
-        limits,
-        of_clients,
-        Arc::clone(&stalls),
-    );
-    // Each has two lanes for each of its shards, and one for control; one more while it reconnects.
-    let connections = MAX_PEERS * (2 * threads.len() + 2);
-    let limits = accept::Limits { connections, descriptors: descriptors.peers };
-    let peers = accept(peer.listener, plain::LANE, peer_queues, limits, of_peers, stalls);
-    [tokio::spawn(clients), tokio::spawn(peers)]
-}
-
-/// Answers probes and scrapes, until it is aborted.
-async fn serve_http(
-    listener: http::Bounded,
-    sources: Sources,
-    stopped: watch::Receiver<bool>,
-    wrong_port: WrongPort,
-) {
-    let (snapshots, room) = (sources.snapshot.clone(), Arc::clone(&sources.room));
-    let router = http::router(snapshots, stopped, room, Arc::new(Metrics::new(sources)));
-    let _ = axum::serve(listener, wrong_port.explain(router, "HTTP")).await;
 }
 
 /// The share of one shard in what is kept for absent nodes.

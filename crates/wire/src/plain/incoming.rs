@@ -8,13 +8,13 @@ use core::task::{Context, Poll, ready};
 use bytes::{Buf, Bytes, BytesMut};
 use futures_core::Stream;
 use prost::Message;
+use tokio::io::AsyncRead;
 use tokio::net::TcpStream;
-use tokio::net::tcp::OwnedReadHalf;
 use tokio::time::Interval;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Status};
 
-use super::{HEARTBEAT, Preface, broken, frame, heartbeats};
+use super::{HEARTBEAT, Preface, Shared, broken, frame, heartbeats};
 use crate::limits::{Limited, Limits};
 
 /// When the buffer has less room than the first, it gets at least the second. It grows with the
@@ -26,8 +26,8 @@ const TURN_BYTES: usize = 256 << 10;
 
 /// The messages of the other side. They end without an error only if it said that it was done.
 #[derive(Debug)]
-pub struct Incoming<M> {
-    socket: OwnedReadHalf,
+pub struct Incoming<M, S = TcpStream> {
+    socket: Shared<S>,
     buffer: BytesMut,
     limit_bytes: usize,
     limits: Limits,
@@ -41,8 +41,8 @@ pub struct Incoming<M> {
     message: PhantomData<fn() -> M>,
 }
 
-impl<M> Incoming<M> {
-    pub(super) fn new(socket: OwnedReadHalf, limit_bytes: usize, patience: u32) -> Self {
+impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
+    pub(super) fn new(socket: Shared<S>, limit_bytes: usize, patience: u32) -> Self {
         Self {
             socket,
             buffer: BytesMut::new(),
@@ -66,10 +66,9 @@ impl<M> Incoming<M> {
         Self { limits: M::LIMITS, ..self }
     }
 
-    /// The connection, to inspect it. Reading from it would corrupt the stream.
-    #[must_use]
-    pub fn socket(&self) -> &TcpStream {
-        self.socket.as_ref()
+    /// Calls `inspect` with the underlying byte stream.
+    pub fn inspect_stream<T>(&self, inspect: impl FnOnce(&S) -> T) -> T {
+        inspect(&self.socket.lock())
     }
 
     /// The number of bytes that were read from the connection and not yet returned as messages.
@@ -138,7 +137,7 @@ impl<M> Incoming<M> {
     }
 }
 
-impl<M: Message + Default> Stream for Incoming<M> {
+impl<M: Message + Default, S: AsyncRead + Unpin> Stream for Incoming<M, S> {
     type Item = Result<M, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {

@@ -6,20 +6,19 @@ use core::task::{Context, Poll, ready};
 use std::io;
 
 use prost::Message;
-use tokio::io::{AsyncWrite, AsyncWriteExt};
-use tokio::net::tcp::OwnedWriteHalf;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::time::Interval;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use super::{CALLER_PATIENCE, HEARTBEAT, Preface, SERVER_PATIENCE, frame, heartbeats};
+use super::{CALLER_PATIENCE, HEARTBEAT, Preface, SERVER_PATIENCE, Shared, frame, heartbeats};
 
 /// More room than this is given back after a message.
 const KEPT_ROOM: usize = 32 << 10;
 
 #[derive(Debug)]
-pub(super) struct Outgoing {
-    socket: OwnedWriteHalf,
+pub(super) struct Outgoing<S> {
+    socket: Shared<S>,
     /// What is to leave, and how much of it has.
     buffer: Vec<u8>,
     written: usize,
@@ -29,8 +28,8 @@ pub(super) struct Outgoing {
     has_ended: bool,
 }
 
-impl Outgoing {
-    pub(super) fn new(socket: OwnedWriteHalf, preface: &Preface) -> Self {
+impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
+    pub(super) fn new(socket: Shared<S>, preface: &Preface) -> Self {
         let (buffer, ticks) = (preface.to_vec(), heartbeats());
         Self { socket, buffer, written: 0, ticks, stalled: 0, has_ended: false }
     }
@@ -77,25 +76,27 @@ impl Outgoing {
     pub(super) async fn linger(mut self) {
         let closed = async {
             self.socket.shutdown().await?;
-            let (socket, mut unread) = (self.socket.as_ref(), vec![0; KEPT_ROOM]);
-            loop {
-                poll_fn(|cx| socket.poll_read_ready(cx)).await?;
-                match socket.try_read(&mut unread) {
-                    Ok(0) => return Ok(()),
-                    Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
-                    _ => {}
-                }
-            }
+            tokio::io::copy(&mut self.socket, &mut tokio::io::sink()).await
         };
         // However it ends, nothing more can be done for the other side.
         drop(tokio::time::timeout(HEARTBEAT * CALLER_PATIENCE, closed).await);
     }
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        while self.written < self.buffer.len() {
-            match Pin::new(&mut self.socket).poll_write(cx, &self.buffer[self.written..])? {
-                Poll::Ready(0) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                Poll::Ready(bytes) => (self.written, self.stalled) = (self.written + bytes, 0),
+        while !self.buffer.is_empty() {
+            let socket = Pin::new(&mut self.socket);
+            let progress = match &self.buffer[self.written..] {
+                // A stream such as TLS has a buffer of its own.
+                [] => socket.poll_flush(cx)?.map(|()| None),
+                rest => socket.poll_write(cx, rest)?.map(Some),
+            };
+            match progress {
+                Poll::Ready(None) => break,
+                Poll::Ready(Some(0)) => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                Poll::Ready(Some(bytes)) => {
+                    self.written += bytes;
+                    self.stalled = 0;
+                }
                 Poll::Pending if self.stalled > SERVER_PATIENCE => {
                     return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
                 }
@@ -106,6 +107,7 @@ impl Outgoing {
             }
         }
         self.written = 0;
+        self.stalled = 0;
         self.buffer.clear();
         self.buffer.shrink_to(KEPT_ROOM);
         Poll::Ready(Ok(()))

@@ -66,6 +66,24 @@ async fn metadata_messages_of_any_size_and_the_end_travel_both_ways() {
     assert_eq!(call.answer(&mut requests).await.unwrap(), None);
 }
 
+#[tokio::test]
+async fn a_call_works_on_a_stream_that_buffers_its_writes() {
+    let (caller, server) = tokio::io::duplex(64);
+    let mut server = tokio::io::BufWriter::new(server);
+    tokio::spawn(async move {
+        server.read_exact(&mut Preface::default()).await.unwrap();
+        let echo = |_: &_, incoming: Incoming<Bytes, _>| Ok(Response::new(incoming));
+        serve_stream(server, SESSION, LIMIT, echo).await;
+    });
+    let caller = tokio::io::BufWriter::new(caller);
+    let call = Call::<Bytes, _>::open_stream(caller, SESSION, &MetadataMap::new(), LIMIT).await;
+    let mut call = call.unwrap().unwrap().into_inner();
+    let message = Bytes::from(vec![7; 1000]);
+    let mut requests = iter([message.clone()]);
+    assert_eq!(call.answer(&mut requests).await.unwrap(), Some(message));
+    assert_eq!(call.answer(&mut requests).await.unwrap(), None);
+}
+
 #[test]
 fn a_frame_is_taken_when_its_last_byte_has_come() {
     let mut bytes = Vec::new();

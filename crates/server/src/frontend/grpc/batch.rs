@@ -4,7 +4,6 @@
 //! one.
 
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 
 use kvorum_wire::v1;
 use prost::Message as _;
@@ -14,9 +13,11 @@ use v1::error::Kind;
 use v1::request::Operation;
 use v1::response::Result as Answer;
 
-use crate::frontend::grpc::call_time::CallTime;
-use crate::frontend::grpc::session::PART;
-use crate::runtime::shard_loop::{self, Answered, SESSION_BYTES, Unread};
+use super::call::Call;
+use super::call_time::CallTime;
+use super::session::PART;
+use crate::api::Principal;
+use crate::api::data::{self, SESSION_BYTES, Unread};
 
 /// The most operations in one call.
 const MAX_BATCH: usize = 1000;
@@ -45,7 +46,7 @@ impl Turnstile {
 pub(crate) async fn batch(
     operations: Vec<Operation>,
     time: CallTime,
-    caller: Option<SocketAddr>,
+    principal: &Principal,
     turnstile: &Turnstile,
 ) -> Result<(Vec<v1::Response>, Unread), Status> {
     let count = operations.len();
@@ -54,7 +55,7 @@ pub(crate) async fn batch(
             "a batch has at most {MAX_BATCH} operations, not {count}"
         )));
     }
-    let pair_bytes = shard_loop::with(|shard_loop| shard_loop.pair_bytes());
+    let pair_bytes = data::max_pair_bytes();
     let expected = |operation: &Operation| match operation {
         Operation::Get(_) => pair_bytes,
         _ => WRITTEN_BYTES,
@@ -76,20 +77,12 @@ pub(crate) async fn batch(
             }
             part -= 1;
             let bytes = expected(&operation);
-            begun.push_back((
-                bytes,
-                shard_loop::with(|shard_loop| shard_loop.call(operation, time, caller)),
-            ));
+            begun.push_back((bytes, Call::start(operation, time, principal)));
         }
-        let Some((bytes, reply)) = begun.pop_front() else { break };
-        // Without a reply the node is stopping, and whether the operation was applied is unknown.
-        let stopping = |_| Answered {
-            response: refusal(Kind::Indeterminate, "the node is stopping"),
-            unread: Unread::default(),
-        };
-        let answered = reply.await.unwrap_or_else(stopping);
-        unread.add(answered.unread);
-        answers.add(bytes, answered.response);
+        let Some((bytes, call)) = begun.pop_front() else { break };
+        let (response, weight) = call.response().await;
+        unread.add(weight);
+        answers.add(bytes, response);
     }
     waiting.for_each(|_| answers.results.push(full()));
     let results = (0..).zip(answers.results);

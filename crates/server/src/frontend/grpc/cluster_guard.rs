@@ -8,7 +8,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Request, Response, Status};
 
-use crate::codec;
+use super::status;
 use crate::runtime::control_loop::Snapshot;
 
 const HEXADECIMAL: &str = "hexadecimal digits are a valid header value";
@@ -59,7 +59,7 @@ impl ClusterGuard {
             None => format!("the node has not joined cluster {expected} yet; see its /readyz"),
         };
         let kind = v1::error::Kind::Rejected.into();
-        let mut status = codec::client::status(v1::Error { kind, message });
+        let mut status = status::of_error(v1::Error { kind, message });
         status.metadata_mut().insert(WRONG_CLUSTER_HEADER, MetadataValue::from_static("1"));
         Err(status)
     }

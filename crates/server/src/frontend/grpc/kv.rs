@@ -1,6 +1,5 @@
 //! The `Kv` service. Unary calls are batches of one through the same function as sessions.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,14 +12,16 @@ use tonic::{Request, Response, Status, Streaming};
 use v1::request::Operation;
 use v1::response::Result as Answer;
 
-use crate::codec::client::status;
-use crate::frontend::grpc::batch::{Turnstile, batch};
-use crate::frontend::grpc::call_time::CallTime;
-use crate::frontend::grpc::session::SessionStream;
+use super::batch::{Turnstile, batch};
+use super::call::Call;
+use super::call_time::CallTime;
+use super::session::SessionStream;
+use super::{principal, status, unread};
+use crate::api::Principal;
+use crate::api::data::Unread;
 use crate::net::accept::ConnectionInfo;
 use crate::net::arrival::Arrivals;
 use crate::net::outbox::ResponseStream;
-use crate::runtime::shard_loop::{self, Answered, Unread};
 
 /// Streamed scans at a time on a shard thread: each holds a few pages that may not be read.
 const MAX_SCANS: usize = 32;
@@ -50,18 +51,11 @@ impl KvService {
 async fn call(
     operation: Operation,
     time: CallTime,
-    caller: Option<SocketAddr>,
+    principal: &Principal,
 ) -> Result<(Answer, Unread), Status> {
-    let reply = shard_loop::with(|shard_loop| shard_loop.call(operation, time, caller));
-    // Without a reply the node is stopping, and whether the operation was applied is unknown.
-    let Answered { response, unread } = reply.await.map_err(|_| {
-        status(v1::Error {
-            kind: v1::error::Kind::Indeterminate.into(),
-            message: "the node is stopping".to_owned(),
-        })
-    })?;
+    let (response, unread) = Call::start(operation, time, principal).response().await;
     match response.result {
-        Some(Answer::Error(error)) => Err(status(error)),
+        Some(Answer::Error(error)) => Err(status::of_error(error)),
         Some(result) => Ok((result, unread)),
         None => Err(Status::internal("the answer is empty")),
     }
@@ -80,9 +74,9 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::GetRequest>,
     ) -> Result<Response<v1::GetResponse>, Status> {
-        let (time, caller) = (CallTime::of_read(&request), ConnectionInfo::of(&request).caller);
-        match call(Operation::Get(request.into_inner()), time, caller).await? {
-            (Answer::Get(get), unread) => Ok(unread.until_read(get)),
+        let (time, principal) = (CallTime::of_read(&request), principal(&request));
+        match call(Operation::Get(request.into_inner()), time, &principal).await? {
+            (Answer::Get(get), unread) => Ok(unread::counted(get, unread)),
             _ => Err(unexpected()),
         }
     }
@@ -91,9 +85,8 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::PutRequest>,
     ) -> Result<Response<v1::PutResponse>, Status> {
-        let (time, caller) =
-            (CallTime::of_write(&request).await, ConnectionInfo::of(&request).caller);
-        match call(Operation::Put(request.into_inner()), time, caller).await? {
+        let (time, principal) = (CallTime::of_write(&request).await, principal(&request));
+        match call(Operation::Put(request.into_inner()), time, &principal).await? {
             (Answer::Put(put), _) => Ok(Response::new(put)),
             _ => Err(unexpected()),
         }
@@ -103,9 +96,8 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<Response<v1::DeleteResponse>, Status> {
-        let (time, caller) =
-            (CallTime::of_write(&request).await, ConnectionInfo::of(&request).caller);
-        match call(Operation::Delete(request.into_inner()), time, caller).await? {
+        let (time, principal) = (CallTime::of_write(&request).await, principal(&request));
+        match call(Operation::Delete(request.into_inner()), time, &principal).await? {
             (Answer::Delete(delete), _) => Ok(Response::new(delete)),
             _ => Err(unexpected()),
         }
@@ -115,20 +107,19 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::BatchGetRequest>,
     ) -> Result<Response<v1::BatchGetResponse>, Status> {
-        let (time, caller) = (CallTime::of_read(&request), ConnectionInfo::of(&request).caller);
+        let (time, principal) = (CallTime::of_read(&request), principal(&request));
         let gets = request.into_inner().gets.into_iter().map(Operation::Get).collect();
-        let (results, unread) = batch(gets, time, caller, &self.batches).await?;
-        Ok(unread.until_read(v1::BatchGetResponse { results }))
+        let (results, unread) = batch(gets, time, &principal, &self.batches).await?;
+        Ok(unread::counted(v1::BatchGetResponse { results }, unread))
     }
 
     async fn batch_put(
         &self,
         request: Request<v1::BatchPutRequest>,
     ) -> Result<Response<v1::BatchPutResponse>, Status> {
-        let (time, caller) =
-            (CallTime::of_write(&request).await, ConnectionInfo::of(&request).caller);
+        let (time, principal) = (CallTime::of_write(&request).await, principal(&request));
         let puts = request.into_inner().puts.into_iter().map(Operation::Put).collect();
-        let (results, _) = batch(puts, time, caller, &self.batches).await?;
+        let (results, _) = batch(puts, time, &principal, &self.batches).await?;
         Ok(Response::new(v1::BatchPutResponse { results }))
     }
 
@@ -140,22 +131,26 @@ impl v1::kv_server::Kv for KvService {
         let (pages, stream) = tokio::sync::mpsc::channel(1);
         // Behind the pages, so that a scan that was given up does not look complete.
         let (given_up, end) = tokio::sync::mpsc::channel(1);
+        let principal = principal(&request);
         let mut scan = request.into_inner();
         tokio::spawn(async move {
             let _permit = permit;
             loop {
                 // The caller's end is that of the whole stream.
-                let page = match call(Operation::Scan(scan.clone()), CallTime::unlimited(), None)
-                    .await
-                {
-                    Ok((Answer::Scan(page), _)) => page,
-                    Ok(_) => {
-                        return drop(pages.send_timeout(Err(unexpected()), SCAN_PATIENCE).await);
-                    }
-                    Err(status) => {
-                        return drop(pages.send_timeout(Err(status), SCAN_PATIENCE).await);
-                    }
-                };
+                let page =
+                    match call(Operation::Scan(scan.clone()), CallTime::unlimited(), &principal)
+                        .await
+                    {
+                        Ok((Answer::Scan(page), _)) => page,
+                        Ok(_) => {
+                            return drop(
+                                pages.send_timeout(Err(unexpected()), SCAN_PATIENCE).await,
+                            );
+                        }
+                        Err(status) => {
+                            return drop(pages.send_timeout(Err(status), SCAN_PATIENCE).await);
+                        }
+                    };
                 let (found, next) = (page.rows.len() as u64, page.next.clone());
                 if pages.send_timeout(Ok(page), SCAN_PATIENCE).await.is_err() {
                     // Or the caller has gone away.
@@ -181,8 +176,9 @@ impl v1::kv_server::Kv for KvService {
         request: Request<Streaming<v1::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
         let connection = ConnectionInfo::of(&request).backlog.clone();
+        let principal = principal(&request);
         let requests = Arrivals::grpc(request.into_inner(), connection);
-        let mut session = SessionStream::open(requests, self.process);
+        let mut session = SessionStream::open(principal, requests, self.process);
         session.metadata_mut().insert(plain::OFFER_HEADER, 1.into());
         Ok(session.map(|answers| Box::pin(answers) as Self::SessionStream))
     }

@@ -3,19 +3,23 @@
 //! the replies that are due. So there is no task or channel per session, and a client that does not
 //! read its replies is not read from either: the transport stops polling, and memory stays bounded.
 
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
 
 use futures_core::Stream;
-use kvorum_node::ActorId;
+use kvorum_node::{ActorId, Failure, FailureKind};
 use kvorum_wire::v1;
 use tonic::{Code, Response, Status};
 
+use super::convert;
+use crate::api::Principal;
+use crate::api::data::{self, Reply, ReplySink, RequestKind, Session, Ticket};
 use crate::net::arrival::Arrivals;
 use crate::net::outbox::Outbox;
 use crate::net::transit::Transit;
-use crate::runtime::shard_loop;
 
 /// So many requests of a session, or of a batch, are begun before others have their turn: answers
 /// that are due do not wait for the whole of a large message.
@@ -47,9 +51,31 @@ impl Turns {
 /// `kv.proto`.
 const PROCESS_HEADER: &str = "kvorum-process";
 
+/// Encodes replies into the session's outbox.
+struct OutboxSink(Arc<Outbox<v1::Response>>);
+
+impl ReplySink for OutboxSink {
+    fn send(&mut self, reply: Reply) {
+        self.0.push(reply.weight, convert::reply_to_wire(reply));
+    }
+
+    fn wake(&self) {
+        self.0.wake();
+    }
+}
+
+/// A request that was admitted and has not started.
+struct Admitted {
+    ticket: Ticket,
+    operation: v1::request::Operation,
+    timeout_start: Duration,
+}
+
 /// The answers to the requests that come by gRPC or by a plain stream.
 pub(crate) struct SessionStream {
-    id: u64,
+    session: Session,
+    transit: Transit,
+    admitted: VecDeque<Admitted>,
     incoming: Arrivals<v1::SessionRequest>,
     outbox: Arc<Outbox<v1::Response>>,
     /// The weight of the message that the transport took last. It takes the next when that one is
@@ -64,15 +90,17 @@ pub(crate) struct SessionStream {
 }
 
 impl SessionStream {
-    pub(crate) fn open(incoming: Arrivals<v1::SessionRequest>, process: ActorId) -> Response<Self> {
+    pub(crate) fn open(
+        principal: Principal,
+        incoming: Arrivals<v1::SessionRequest>,
+        process: ActorId,
+    ) -> Response<Self> {
         // Bounded by the requests in flight rather than by bytes: a reply is never refused.
         let outbox = Outbox::new(usize::MAX);
-        let id = shard_loop::with(|shard_loop| {
-            let transit = Transit::accepted(shard_loop.elapsed(), incoming.is_delayed());
-            shard_loop.sessions.open(Arc::clone(&outbox), transit)
-        });
         let mut response = Response::new(Self {
-            id,
+            session: Session::open(principal, OutboxSink(Arc::clone(&outbox))),
+            transit: Transit::accepted(data::now(), incoming.is_delayed()),
+            admitted: VecDeque::new(),
             incoming,
             outbox,
             leaving: 0,
@@ -90,15 +118,11 @@ impl SessionStream {
     /// # Errors
     /// How the stream broke. Nobody waits for an answer then, so nothing more is begun.
     fn take_in(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
-        self.ended |= shard_loop::with(|shard_loop| shard_loop.sessions.is_late(self.id));
+        self.ended |= self.transit.is_always_late();
         // So who does not read answers is asked nothing more either.
         while !self.ended && self.outbox.bytes() == 0 {
             match Pin::new(&mut self.incoming).poll_next(cx) {
-                Poll::Ready(Some(Ok((message, arrived)))) => {
-                    shard_loop::with(|shard_loop| {
-                        shard_loop.session_requests(self.id, message.requests, arrived);
-                    });
-                }
+                Poll::Ready(Some(Ok((message, arrived)))) => self.admit(message.requests, arrived),
                 Poll::Ready(Some(Err(status))) if status.code() == Code::OutOfRange => {
                     (self.ended, self.too_long) = (true, Some(status));
                 }
@@ -110,10 +134,47 @@ impl SessionStream {
         Ok(())
     }
 
+    /// Reserves the requests of one message, which arrived at `arrived` or later.
+    fn admit(&mut self, requests: Vec<v1::Request>, arrived: Instant) {
+        self.session.turn(|turn| {
+            let arrived = turn.time_of(arrived);
+            for v1::Request { id, operation } in requests {
+                let kind = operation.as_ref().map_or(RequestKind::Get, convert::kind_of);
+                let Some(ticket) = turn.reserve(id, kind) else { continue };
+                let Some(operation) = operation else {
+                    let why = "the request has no operation";
+                    turn.fail(ticket, Failure::new(FailureKind::Invalid, why));
+                    continue;
+                };
+                let timeout_start =
+                    convert::timeout_start(&operation, &mut self.transit, arrived, turn.now());
+                self.admitted.push_back(Admitted { ticket, operation, timeout_start });
+            }
+        });
+    }
+
+    /// Decodes and submits the next [`PART`] of the admitted requests.
+    fn submit_part(&mut self) {
+        let part = self.admitted.drain(..PART.min(self.admitted.len()));
+        self.session.turn(|turn| {
+            for Admitted { ticket, operation, timeout_start } in part {
+                let is_timed_by_client = convert::asked_ms(&operation).is_some();
+                match convert::request_from_wire(turn.view(), operation) {
+                    Ok(request) => {
+                        let deadline = timeout_start.saturating_add(request.timeout);
+                        if is_timed_by_client {
+                            self.transit.note(deadline, turn.now());
+                        }
+                        turn.submit(ticket, request, deadline);
+                    }
+                    Err(failure) => turn.fail(ticket, failure),
+                }
+            }
+        });
+    }
+
     fn is_over(&self) -> bool {
-        shard_loop::with(|shard_loop| {
-            (self.ended || shard_loop.is_draining()) && shard_loop.sessions.load(self.id) == 0
-        })
+        (self.ended || data::is_draining()) && self.session.is_idle()
     }
 }
 
@@ -123,22 +184,18 @@ impl Stream for SessionStream {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let left = std::mem::take(&mut self.leaving);
         if left > 0 {
-            shard_loop::with(|shard_loop| shard_loop.sessions.has_read(self.id, left));
+            self.session.mark_sent(left);
         }
         if let Err(status) = self.take_in(cx) {
             return Poll::Ready(Some(Err(status)));
         }
-        let mut waits = shard_loop::with(|shard_loop| shard_loop.sessions.waits(self.id));
         let answers_wait = self.outbox.bytes() > 0;
         // After a stall, the client's cancellation may be right behind its requests.
-        let is_ready = waits && !self.incoming.is_catching_up();
+        let is_ready = !self.admitted.is_empty() && !self.incoming.is_catching_up();
         if self.turns.begins(is_ready, answers_wait) {
-            waits = shard_loop::with(|shard_loop| {
-                shard_loop.session_proceed(self.id, PART);
-                shard_loop.sessions.waits(self.id)
-            });
+            self.submit_part();
         }
-        if waits {
+        if !self.admitted.is_empty() {
             // The rest comes after what others have to do.
             cx.waker().wake_by_ref();
         }
@@ -152,12 +209,6 @@ impl Stream for SessionStream {
             Poll::Pending if self.is_over() => Poll::Ready(self.too_long.take().map(Err)),
             Poll::Pending => Poll::Pending,
         }
-    }
-}
-
-impl Drop for SessionStream {
-    fn drop(&mut self) {
-        shard_loop::with(|shard_loop| shard_loop.sessions.close(self.id));
     }
 }
 

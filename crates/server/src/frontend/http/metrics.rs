@@ -19,6 +19,7 @@ use tokio::sync::watch;
 use crate::engine::{Engine, Figure, FigureKind, Number, Unit as FigureUnit};
 use crate::host::clock::Clock;
 use crate::host::descriptors;
+use crate::host::resident::resident_bytes;
 use crate::memory::{Shares, limit};
 use crate::net::accept::Refusals;
 use crate::peer::traffic::Traffic;
@@ -406,13 +407,6 @@ fn encode(figure: &mut MetricEncoder<'_>, kind: FigureKind, number: Number) -> f
         }
         (FigureKind::Gauge, Number::Real(number)) => figure.encode_gauge(&number),
     }
-}
-
-/// What the system counts for this process; none where it does not tell.
-pub(crate) fn resident_bytes() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let kibibytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    kibibytes.trim().trim_end_matches(" kB").parse::<u64>().ok().map(|kibibytes| kibibytes * 1024)
 }
 
 impl fmt::Debug for Sources {

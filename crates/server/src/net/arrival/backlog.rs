@@ -3,8 +3,6 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tokio::net::TcpStream;
-
 use super::stalls::{Moment, SETTLE_ROUNDS, StallWatch};
 
 /// A backlog of this size may have filled a TCP or HTTP/2 window, so that more of it waits at the
@@ -119,12 +117,6 @@ impl SharedBacklog {
         let connection = self.lock();
         Backlog::new(Arc::clone(&connection.watch), connection.delayed_since())
     }
-}
-
-/// Asks the kernel. A read that is pending proves nothing: the runtime may not have polled the
-/// socket since the stall, or the task may have used up its turn.
-pub(crate) fn has_unread_bytes(socket: &TcpStream) -> bool {
-    rustix::io::ioctl_fionread(socket).is_ok_and(|bytes| bytes > 0)
 }
 
 #[cfg(test)]

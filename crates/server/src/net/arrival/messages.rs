@@ -9,7 +9,8 @@ use kvorum_wire::plain::Incoming;
 use prost::Message;
 use tonic::{Status, Streaming};
 
-use super::backlog::{Backlog, SharedBacklog, has_unread_bytes};
+use super::backlog::{Backlog, SharedBacklog};
+use crate::net::socket::Socket;
 
 pub(crate) struct Arrivals<M> {
     transport: Transport<M>,
@@ -19,7 +20,7 @@ pub(crate) struct Arrivals<M> {
 enum Transport<M> {
     /// With the backlog of its connection.
     Grpc(Box<Streaming<M>>, SharedBacklog),
-    Plain(Incoming<M>),
+    Plain(Incoming<M, Socket>),
 }
 
 impl<M> Arrivals<M> {
@@ -28,7 +29,7 @@ impl<M> Arrivals<M> {
         Self { transport: Transport::Grpc(Box::new(messages), connection), backlog }
     }
 
-    pub(crate) fn plain(messages: Incoming<M>, backlog: Backlog) -> Self {
+    pub(crate) fn plain(messages: Incoming<M, Socket>, backlog: Backlog) -> Self {
         Self { transport: Transport::Plain(messages), backlog }
     }
 
@@ -62,7 +63,8 @@ impl<M: Message + Default> Stream for Arrivals<M> {
         let arrived = backlog.record_read(delayed_since, || 0);
         backlog.check_drained(|| match transport {
             Transport::Plain(messages) if polled.is_pending() => {
-                messages.buffered_bytes() == 0 && !has_unread_bytes(messages.socket())
+                messages.buffered_bytes() == 0
+                    && !messages.inspect_stream(|it| it.has_unread_bytes())
             }
             _ => true,
         });

@@ -42,7 +42,12 @@ pub(crate) struct Moment {
 impl StallWatch {
     /// Watches the current runtime from now on, until the result is dropped.
     pub(crate) fn start() -> Arc<Self> {
-        let rounds = Mutex::new(Rounds::new(Instant::now()));
+        Self::start_at(Instant::now())
+    }
+
+    /// The same for a runtime whose input has been waiting since `since`.
+    pub(crate) fn start_at(since: Instant) -> Arc<Self> {
+        let rounds = Mutex::new(Rounds::new(since));
         let watch = Arc::new(Self { rounds, hurried: Notify::new() });
         let weak = Arc::downgrade(&watch);
         tokio::spawn(async move {

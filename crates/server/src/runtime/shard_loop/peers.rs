@@ -8,11 +8,10 @@ use std::time::{Duration, Instant};
 use kvorum_node::{
     Input, Lane, Message, NodeId, Op, PeerShard, RowVersion, ShardIndex, View, partition_of_message,
 };
-use kvorum_wire::v1;
 
-use super::ShardLoop;
+use super::{ShardLoop, with};
 use crate::codec;
-use crate::codec::data::Unpacked;
+use crate::codec::data::{BadFrame, Received, Unpacked};
 use crate::host::clock::Clock;
 use crate::net::transit::Transit;
 use crate::peer::lane::{Outgoing, PeerLanes, peer_metadata};
@@ -47,7 +46,9 @@ impl Peers {
             if *id != node && !member.peer.is_empty() && !self.members.contains_key(id) {
                 let metadata =
                     peer_metadata(&self.protocols, &self.seal, Some(cluster), node, shard);
-                let lanes = PeerLanes::start(*id, Arc::clone(&member.peer), metadata, self.clock);
+                let address = Arc::clone(&member.peer);
+                let on_lost = |node, lane, unsent| with(|it| it.lane_lost(node, lane, unsent));
+                let lanes = PeerLanes::start(*id, address, metadata, self.clock, on_lost);
                 self.members.insert(*id, lanes);
             }
         }
@@ -74,19 +75,16 @@ impl ShardLoop {
         &mut self,
         from: PeerShard,
         transit: &mut Transit,
-        frames: Vec<v1::Frame>,
+        frames: impl Iterator<Item = Result<Received, BadFrame>>,
         arrived: Instant,
     ) {
         let (view, now) = (Arc::clone(self.shard.view()), self.shared.clock.now());
         let arrived = self.shared.clock.elapsed_at(arrived);
         let mut left = arrived;
         for frame in frames {
-            if let Some(told) = codec::data::left_ms(&frame) {
-                left = transit.moment(told, arrived, now.elapsed);
-                continue;
-            }
-            match codec::data::unpack(frame) {
-                Ok(Unpacked { shard, row, timeout, message }) => {
+            match frame {
+                Ok(Received::LeftAt(ms)) => left = transit.moment(ms, arrived, now.elapsed),
+                Ok(Received::Message(Unpacked { shard, row, timeout, message })) => {
                     let partition = partition_of_message(&message, &view);
                     let by_key = message.is_request() || partition.is_some();
                     let owner: ShardIndex = if by_key { self.owner(partition) } else { shard };
@@ -101,12 +99,12 @@ impl ShardLoop {
                 Err(bad) => tracing::warn!(peer = %view.name_of(from.node), "{bad}; it is ignored"),
             }
         }
-        self.leave();
+        self.end_turn();
     }
 
     /// A lane's connection broke, or could not be made: what was queued is unsent, what was sent
     /// may be lost.
-    pub(crate) fn lane_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
+    fn lane_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
         let requests = unsent.iter().filter(|it| it.is_request());
         let ops = requests.map(|it| Op::from_bits(it.frame.op));
         self.inputs.extend(ops.map(|op| Input::Unsent { to: node, op }));

@@ -1,450 +1,319 @@
-//! The sessions of a shard thread's clients: what they have asked, what of it is taken on, and what
-//! their answers may weigh.
+//! The client sessions of a shard thread: admission, routing to the shard that owns a key, and the
+//! memory limits for replies. Independent of any protocol.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kvorum_node::{
-    ClientRef, Failure, FailureKind, Input, Request, RequestPhase, Response, ShardIndex, View,
-    partition_of_request,
+    ClientRef, Failure, FailureKind, Input, Now, Request, RequestPhase, Response, ShardIndex,
+    TraceStep, View, partition_of_request,
 };
-use kvorum_wire::v1;
 use slab::Slab;
 use tokio::sync::oneshot;
-use v1::request::Operation;
 
 use super::ShardLoop;
-use super::unread::{Answered, Unread};
-use crate::codec;
-use crate::frontend::grpc::admin::trace::Followed;
-use crate::frontend::grpc::call_time::CallTime;
-use crate::net::outbox::{MESSAGE_BYTES, Outbox};
-use crate::net::transit::Transit;
-use crate::runtime::mailbox::Mail;
+use super::unread::{Unread, UnreadBytes};
+use crate::runtime::mailbox::{Mail, Traced};
 
-/// What the answers to one session's requests may hold: 1024 pairs of 10 KiB. What comes beyond it
-/// is refused at once: a request that has to wait for so many others is better made elsewhere, or
-/// later.
+/// The memory that one session may reserve for replies: 1,024 pairs of 10 KiB. Further requests
+/// are rejected at once, because they are better sent elsewhere or later than queued.
 pub(crate) const SESSION_BYTES: usize = 10 << 20;
-const STOPPING: &str = "this node is stopping; ask another";
-/// What a page of a scan holds, apart from its last pair.
+/// The size of a scan page, not counting its last pair.
 const SCAN_BYTES: usize = 256 << 10;
+const STOPPING: &str = "this node is stopping; ask another";
 
-/// What the clients of a thread together may hold in answers that they do not read. Beyond it a
-/// session, or the calls of one connection, that hold more than their share are told this instead
-/// of what they asked for, so that those who read are served all the same.
-pub(super) const UNREAD_BYTES: usize = 32 << 20;
+/// Unique within the process. The top 16 bits are the index of the session's thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SessionId(u64);
+
+/// Encodes and queues the replies of one session. It is called inside the shard's loop, so it must
+/// neither block nor call the API.
+pub(crate) trait ReplySink {
+    fn send(&mut self, reply: Reply);
+
+    /// The node has started to shut down.
+    fn wake(&self);
+}
+
+/// As much of a request as admission needs to know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RequestKind {
+    Get,
+    Put,
+    Delete,
+    Scan,
+}
+
+#[derive(Debug)]
+pub(crate) struct Reply {
+    /// The id under which the request was reserved.
+    pub(crate) id: u64,
+    pub(crate) kind: RequestKind,
+    pub(crate) response: Response,
+    /// The cluster's number of partitions, which tells whether a scan has ended.
+    pub(crate) partitions: u32,
+    /// Roughly its size. It counts against the thread's memory until it is marked as sent.
+    pub(crate) weight: usize,
+}
+
+/// The reply to a single call, which counts against the thread's memory until `unread` is dropped.
+#[derive(Debug)]
+pub(crate) struct CallReply {
+    pub(crate) reply: Reply,
+    pub(crate) unread: Unread,
+}
+
+/// A request that was admitted and has not started yet.
+#[derive(Debug)]
+#[must_use = "the request gets no reply unless it is submitted or failed"]
+pub(crate) struct Ticket {
+    from: ClientRef,
+    reserved_at: Duration,
+}
+
+/// The receiver of a session's replies.
+pub(crate) enum Destination {
+    Stream(Box<dyn ReplySink>),
+    /// A session of one request, with the address of its connection.
+    Call(oneshot::Sender<CallReply>, Option<SocketAddr>),
+    /// A session of one request, which lives on the thread that owns the key.
+    Trace(oneshot::Sender<Traced>),
+}
 
 pub(crate) struct Sessions {
     thread: ShardIndex,
     open: BTreeMap<u64, Session>,
-    /// How many there were.
-    begun: u64,
-    /// What they and the callers have not read, see [`UNREAD_BYTES`].
-    pub(super) unread: usize,
-    /// What the single calls of each connection have not read.
-    pub(super) callers: BTreeMap<Option<SocketAddr>, usize>,
+    opened: u64,
+    pub(super) unread: UnreadBytes,
 }
 
 struct Session {
-    client: Client,
-    /// The requests that have not been answered, by the number the shard knows them by.
-    unanswered: Slab<Unanswered>,
-    /// Those of them that have been taken on and not begun.
-    waiting: VecDeque<Waiting>,
-    transit: Transit,
-    /// The bytes that their answers may hold.
-    load: usize,
-    /// The weight of the answers that the client has not read.
-    unread: usize,
+    destination: Destination,
+    /// Indexed by [`ClientRef::request`].
+    pending: Slab<Pending>,
+    reserved_bytes: usize,
+    unread_bytes: usize,
 }
 
-/// Where a session's answers go.
-enum Client {
-    /// A stream; its outbox.
-    Stream(Arc<Outbox<v1::Response>>),
-    /// A unary call: a batch of one. Who made it, if that is known.
-    Unary(Option<oneshot::Sender<Answered>>, Option<SocketAddr>),
-    /// A request of the node's own services, which understand the shard's answer.
-    Service(Option<oneshot::Sender<Response>>),
-    /// Somebody who wants to know each step of it, too.
-    Followed(Option<oneshot::Sender<Followed>>),
-}
-
-/// A request that was taken on.
-struct Waiting {
-    from: ClientRef,
-    operation: Operation,
-    /// Since when its client waits, by this node's time.
-    since: Duration,
-    /// When it came.
-    came: Duration,
-    /// When the call that brought it ends, however long it may try.
-    ends: Duration,
-}
-
-/// What is needed to answer a request.
-#[derive(Clone, Copy)]
-struct Unanswered {
-    /// As the client numbered it.
+/// A request that has had no reply yet.
+struct Pending {
     id: u64,
-    kind: AnswerKind,
-    load: usize,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum AnswerKind {
-    /// Of a get or put.
-    Plain,
-    /// Like that of a put, but with a message of its own.
-    Delete,
-    /// A whole page.
-    Scan,
-}
-
-impl AnswerKind {
-    fn to(operation: Option<&Operation>) -> Self {
-        match operation {
-            Some(Operation::Delete(_)) => Self::Delete,
-            Some(Operation::Scan(_)) => Self::Scan,
-            _ => Self::Plain,
-        }
-    }
-
-    /// The bytes it may hold, in a cluster with such pairs.
-    fn load(self, pair_bytes: usize) -> usize {
-        if self == Self::Scan { SCAN_BYTES + pair_bytes } else { pair_bytes }
-    }
+    kind: RequestKind,
+    reserved_bytes: usize,
 }
 
 impl Sessions {
     pub(super) fn new(thread: ShardIndex) -> Self {
-        Self { thread, open: BTreeMap::new(), begun: 0, unread: 0, callers: BTreeMap::new() }
+        Self { thread, open: BTreeMap::new(), opened: 0, unread: UnreadBytes::default() }
     }
 
-    /// Requests of this thread's clients that have not been answered.
+    /// The number of requests of this thread's clients that have had no reply yet.
     pub(crate) fn in_flight(&self) -> usize {
-        self.open.values().map(|session| session.unanswered.len()).sum()
+        self.open.values().map(|session| session.pending.len()).sum()
     }
 
-    fn begin(&mut self, client: Client, transit: Transit) -> u64 {
-        let id = u64::from(self.thread.0) << 48 | self.begun;
-        self.begun += 1;
-        let session = Session {
-            client,
-            unanswered: Slab::new(),
-            waiting: VecDeque::new(),
-            transit,
-            load: 0,
-            unread: 0,
-        };
+    pub(crate) fn open(&mut self, destination: Destination) -> SessionId {
+        let id = u64::from(self.thread.0) << 48 | self.opened;
+        self.opened += 1;
+        let session =
+            Session { destination, pending: Slab::new(), reserved_bytes: 0, unread_bytes: 0 };
         self.open.insert(id, session);
-        id
+        SessionId(id)
     }
 
-    /// Begins a session whose replies go to `outbox`.
-    pub(crate) fn open(&mut self, outbox: Arc<Outbox<v1::Response>>, transit: Transit) -> u64 {
-        self.begin(Client::Stream(outbox), transit)
-    }
-
-    /// The session's stream is gone; what is still under way for it is not answered.
-    pub(crate) fn close(&mut self, id: u64) {
-        if let Some(session) = self.open.remove(&id) {
-            self.unread -= session.unread;
+    pub(crate) fn close(&mut self, id: SessionId) {
+        if let Some(session) = self.open.remove(&id.0) {
+            self.unread.release(session.unread_bytes);
         }
     }
 
-    /// So much of a session's answers is on its way.
-    pub(crate) fn has_read(&mut self, id: u64, weight: usize) {
-        if let Some(session) = self.open.get_mut(&id) {
-            session.unread -= weight;
-            self.unread -= weight;
+    pub(crate) fn mark_sent(&mut self, id: SessionId, weight: usize) {
+        if let Some(session) = self.open.get_mut(&id.0) {
+            session.unread_bytes -= weight;
+            self.unread.release(weight);
         }
     }
 
-    /// What a session has under way, against [`SESSION_BYTES`].
-    pub(crate) fn load(&self, id: u64) -> usize {
-        self.open.get(&id).map_or(0, |session| session.load)
+    pub(crate) fn is_idle(&self, id: SessionId) -> bool {
+        self.open.get(&id.0).is_none_or(|session| session.pending.is_empty())
     }
 
-    /// Whether a session has to end, and its client to open another: see
-    /// [`Transit::is_always_late`].
-    pub(crate) fn is_late(&self, id: u64) -> bool {
-        self.open.get(&id).is_some_and(|session| session.transit.is_always_late())
-    }
-
-    /// Whether a session has requests that were taken on and not begun.
-    pub(crate) fn waits(&self, id: u64) -> bool {
-        self.open.get(&id).is_some_and(|session| !session.waiting.is_empty())
-    }
-
-    /// Has each stream look whether it should end.
-    pub(super) fn wake(&mut self) {
+    pub(super) fn wake(&self) {
         for session in self.open.values() {
-            if let Client::Stream(outbox) = &session.client {
-                outbox.wake();
+            if let Destination::Stream(sink) = &session.destination {
+                sink.wake();
             }
         }
     }
 
-    /// Answers a request that was followed.
-    fn answer_followed(&mut self, to: ClientRef, told: Followed) {
-        if let Some(Session { client: Client::Followed(Some(reply)), .. }) =
-            self.open.remove(&to.session)
-        {
-            // Who asked may have gone away.
-            drop(reply.send(told));
-        }
+    /// Registers a request, and returns whether it is within the session's limit.
+    fn register(&mut self, id: SessionId, pending: Pending) -> Option<(ClientRef, bool)> {
+        let session = self.open.get_mut(&id.0)?;
+        let fits = session.reserved_bytes == 0
+            || session.reserved_bytes + pending.reserved_bytes <= SESSION_BYTES;
+        session.reserved_bytes += pending.reserved_bytes;
+        let request = session.pending.insert(pending) as u64;
+        Some((ClientRef { session: id.0, request }, fits))
     }
 
-    /// Answers a request, in a cluster of so many partitions.
-    fn answer(&mut self, to: ClientRef, mut response: Response, partitions: u32) {
-        let share = MESSAGE_BYTES.min(UNREAD_BYTES / self.open.len().max(1));
+    fn reply(&mut self, to: ClientRef, response: Response, partitions: u32, steps: Vec<TraceStep>) {
+        let sessions = self.open.len();
         let Some(session) = self.open.get_mut(&to.session) else { return };
-        let Some(asked) = session.unanswered.try_remove(to.request as usize) else { return };
-        let Unanswered { id, kind, load } = asked;
-        session.load -= load;
-        let to_wire = |response| {
-            codec::client::response_to_wire(id, partitions, kind == AnswerKind::Delete, response)
-        };
-        // Who made a single call may have gone away.
-        match &mut session.client {
-            Client::Stream(outbox) => {
-                let mut weight = response_weight(&response);
-                let is_too_much = self.unread + weight > UNREAD_BYTES && session.unread > share;
-                if is_too_much && matches!(response, Response::Value { .. } | Response::Page { .. })
-                {
-                    response = Response::Failed(too_much_unread());
-                    weight = response_weight(&response);
-                }
-                session.unread += weight;
-                self.unread += weight;
-                outbox.push(weight, to_wire(response));
-                return;
+        let Some(pending) = session.pending.try_remove(to.request as usize) else { return };
+        session.reserved_bytes -= pending.reserved_bytes;
+        let Pending { id, kind, .. } = pending;
+        let mut reply = Reply { id, kind, weight: weight(&response), response, partitions };
+        if let Destination::Stream(sink) = &mut session.destination {
+            let has_data = matches!(reply.response, Response::Value { .. } | Response::Page { .. });
+            if has_data && !self.unread.session_fits(session.unread_bytes, sessions, reply.weight) {
+                reply.reject_unread();
             }
-            Client::Unary(reply, caller) => {
-                let (reply, caller) = (reply.take(), *caller);
-                let weight = match &response {
-                    Response::Value { .. } => response_weight(&response),
-                    _ => 0,
-                };
-                let unread = self.keep(caller, weight).unwrap_or_else(|| {
-                    response = Response::Failed(too_much_unread());
-                    Unread::default()
-                });
-                let answered = Answered { response: to_wire(response), unread };
-                if let Some(reply) = reply
-                    && let Err(mut unheard) = reply.send(answered)
-                {
-                    self.caller_has_read(&mut unheard.unread);
-                }
-            }
-            Client::Service(reply) => drop(reply.take().map(|reply| reply.send(response))),
-            Client::Followed(_) => unreachable!("it is told more than the answer"),
+            session.unread_bytes += reply.weight;
+            self.unread.add(reply.weight);
+            return sink.send(reply);
         }
-        self.open.remove(&to.session);
+        match self.open.remove(&to.session).map(|session| session.destination) {
+            Some(Destination::Call(sender, caller)) => self.reply_to_call(sender, caller, reply),
+            Some(Destination::Trace(sender)) => {
+                drop(sender.send(Traced { response: reply.response, steps }));
+            }
+            Some(Destination::Stream(_)) | None => {}
+        }
+    }
+
+    fn reply_to_call(
+        &mut self,
+        sender: oneshot::Sender<CallReply>,
+        caller: Option<SocketAddr>,
+        mut reply: Reply,
+    ) {
+        // The outcome of a write is always delivered.
+        let weight =
+            if matches!(reply.response, Response::Value { .. }) { reply.weight } else { 0 };
+        let unread = self.unread.add_call(caller, weight).unwrap_or_else(|| {
+            reply.reject_unread();
+            Unread::default()
+        });
+        if let Err(mut abandoned) = sender.send(CallReply { reply, unread }) {
+            self.unread.release_call(&mut abandoned.unread);
+        }
+    }
+}
+
+impl Reply {
+    fn reject_unread(&mut self) {
+        let why = "too many answers wait to be read; read them, or ask for less at a time";
+        self.response = Response::Failed(Failure::new(FailureKind::Overloaded, why));
+        self.weight = weight(&self.response);
     }
 }
 
 impl ShardLoop {
-    /// Requests of a session, as many as came in one message: refuses what cannot be taken on,
-    /// which costs next to nothing. A unary call is a batch of one. The message has not arrived
-    /// before `arrived`.
-    pub(crate) fn session_requests(
+    /// Admits a request, or replies with a rejection.
+    pub(crate) fn reserve(
         &mut self,
-        session: u64,
-        requests: Vec<v1::Request>,
-        arrived: Instant,
-    ) {
-        let (pair_bytes, now) = (self.pair_bytes(), self.elapsed());
-        let arrived = self.shared.clock.elapsed_at(arrived);
-        for v1::Request { id, operation } in requests {
-            let Some(asking) = self.sessions.open.get_mut(&session) else { return };
-            let kind = AnswerKind::to(operation.as_ref());
-            let load = kind.load(pair_bytes);
-            let is_overloaded = asking.load > 0 && asking.load + load > SESSION_BYTES;
-            asking.load += load;
-            let request = asking.unanswered.insert(Unanswered { id, kind, load }) as u64;
-            let from = ClientRef { session, request };
-            let refused = match operation {
-                _ if self.draining => Failure::new(FailureKind::Rejected, STOPPING),
-                _ if is_overloaded => Failure::new(
-                    FailureKind::Overloaded,
-                    "this session has too many requests under way; wait for answers",
-                ),
-                None => Failure::new(FailureKind::Invalid, "the request has no operation"),
-                Some(operation) => {
-                    let since = match (codec::client::asked_ms(&operation), &operation) {
-                        (Some(told), _) => asking.transit.moment(told, arrived, now),
-                        (None, Operation::Put(_) | Operation::Delete(_)) => arrived,
-                        // A late read does no harm, and its client may still be waiting.
-                        (None, Operation::Get(_) | Operation::Scan(_)) => now,
-                    };
-                    let ends = Duration::MAX;
-                    let came = now;
-                    asking.waiting.push_back(Waiting { from, operation, since, came, ends });
-                    continue;
-                }
-            };
-            self.reply(from, Response::Failed(refused));
-        }
-    }
-
-    /// Begins up to so many of the requests that a session waits for.
-    pub(crate) fn session_proceed(&mut self, id: u64, count: usize) {
-        let (view, turn) = (Arc::clone(self.shard.view()), self.shared.clock.now());
-        let now = turn.elapsed;
-        for _ in 0..count {
-            let Some(session) = self.sessions.open.get_mut(&id) else { break };
-            let Some(Waiting { from, operation, since, came, ends }) = session.waiting.pop_front()
-            else {
-                break;
-            };
-            let is_timed_by_client = codec::client::asked_ms(&operation).is_some();
-            match codec::client::request_from_wire(&view, operation) {
-                Ok(request) => {
-                    let until = since.saturating_add(request.timeout).min(ends);
-                    if is_timed_by_client {
-                        session.transit.note(until, now);
-                    }
-                    self.shard.phases().add(RequestPhase::Begin, now.saturating_sub(came));
-                    self.client_request(&view, from, request, until, now);
-                    self.work(turn);
-                }
-                Err(failure) => self.reply(from, Response::Failed(failure)),
-            }
-        }
-        self.leave();
-    }
-
-    fn client_request(
-        &mut self,
-        view: &View,
-        from: ClientRef,
-        request: Request,
-        until: Duration,
+        session: SessionId,
+        id: u64,
+        kind: RequestKind,
         now: Duration,
+    ) -> Option<Ticket> {
+        let page = if kind == RequestKind::Scan { SCAN_BYTES } else { 0 };
+        let pending = Pending { id, kind, reserved_bytes: page + self.pair_bytes() };
+        let (from, fits) = self.sessions.register(session, pending)?;
+        let rejection = if self.draining {
+            Failure::new(FailureKind::Rejected, STOPPING)
+        } else if !fits {
+            let why = "this session has too many requests under way; wait for answers";
+            Failure::new(FailureKind::Overloaded, why)
+        } else {
+            return Some(Ticket { from, reserved_at: now });
+        };
+        self.reply(from, Response::Failed(rejection));
+        None
+    }
+
+    /// Starts a request on the shard that owns its key.
+    pub(crate) fn start(
+        &mut self,
+        ticket: Ticket,
+        request: Request,
+        deadline: Duration,
+        view: &View,
+        now: Now,
     ) {
+        let Ticket { from, reserved_at } = ticket;
+        self.shard.phases().add(RequestPhase::Begin, now.elapsed.saturating_sub(reserved_at));
         let owner = self.owner(partition_of_request(&request, view));
         if owner == self.index {
-            self.begin_request(from, request, until, now);
+            self.start_here(from, request, deadline, now.elapsed);
+            self.work(now);
         } else {
-            self.mail.entry(owner).or_default().push(Mail::Request(from, request, until));
+            self.mail.entry(owner).or_default().push(Mail::Request(from, request, deadline));
         }
     }
 
-    /// Hands the shard a request that its client waits for until then.
-    pub(super) fn begin_request(
+    pub(crate) fn fail(&mut self, ticket: Ticket, failure: Failure) {
+        self.reply(ticket.from, Response::Failed(failure));
+    }
+
+    pub(super) fn start_here(
         &mut self,
         from: ClientRef,
         request: Request,
-        until: Duration,
+        deadline: Duration,
         now: Duration,
     ) {
-        let timeout = until.saturating_sub(now);
+        let timeout = deadline.saturating_sub(now);
         self.inputs.push_back(Input::Client { from, request: Request { timeout, ..request } });
     }
 
-    /// One operation of a unary call.
-    pub(crate) fn call(
-        &mut self,
-        operation: Operation,
-        time: CallTime,
-        caller: Option<SocketAddr>,
-    ) -> oneshot::Receiver<Answered> {
-        let (reply, receiver) = oneshot::channel();
-        // One request has no quicker one to be compared with.
-        let transit = Transit::accepted(self.elapsed(), true);
-        let session = self.sessions.begin(Client::Unary(Some(reply), caller), transit);
-        let since = time.timeout_starts(&operation);
-        let request = v1::Request { id: 0, operation: Some(operation) };
-        self.session_requests(session, vec![request], since);
-        let open = self.sessions.open.get_mut(&session);
-        if let Some(waiting) = open.and_then(|session| session.waiting.back_mut()) {
-            waiting.ends =
-                time.ends.map_or(Duration::MAX, |ends| self.shared.clock.elapsed_at(ends));
-        }
-        self.session_proceed(session, 1);
-        receiver
-    }
-
-    /// One request of the node's own services.
-    pub(crate) fn inquire(&mut self, request: Request) -> oneshot::Receiver<Response> {
-        let (reply, receiver) = oneshot::channel();
-        let now = self.elapsed();
-        let session =
-            self.sessions.begin(Client::Service(Some(reply)), Transit::accepted(now, false));
-        if let Some(asking) = self.sessions.open.get_mut(&session) {
-            let asked = Unanswered { id: 0, kind: AnswerKind::Plain, load: 0 };
-            let from = ClientRef { session, request: asking.unanswered.insert(asked) as u64 };
-            let until = now.saturating_add(request.timeout);
-            let view = Arc::clone(self.shard.view());
-            self.client_request(&view, from, request, until, now);
-        }
-        self.run();
-        receiver
-    }
-
-    /// One request of the node's own services, on the thread that owns its key, with what happens
-    /// to it.
-    pub(crate) fn follow(&mut self, request: Request) -> oneshot::Receiver<Followed> {
-        let (reply, receiver) = oneshot::channel();
+    /// Runs a request on the thread that owns its key, and records its steps.
+    pub(crate) fn trace(&mut self, request: Request) -> oneshot::Receiver<Traced> {
+        let (sender, receiver) = oneshot::channel();
         let owner = self.owner(partition_of_request(&request, self.shard.view()));
-        let until = self.elapsed().saturating_add(request.timeout);
+        let deadline = self.clock().elapsed().saturating_add(request.timeout);
         if self.draining {
-            let failure = Failure::new(FailureKind::Rejected, STOPPING);
-            let told = Followed { response: Response::Failed(failure), steps: Vec::new() };
-            drop(reply.send(told));
+            let response = Response::Failed(Failure::new(FailureKind::Rejected, STOPPING));
+            drop(sender.send(Traced { response, steps: Vec::new() }));
         } else if owner == self.index {
-            self.begin_followed(request, until, reply);
+            self.trace_here(request, deadline, sender);
         } else {
-            self.mail.entry(owner).or_default().push(Mail::Followed(request, until, reply));
+            self.mail.entry(owner).or_default().push(Mail::Trace(request, deadline, sender));
         }
         self.run();
         receiver
     }
 
-    pub(super) fn begin_followed(
+    pub(super) fn trace_here(
         &mut self,
         request: Request,
-        until: Duration,
-        reply: oneshot::Sender<Followed>,
+        deadline: Duration,
+        sender: oneshot::Sender<Traced>,
     ) {
-        let now = self.elapsed();
-        let session =
-            self.sessions.begin(Client::Followed(Some(reply)), Transit::accepted(now, false));
-        if let Some(asking) = self.sessions.open.get_mut(&session) {
-            let asked = Unanswered { id: 0, kind: AnswerKind::Plain, load: 0 };
-            let from = ClientRef { session, request: asking.unanswered.insert(asked) as u64 };
+        let session = self.sessions.open(Destination::Trace(sender));
+        let pending = Pending { id: 0, kind: RequestKind::Get, reserved_bytes: 0 };
+        if let Some((from, _)) = self.sessions.register(session, pending) {
             self.shard.follow(from);
-            self.begin_request(from, request, until, now);
+            self.start_here(from, request, deadline, self.clock().elapsed());
         }
     }
 
-    /// Answers a client, on whichever thread its session lives.
+    /// Delivers a response to its session, on whichever thread that lives.
     pub(super) fn reply(&mut self, to: ClientRef, response: Response) {
         let thread = ShardIndex((to.session >> 48) as u16);
         if thread != self.index {
-            self.mail.entry(thread).or_default().push(Mail::Reply(to, response));
-        } else if let Some(steps) = self.shard.followed(to) {
-            self.sessions.answer_followed(to, Followed { response, steps });
-        } else {
-            let layout = self.shard.view().layout.as_ref();
-            let partitions = layout.map_or(0, |layout| layout.partitions().count());
-            self.sessions.answer(to, response, partitions);
+            return self.mail.entry(thread).or_default().push(Mail::Reply(to, response));
         }
+        let steps = self.shard.followed(to).unwrap_or_default();
+        let layout = self.shard.view().layout.as_ref();
+        let partitions = layout.map_or(0, |layout| layout.partitions().count());
+        self.sessions.reply(to, response, partitions, steps);
     }
 }
 
-fn too_much_unread() -> Failure {
-    let why = "too many answers wait to be read; read them, or ask for less at a time";
-    Failure::new(FailureKind::Overloaded, why)
-}
-
-/// What a response counts against the limits of its session's outbox.
-fn response_weight(response: &Response) -> usize {
+/// The approximate size of a response.
+fn weight(response: &Response) -> usize {
     const FRAME: usize = 64;
     FRAME
         + match response {

@@ -1,30 +1,52 @@
-//! The `Maintenance` service: what a node does for the data that it holds, and how long that takes.
+//! The `Maintenance` service: scrubbing, anti-entropy repair and request tracing.
 
+use kvorum_node::Agreement;
 use kvorum_wire::v1;
+use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use crate::frontend::grpc::admin::AdminService;
-use crate::frontend::grpc::admin::trace::trace;
-use crate::frontend::grpc::admin::verify;
+use super::{AdminService, trace};
+use crate::api::admin::{Admin, VerifyProgress};
+use crate::engine::Checked;
 use crate::frontend::grpc::call_time::CallTime;
+use crate::net::outbox::ResponseStream;
+use crate::runtime::control_loop::RepairChange;
 
 #[tonic::async_trait]
 impl v1::maintenance_server::Maintenance for AdminService {
-    type VerifyStream = ReceiverStream<Result<v1::VerifyResponse, Status>>;
+    type VerifyStream = ResponseStream<v1::VerifyResponse>;
 
     async fn verify(
         &self,
-        _: Request<v1::VerifyRequest>,
+        request: Request<v1::VerifyRequest>,
     ) -> Result<Response<Self::VerifyStream>, Status> {
-        verify::start(self.clone()).await.map(Response::new)
+        let admin = self.admin(&request);
+        let reports = ReceiverStream::new(admin.verify().await?);
+        Ok(Response::new(Box::pin(reports.map(move |it| Ok(progress_to_wire(&admin, it?))))))
     }
 
     async fn repair(
         &self,
         request: Request<v1::RepairRequest>,
     ) -> Result<Response<v1::RepairResponse>, Status> {
-        self.repaired(request.into_inner()).await.map(Response::new)
+        let admin = self.admin(&request);
+        let v1::RepairRequest { begin, bytes_per_second, transfer_bytes_per_second } =
+            request.into_inner();
+        let change = RepairChange { start: begin, bytes_per_second, transfer_bytes_per_second };
+        let repair = admin.repair(change).await?;
+        Ok(Response::new(v1::RepairResponse {
+            name: admin.node_name(),
+            counted: repair.progress.run == repair.run,
+            waiting: repair.progress.waiting,
+            compared: repair.progress.compared,
+            keys: repair.progress.rows,
+            bytes: repair.progress.bytes,
+            bytes_per_second: repair.bytes_per_second,
+            transfer_bytes_per_second: repair.transfer_bytes_per_second,
+            tree_bytes: repair.progress.tree_bytes,
+            agreements: agreements_to_wire(&admin, repair.agreements),
+        }))
     }
 
     async fn trace(
@@ -35,7 +57,35 @@ impl v1::maintenance_server::Maintenance for AdminService {
             Some(_) => CallTime::of_write(&request).await,
             None => CallTime::of_read(&request),
         };
-        let view = self.snapshot.borrow().view.clone();
-        trace(&view, request.into_inner(), time).await.map(Response::new)
+        Ok(Response::new(trace::trace(&self.admin(&request), request.into_inner(), time).await?))
     }
+}
+
+fn progress_to_wire(admin: &Admin, progress: VerifyProgress) -> v1::VerifyResponse {
+    let done = progress.result.is_some();
+    let Checked { tables, damage, note } = progress.result.unwrap_or_default();
+    v1::VerifyResponse {
+        name: admin.node_name(),
+        bytes: progress.bytes,
+        of_bytes: progress.total_bytes,
+        done,
+        tables,
+        damage: damage.into_iter().map(|damage| damage.what).collect(),
+        note: note.to_owned(),
+    }
+}
+
+pub(super) fn agreements_to_wire(
+    admin: &Admin,
+    agreements: Vec<Agreement>,
+) -> Vec<v1::PartitionAgreement> {
+    let view = admin.view();
+    let now_ms = admin.unix_ms();
+    let agreement = |it: Agreement| v1::PartitionAgreement {
+        partition: it.partition.0.into(),
+        node: view.name_of(it.node),
+        for_ms: it.since_ms.map(|since| now_ms.saturating_sub(since)),
+        compared_ms: (it.seen_ms > 0).then(|| now_ms.saturating_sub(it.seen_ms)),
+    };
+    agreements.into_iter().map(agreement).collect()
 }

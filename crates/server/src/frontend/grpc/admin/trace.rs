@@ -1,34 +1,26 @@
-//! One request whose way is told, for operators who want to know where it spends its time.
+//! `Maintenance.Trace` in protobuf.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use kvorum_node::{
-    Failure, FailureKind, Operation, Request, Response, TraceEvent, TraceStep, View,
-};
+use kvorum_node::{Operation, Request, Response, TraceEvent, TraceStep};
 use kvorum_wire::v1;
-use tonic::Status;
 
+use super::timeout;
+use crate::api::admin::{Admin, AdminError};
+use crate::api::data;
 use crate::codec;
-use crate::frontend::grpc::admin::why::{refused, waits};
 use crate::frontend::grpc::call_time::CallTime;
-use crate::runtime::shard_loop;
+use crate::runtime::mailbox::Traced;
 
-/// What came of a request that was followed, and on which way.
-#[derive(Debug)]
-pub(crate) struct Followed {
-    pub(crate) response: Response,
-    pub(crate) steps: Vec<TraceStep>,
-}
-
-/// Reads or writes a key, and tells what happened; to be called on a shard thread.
-pub(crate) async fn trace(
-    view: &View,
+pub(super) async fn trace(
+    admin: &Admin,
     request: v1::TraceRequest,
     time: CallTime,
-) -> Result<v1::TraceResponse, Status> {
+) -> Result<v1::TraceResponse, AdminError> {
+    let view = admin.view();
     let v1::TraceRequest { keyspace, key, value, timeout_ms } = request;
-    let keyspace = codec::client::keyspace(view, &keyspace).map_err(refused)?;
+    let keyspace = data::keyspace(&view, &keyspace)?;
     let operation = match value {
         None => Operation::Get { key, level: None, consistency: None },
         Some(value) => Operation::Put {
@@ -43,15 +35,9 @@ pub(crate) async fn trace(
             copy: None,
         },
     };
-    let is_write = operation.is_write();
     let request =
-        Request { keyspace: keyspace.id, timeout: time.remaining(waits(timeout_ms)), operation };
-    let followed = shard_loop::with(|shard_loop| shard_loop.follow(request)).await;
-    let Followed { response, steps } = followed.unwrap_or_else(|_| {
-        let kind = if is_write { FailureKind::Indeterminate } else { FailureKind::Rejected };
-        let response = Response::Failed(Failure::new(kind, "the node has stopped"));
-        Followed { response, steps: Vec::new() }
-    });
+        Request { keyspace: keyspace.id, timeout: time.remaining(timeout(timeout_ms)), operation };
+    let Traced { response, steps } = admin.trace(request).await?;
     let begin = steps.first().map_or(Duration::ZERO, |step| step.at);
     let steps = steps.into_iter().map(|TraceStep { at, event, node }| v1::TraceStep {
         at_us: u64::try_from((at - begin).as_micros()).unwrap_or(u64::MAX),

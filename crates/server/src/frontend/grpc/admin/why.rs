@@ -1,35 +1,28 @@
-//! What an operator is told of one key: each replica's record, taken apart, and the hints that wait
-//! for it.
+//! `Admin.Why` in protobuf: each replica's record of a key, and the hints for it.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use bytes::Bytes;
-use kvorum_node::{
-    ActorId, Explanation, Failure, Holding, KeptHint, Keyspace, NodeId, Operation, Outline,
-    Request, Response, View,
-};
+use kvorum_node::{ActorId, Explanation, Holding, KeptHint, NodeId, Outline, View};
 use kvorum_wire::v1;
-use tonic::Status;
 
-use crate::codec;
-use crate::host::clock::Clock;
-use crate::runtime::shard_loop;
+use super::maintenance::agreements_to_wire;
+use super::{place, timeout};
+use crate::api::admin::{Admin, AdminError, layout_of};
+use crate::api::data;
 
-/// Asks every replica of a key, and the members what they keep for them; to be called on a shard
-/// thread.
-pub(crate) async fn why(
-    view: &View,
-    clock: Clock,
+pub(super) async fn why(
+    admin: &Admin,
     request: v1::WhyRequest,
-    place: v1::KeyPlace,
-) -> Result<v1::WhyResponse, Status> {
+) -> Result<v1::WhyResponse, AdminError> {
     let v1::WhyRequest { keyspace, key, timeout_ms } = request;
-    let keyspace = codec::client::keyspace(view, &keyspace).map_err(refused)?;
-    let Explanation { replicas, silent, unasked } = ask(keyspace, key, timeout_ms).await?;
+    let view = &*admin.view();
+    let place = place(layout_of(view)?, &key);
+    let keyspace = data::keyspace(view, &keyspace)?;
+    let (explanation, agreements) = admin.explain(keyspace.id, key, timeout(timeout_ms)).await?;
+    let Explanation { replicas, silent, unasked } = explanation;
     let names = Names {
         view,
-        now: clock.now().unix_ms,
+        now: admin.unix_ms(),
         tenures: view.members.values().map(|member| (member.actor, &*member.name)).collect(),
     };
     Ok(v1::WhyResponse {
@@ -38,30 +31,8 @@ pub(crate) async fn why(
         replicas: replicas.into_iter().map(|holding| names.replica(holding)).collect(),
         silent: silent.into_iter().map(|node| view.name_of(node)).collect(),
         unasked: u32::try_from(unasked).unwrap_or(u32::MAX),
-        agreements: Vec::new(),
+        agreements: agreements_to_wire(admin, agreements),
     })
-}
-
-async fn ask(keyspace: &Keyspace, key: Bytes, timeout_ms: u32) -> Result<Explanation, Status> {
-    let (timeout, operation) = (waits(timeout_ms), Operation::Why { key });
-    let request = Request { keyspace: keyspace.id, timeout, operation };
-    let answer = shard_loop::with(|shard_loop| shard_loop.inquire(request));
-    match answer.await {
-        Ok(Response::Why(told)) => Ok(told),
-        Ok(Response::Failed(failure)) => Err(refused(failure)),
-        Ok(_) => Err(Status::internal("the answer does not fit the call")),
-        Err(_) => Err(Status::unavailable("rejected: the node is stopping")),
-    }
-}
-
-/// How long replicas are waited for; 0 if the caller does not say.
-pub(crate) fn waits(timeout_ms: u32) -> Duration {
-    let timeout_ms = if timeout_ms == 0 { 5000 } else { timeout_ms };
-    Duration::from_millis(timeout_ms.into())
-}
-
-pub(crate) fn refused(failure: Failure) -> Status {
-    codec::client::status(codec::client::error_to_wire(failure))
 }
 
 /// What is told to an operator in words.

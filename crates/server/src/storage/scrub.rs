@@ -1,36 +1,26 @@
-//! `Maintenance.Verify`: all that the node stores is read and checked, on a thread of its own and
-//! at a bounded pace, and who asked is told how far that is. One check at a time; it ends when
-//! nobody listens any more.
+//! Reads and checks the whole store, on a thread of its own and at a limited rate. One scrub runs
+//! at a time, and it ends when its progress has no receiver.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kvorum_node::StoreError;
-use kvorum_wire::v1;
-use tokio::sync::{mpsc, watch};
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
+use tokio::sync::watch;
 
 use crate::engine::{Checked, Engine};
-use crate::frontend::grpc::admin::AdminService;
-use crate::runtime::control_loop::ControlEvent;
 use crate::storage::corruption::Damages;
 
 /// The most that is read, so that requests have the rest of the disk.
 const BYTES_PER_SECOND: f64 = 64e6;
-/// How often progress is told.
-const INTERVAL: Duration = Duration::from_secs(1);
-/// How long the last word may take to arrive.
-const LAST_WORD: Duration = Duration::from_secs(2);
 
 /// How far a check is.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Progress {
-    bytes: u64,
+    pub(crate) bytes: u64,
     /// What there is to read, about.
-    of_bytes: u64,
-    outcome: Option<Result<Checked, StoreError>>,
+    pub(crate) of_bytes: u64,
+    pub(crate) outcome: Option<Result<Checked, StoreError>>,
 }
 
 /// Checks the store of one run of a node.
@@ -75,71 +65,6 @@ impl Verifier {
         }
         Some(told)
     }
-}
-
-type Told = Result<v1::VerifyResponse, Status>;
-
-/// Has the store checked, and tells how that goes.
-pub(crate) async fn start(admin: AdminService) -> Result<ReceiverStream<Told>, Status> {
-    let progress = admin.ask(ControlEvent::Verify).await?;
-    let is_busy = || {
-        Status::resource_exhausted(format!(
-            "{} is being checked already; wait until that is done",
-            admin.name
-        ))
-    };
-    let (out, told) = mpsc::channel(1);
-    tokio::spawn(feed(admin.clone(), progress.ok_or_else(is_busy)?, out));
-    Ok(ReceiverStream::new(told))
-}
-
-/// Tells of a check until it is done, nobody listens, or the node stops.
-async fn feed(
-    admin: AdminService,
-    mut progress: watch::Receiver<Progress>,
-    out: mpsc::Sender<Told>,
-) {
-    let mut stopped = admin.stopped.clone();
-    let mut ticks = tokio::time::interval(INTERVAL);
-    loop {
-        let ended = tokio::select! {
-            _ = stopped.wait_for(|stopped| *stopped) => {
-                Some(Status::unavailable("the node ended its run before all was checked"))
-            }
-            () = out.closed() => return,
-            done = progress.wait_for(|progress| progress.outcome.is_some()) => {
-                done.is_err().then(|| Status::internal("the check has failed: see the node's log"))
-            }
-            _ = ticks.tick() => None,
-        };
-        let told = match ended {
-            Some(status) => Err(status),
-            None => response(&admin.name, progress.borrow().clone()),
-        };
-        let is_last = told.as_ref().map_or(true, |told| told.done);
-        if out.send(told).await.is_err() || is_last {
-            break;
-        }
-    }
-    let _ = tokio::time::timeout(LAST_WORD, out.closed()).await;
-}
-
-fn response(name: &str, progress: Progress) -> Told {
-    let Progress { bytes, of_bytes, outcome } = progress;
-    let done = outcome.is_some();
-    let checked = outcome.transpose().map_err(|error| {
-        Status::failed_precondition(format!("the store cannot be checked: {error}"))
-    })?;
-    let Checked { tables, damage, note } = checked.unwrap_or_default();
-    Ok(v1::VerifyResponse {
-        name: name.to_owned(),
-        bytes,
-        of_bytes: of_bytes.max(bytes),
-        done,
-        tables,
-        damage: damage.into_iter().map(|damage| damage.what).collect(),
-        note: note.to_owned(),
-    })
 }
 
 #[cfg(test)]
@@ -201,8 +126,8 @@ mod tests {
             }
         };
         let done = second.wait_for(|progress| progress.outcome.is_some()).await.unwrap().clone();
-        let told = response("n1", done).unwrap();
-        assert!(told.done && told.tables == 1 && told.bytes > 4 << 20, "{told:?}");
-        assert_eq!(told.damage, Vec::<String>::new());
+        let checked = done.outcome.unwrap().unwrap();
+        assert!(checked.tables == 1 && done.bytes > 4 << 20, "{checked:?}, {} bytes", done.bytes);
+        assert!(checked.damage.is_empty(), "{checked:?}");
     }
 }

@@ -1,0 +1,189 @@
+//! Operator actions, one function each. None of them is on the path of a data request.
+
+mod changes;
+mod inspect;
+mod layout;
+#[cfg(test)]
+mod tests;
+mod verify;
+mod watch_status;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_node::control::{ChangeError, ChangeErrorKind, ClusterStatus, Health, Status};
+use kvorum_node::{Failure, FailureKind, HintQueue, Layout, View};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+
+use super::principal::{Principal, Right};
+use crate::host::clock::Clock;
+use crate::runtime::control_loop::{ControlEvent, RepairChange, RepairStatus, Snapshot};
+
+pub(crate) use layout::LayoutReport;
+pub(crate) use verify::VerifyProgress;
+pub(crate) use watch_status::StatusUpdate;
+
+/// The longest wait for the next layout.
+const LAYOUT_WAIT: Duration = Duration::from_secs(60);
+/// Each waiting client holds a connection. Beyond this many, the current layout is returned at once.
+static LAYOUT_WAITERS: Semaphore = Semaphore::const_new(128);
+
+/// Why an operator action failed.
+#[derive(Debug)]
+pub(crate) enum AdminError {
+    /// It failed in one of the ways of a data request.
+    Request(Failure),
+    /// A change was not made, or its outcome is indeterminate.
+    Change(ChangeError),
+    /// A fault of this node.
+    Internal(String),
+}
+
+impl AdminError {
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::change(ChangeErrorKind::Invalid, message)
+    }
+
+    fn change(kind: ChangeErrorKind, message: impl Into<String>) -> Self {
+        Self::Change(ChangeError { kind, message: message.into() })
+    }
+
+    fn stopping() -> Self {
+        Self::Request(Failure::new(FailureKind::Rejected, "the node is stopping"))
+    }
+}
+
+impl From<Failure> for AdminError {
+    fn from(failure: Failure) -> Self {
+        Self::Request(failure)
+    }
+}
+
+impl From<ChangeError> for AdminError {
+    fn from(error: ChangeError) -> Self {
+        Self::Change(error)
+    }
+}
+
+/// The parts of a running node that operator actions use.
+pub(crate) struct NodeHandle {
+    pub(crate) name: String,
+    pub(crate) control: mpsc::Sender<ControlEvent>,
+    pub(crate) snapshot: watch::Receiver<Snapshot>,
+    pub(crate) clock: Clock,
+    /// Warnings about this node's configuration.
+    pub(crate) warnings: Vec<String>,
+    /// The number of the latest membership event.
+    pub(crate) last_event: watch::Receiver<u64>,
+    pub(crate) stopped: watch::Receiver<bool>,
+}
+
+/// The cluster as this node sees it.
+#[derive(Debug)]
+pub(crate) struct StatusReport {
+    /// Includes the warnings about this node's configuration.
+    pub(crate) status: Status,
+    pub(crate) snapshot: Snapshot,
+    pub(crate) unix_ms: u64,
+}
+
+/// One principal's access to a node.
+#[derive(Clone)]
+pub(crate) struct Admin {
+    node: Arc<NodeHandle>,
+    principal: Principal,
+}
+
+impl Admin {
+    pub(crate) fn new(node: Arc<NodeHandle>, principal: Principal) -> Self {
+        Self { node, principal }
+    }
+
+    pub(crate) fn node_name(&self) -> String {
+        self.node.name.clone()
+    }
+
+    pub(crate) fn unix_ms(&self) -> u64 {
+        self.node.clock.now().unix_ms
+    }
+
+    /// Members, layout and keyspaces. Needs no right, because every client routes by it.
+    pub(crate) fn view(&self) -> Arc<View> {
+        self.node.view()
+    }
+
+    /// Waits a limited time for a layout newer than `epoch`. Does not delay a shutdown.
+    pub(crate) async fn wait_for_layout_after(&self, epoch: u64) {
+        let Ok(_waiting) = LAYOUT_WAITERS.try_acquire() else { return };
+        let mut snapshot = self.node.snapshot.clone();
+        let is_newer = |it: &Snapshot| it.view.layout.as_ref().is_some_and(|it| it.epoch() > epoch);
+        tokio::select! {
+            _ = snapshot.wait_for(is_newer) => {}
+            () = self.node.until_stopped() => {}
+            () = tokio::time::sleep(LAYOUT_WAIT) => {}
+        }
+    }
+
+    pub(crate) async fn status(&self) -> Result<StatusReport, AdminError> {
+        self.authorize(Right::Monitor)?.status().await
+    }
+
+    pub(crate) async fn health(&self) -> Result<Health, AdminError> {
+        self.authorize(Right::Monitor)?.ask(ControlEvent::Health).await
+    }
+
+    /// The state that the voters have agreed on.
+    pub(crate) async fn cluster(&self) -> Result<ClusterStatus, AdminError> {
+        self.authorize(Right::Monitor)?.ask(ControlEvent::ClusterStatus).await
+    }
+
+    pub(crate) async fn hints(&self) -> Result<Vec<HintQueue>, AdminError> {
+        self.authorize(Right::Monitor)?.ask(ControlEvent::Hints).await
+    }
+
+    /// Applies `change`, which may be empty, and reports the state of anti-entropy repair.
+    pub(crate) async fn repair(&self, change: RepairChange) -> Result<RepairStatus, AdminError> {
+        let right = if change == RepairChange::default() { Right::Monitor } else { Right::Admin };
+        self.authorize(right)?.ask(|reply| ControlEvent::Repair { change, reply }).await
+    }
+
+    fn authorize(&self, right: Right) -> Result<&Arc<NodeHandle>, AdminError> {
+        self.principal.authorize(right)?;
+        Ok(&self.node)
+    }
+}
+
+impl NodeHandle {
+    /// Sends a request to the control thread and waits for its response.
+    async fn ask<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> ControlEvent,
+    ) -> Result<T, AdminError> {
+        let (reply, response) = oneshot::channel();
+        self.control.send(request(reply)).await.map_err(|_| AdminError::stopping())?;
+        response.await.map_err(|_| AdminError::stopping())
+    }
+
+    fn view(&self) -> Arc<View> {
+        Arc::clone(&self.snapshot.borrow().view)
+    }
+
+    async fn until_stopped(&self) {
+        let _ = self.stopped.clone().wait_for(|stopped| *stopped).await;
+    }
+
+    async fn status(&self) -> Result<StatusReport, AdminError> {
+        let mut status = self.ask(ControlEvent::Status).await?;
+        status.warnings.extend(self.warnings.iter().cloned());
+        let snapshot = self.snapshot.borrow().clone();
+        Ok(StatusReport { status, snapshot, unix_ms: self.clock.now().unix_ms })
+    }
+}
+
+/// The layout of a view, or the reason why the node has none yet.
+pub(crate) fn layout_of(view: &View) -> Result<&Arc<Layout>, AdminError> {
+    view.layout.as_ref().ok_or_else(|| {
+        let message = format!("not ready: {}", view.not_ready_because());
+        Failure::new(FailureKind::Rejected, message).into()
+    })
+}

@@ -1,0 +1,146 @@
+//! Changes of the agreed state: submitting them to the voters, and waiting until they are visible.
+//! Their meaning is decided in `kvorum-node`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kvorum_gossip::State;
+use kvorum_node::control::{ChangeErrorKind, ChangeOutcome, Changed, ClusterStatus};
+use kvorum_node::{CatalogChange, Keyspace, Layout, View};
+use kvorum_ring::Replication;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+
+use super::{Admin, AdminError, NodeHandle, Right};
+use crate::host::random;
+use crate::runtime::control_loop::ControlEvent;
+
+const MAX_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the response to a change waits for all live members to have it, so that a new keyspace
+/// can be used through any node at once.
+const PROPAGATION_TIME: Duration = Duration::from_secs(2);
+/// The time for the control plane to respond after it has given up on the voters.
+const GRACE: Duration = Duration::from_millis(250);
+/// How long saving a recovered state may take.
+const SAVE_TIME: Duration = Duration::from_secs(5);
+
+impl Admin {
+    /// Creates, alters or drops a keyspace.
+    pub(crate) async fn change_keyspace(
+        &self,
+        change: CatalogChange,
+        timeout: Duration,
+    ) -> Result<Keyspace, AdminError> {
+        let event = |timeout, reply| ControlEvent::ChangeCatalog { change, timeout, reply };
+        let changed = self.authorize(Right::Manage)?.propose(event, timeout).await?;
+        changed.keyspace.ok_or_else(|| AdminError::Internal("the change was of nodes".to_owned()))
+    }
+
+    /// Keyspaces have the cluster's replication factor. Rejects a request for a different one.
+    pub(crate) fn check_replication(&self, requested: &Replication) -> Result<(), AdminError> {
+        match self.view().layout.as_deref() {
+            Some(layout) if !keeps_as_many(layout, requested) => Err(AdminError::invalid(format!(
+                "the cluster keeps {} replicas, and no keyspace has a replication of its own; \
+                 leave --replication away, or change that of all with `kvctl layout replicate`",
+                layout.replication()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Restores the metadata quorum after a majority of the voters is lost.
+    pub(crate) async fn recover(&self, is_forced: bool) -> Result<ClusterStatus, AdminError> {
+        let node = self.authorize(Right::Admin)?;
+        let secret = random::secret().map_err(|error| {
+            AdminError::Internal(format!("the operating system refuses random numbers: {error}"))
+        })?;
+        let before = node.ask(ControlEvent::ClusterStatus).await?;
+        let before = before.cluster.map_or(0, |cluster| cluster.version.number);
+        let recovered = node.ask(|reply| ControlEvent::Recover { is_forced, secret, reply }).await?;
+        recovered.map_err(|why| AdminError::change(ChangeErrorKind::Refused, why))?;
+        let mut snapshot = node.snapshot.clone();
+        let saved = snapshot.wait_for(|it| it.view.catalog.version() > before);
+        if tokio::time::timeout(SAVE_TIME, saved).await.is_err() {
+            let message = "the node has not saved it yet; see `kvctl cluster show`";
+            return Err(AdminError::change(ChangeErrorKind::Indeterminate, message));
+        }
+        node.ask(ControlEvent::ClusterStatus).await
+    }
+}
+
+impl NodeHandle {
+    /// Gets a change agreed, and waits briefly until all live members have it.
+    pub(super) async fn propose(
+        &self,
+        event: impl FnOnce(Duration, oneshot::Sender<ChangeOutcome>) -> ControlEvent,
+        timeout: Duration,
+    ) -> Result<Changed, AdminError> {
+        let timeout = timeout.min(MAX_TIMEOUT);
+        let deadline = Instant::now() + timeout;
+        let indeterminate = |why: &str| {
+            let message = format!("{why}, so that the change may or may not have been made");
+            AdminError::change(ChangeErrorKind::Indeterminate, message)
+        };
+        let (reply, outcome) = oneshot::channel();
+        if self.control.send(event(timeout, reply)).await.is_err() {
+            return Err(AdminError::change(ChangeErrorKind::Rejected, "this node is stopping"));
+        }
+        let changed = match timeout_at(deadline + GRACE, outcome).await {
+            Ok(Ok(outcome)) => outcome?,
+            Ok(Err(_)) => return Err(indeterminate("this node is stopping")),
+            Err(_) => return Err(indeterminate("this node could not save it in time")),
+        };
+        self.wait_until_known(changed.version, deadline).await;
+        Ok(changed)
+    }
+
+    /// Waits until this node, and every member that is up, has at least this version of the
+    /// catalog; not for long.
+    async fn wait_until_known(&self, version: u64, deadline: Instant) {
+        let known = |view: &View| {
+            let lagging = |state: State, has: u64| state == State::Up && has < version;
+            view.catalog.version() >= version
+                && !view.members.values().any(|member| lagging(member.state, member.catalog))
+        };
+        let mut snapshot = self.snapshot.clone();
+        let until = deadline.min(Instant::now() + PROPAGATION_TIME);
+        // Whoever does not know it by then will learn it; the change is made all the same.
+        let _ = timeout_at(until, snapshot.wait_for(|snapshot| known(&snapshot.view))).await;
+    }
+
+}
+
+/// Whether a layout keeps as many replicas in each data centre.
+fn keeps_as_many(layout: &Layout, wanted: &Replication) -> bool {
+    let mut centres: BTreeSet<&str> = layout.members().iter().map(|member| &*member.dc).collect();
+    if let Replication::Centres(factors) = wanted {
+        centres.extend(factors.keys().map(String::as_str));
+    }
+    centres.into_iter().all(|dc| layout.replication().factor(dc) == wanted.factor(dc))
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_node::{LayoutMember, NodeId};
+    use kvorum_ring::Partitions;
+
+    use super::*;
+
+    #[test]
+    fn a_replication_is_that_of_the_cluster_however_it_is_written() {
+        let member = |(id, dc): (u64, &str)| LayoutMember {
+            id: NodeId(id),
+            name: format!("n{id}").into(),
+            dc: dc.into(),
+            rack: "rack1".into(),
+            weight: 1,
+        };
+        let members = [(1, "a"), (2, "a"), (3, "b"), (4, "b")].map(member).into();
+        let layout =
+            Layout::found(Partitions::new(4).unwrap(), &Replication::PerCentre(2), members)
+                .unwrap();
+        let same = |text: &str| keeps_as_many(&layout, &text.parse().unwrap());
+        assert!(same("2") && same("a=2,b=2"));
+        assert!(!same("3") && !same("a=2") && !same("a=2,b=3"));
+    }
+}

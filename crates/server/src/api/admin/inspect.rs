@@ -1,0 +1,54 @@
+//! Diagnostics for one key. These run on a shard thread, like data requests.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_node::{
+    Agreement, Explanation, Failure, FailureKind, KeyspaceId, Operation, Request, Response,
+};
+use kvorum_ring::Token;
+
+use super::{Admin, AdminError, layout_of};
+use crate::api::data::{self, RequestKind};
+use crate::runtime::control_loop::{ControlEvent, RepairChange};
+use crate::runtime::mailbox::Traced;
+use crate::runtime::shard_loop;
+
+impl Admin {
+    /// Collects every replica's record of a key and the hints for it, and reports when its
+    /// partition was last found in sync with each replica.
+    pub(crate) async fn explain(
+        &self,
+        keyspace: KeyspaceId,
+        key: Bytes,
+        timeout: Duration,
+    ) -> Result<(Explanation, Vec<Agreement>), AdminError> {
+        let partition = layout_of(&self.view())?.partitions().of(Token::of(&key));
+        let request = Request { keyspace, timeout, operation: Operation::Why { key } };
+        let reply = data::call(&self.principal, RequestKind::Get, |turn| {
+            Ok((request, turn.now().saturating_add(timeout)))
+        });
+        let explanation = match reply.await.map_err(|_| AdminError::stopping())?.reply.response {
+            Response::Why(explanation) => explanation,
+            Response::Failed(failure) => return Err(failure.into()),
+            _ => return Err(AdminError::Internal("the answer does not fit the call".to_owned())),
+        };
+        let change = RepairChange::default();
+        let repair = self.node.ask(|reply| ControlEvent::Repair { change, reply }).await?;
+        let mut agreements = repair.agreements;
+        agreements.retain(|agreement| agreement.partition == partition);
+        Ok((explanation, agreements))
+    }
+
+    /// Executes a request and records its steps.
+    pub(crate) async fn trace(&self, request: Request) -> Result<Traced, AdminError> {
+        data::authorize(&self.principal, &request)?;
+        let is_write = request.operation.is_write();
+        let traced = shard_loop::with(|shard| shard.trace(request)).await;
+        Ok(traced.unwrap_or_else(|_| {
+            let kind = if is_write { FailureKind::Indeterminate } else { FailureKind::Rejected };
+            let response = Response::Failed(Failure::new(kind, "the node has stopped"));
+            Traced { response, steps: Vec::new() }
+        }))
+    }
+}

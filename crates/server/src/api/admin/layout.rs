@@ -1,0 +1,122 @@
+//! Shows, plans and changes the layout.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_node::Layout;
+use kvorum_node::control::{LayoutRequest, MemberStatus, Status};
+use kvorum_ring::Replication;
+
+use super::{Admin, AdminError, NodeHandle, Right, layout_of};
+use crate::runtime::control_loop::ControlEvent;
+
+/// A current or planned layout.
+#[derive(Debug)]
+pub(crate) struct LayoutReport {
+    pub(crate) layout: Arc<Layout>,
+    pub(crate) members: Vec<MemberStatus>,
+    /// An estimate of the data that its moves will copy.
+    pub(crate) bytes_to_move: u64,
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Admin {
+    pub(crate) async fn layout(&self) -> Result<LayoutReport, AdminError> {
+        self.authorize(Right::Monitor)?.current_layout().await
+    }
+
+    /// The layout that a change would produce.
+    pub(crate) async fn plan_layout(&self, change: LayoutRequest) -> Result<LayoutReport, AdminError> {
+        let node = self.authorize(Right::Monitor)?;
+        let planned = node.ask(|reply| ControlEvent::PlanNodes { change, reply }).await??;
+        node.report_layout(planned).await
+    }
+
+    pub(crate) async fn change_layout(
+        &self,
+        change: LayoutRequest,
+        timeout: Duration,
+    ) -> Result<LayoutReport, AdminError> {
+        let node = self.authorize(Right::Admin)?;
+        let event = |timeout, reply| ControlEvent::ChangeNodes { change, timeout, reply };
+        node.propose(event, timeout).await?;
+        node.current_layout().await
+    }
+}
+
+impl NodeHandle {
+    async fn current_layout(&self) -> Result<LayoutReport, AdminError> {
+        let layout = Arc::clone(layout_of(&self.view())?);
+        self.report_layout(layout).await
+    }
+
+    async fn report_layout(&self, layout: Arc<Layout>) -> Result<LayoutReport, AdminError> {
+        let status = self.ask(ControlEvent::Status).await?;
+        let stalls = |reply| ControlEvent::Stalls { layout: Arc::clone(&layout), reply };
+        let stalls = self.ask(stalls).await?.into_iter().map(|stall| stall.message);
+        let copies = layout.moves().filter(|it| it.to.is_some()).count() as u64;
+        Ok(LayoutReport {
+            bytes_to_move: copies * partition_bytes(&status),
+            members: status.members,
+            warnings: stalls.chain(warnings(&layout)).collect(),
+            layout,
+        })
+    }
+}
+
+/// What one replica of a partition takes, about.
+fn partition_bytes(status: &Status) -> u64 {
+    let holders = status.members.iter().filter(|member| member.partitions > 0 && member.bytes > 0);
+    let sum = holders.fold((0, 0), |(bytes, partitions), member| {
+        (bytes + member.bytes, partitions + member.partitions as u64)
+    });
+    sum.0 / sum.1.max(1)
+}
+
+/// What is less safe than it should be.
+fn warnings(layout: &Layout) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for member in layout.members().iter().filter(|member| layout.is_removed(member.id)) {
+        warnings.push(format!(
+            "{} is given up, and what it alone had acknowledged with it: others take its places",
+            member.name
+        ));
+    }
+    warnings.extend(shortfalls(layout));
+    warnings.extend(layout.rack_warnings());
+    warnings
+}
+
+/// Where nodes and replication factors do not fit together.
+fn shortfalls(layout: &Layout) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let willing = layout.members().iter().filter(|member| member.weight > 0);
+    for member in willing.clone().filter(|member| layout.replication().factor(&member.dc) == 0) {
+        warnings.push(format!(
+            "{} is to hold nothing: its data centre {} has no replicas; see `kvctl layout \
+             replicate`",
+            member.name, member.dc
+        ));
+    }
+    let centres: BTreeSet<&str> = willing.clone().map(|member| &*member.dc).collect();
+    if let Replication::Centres(factors) = layout.replication() {
+        let empty = factors.iter().filter(|(dc, factor)| **factor > 0 && !centres.contains(&***dc));
+        warnings.extend(empty.map(|(dc, _)| {
+            format!("data centre {dc} is to have replicas, and has no node that takes any")
+        }));
+    }
+    let factor: usize = centres.iter().map(|dc| usize::from(layout.replication().factor(dc))).sum();
+    let rows = layout.partitions().iter().map(|partition| layout.wanted(partition).len());
+    let thinnest = rows.min().unwrap_or(0);
+    if thinnest < factor {
+        warnings.push(format!(
+            "partitions are to have {thinnest} replicas, fewer than the replication factor \
+             {factor}: there are too few nodes"
+        ));
+    } else if thinnest == 1 && willing.count() > 1 {
+        warnings.push("partitions are to have one replica: a lost disk loses data".to_owned());
+    }
+    warnings
+}
+

@@ -1,0 +1,79 @@
+//! Starts a scrub of the store and streams its progress.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kvorum_node::control::ChangeErrorKind;
+use kvorum_node::{Failure, FailureKind};
+use tokio::sync::{mpsc, watch};
+
+use super::{Admin, AdminError, NodeHandle, Right};
+use crate::engine::Checked;
+use crate::runtime::control_loop::ControlEvent;
+use crate::storage::scrub::Progress;
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the final report may take to reach the client. Corruption restarts the store after that.
+const FINAL_REPORT_TIME: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(crate) struct VerifyProgress {
+    pub(crate) bytes: u64,
+    /// An estimate, never below `bytes`.
+    pub(crate) total_bytes: u64,
+    /// Set in the final report.
+    pub(crate) result: Option<Checked>,
+}
+
+type Report = Result<VerifyProgress, AdminError>;
+
+impl Admin {
+    /// Reads and checks everything that the node stores. Dropping the receiver cancels that.
+    pub(crate) async fn verify(&self) -> Result<mpsc::Receiver<Report>, AdminError> {
+        let node = self.authorize(Right::Admin)?;
+        let progress = node.ask(ControlEvent::Verify).await?.ok_or_else(|| {
+            let name = &node.name;
+            let message = format!("{name} is being checked already; wait until that is done");
+            Failure::new(FailureKind::Overloaded, message)
+        })?;
+        let (sender, reports) = mpsc::channel(1);
+        tokio::spawn(feed(Arc::clone(node), progress, sender));
+        Ok(reports)
+    }
+}
+
+/// Reports until the scrub is done, the client leaves, or the node stops.
+async fn feed(
+    node: Arc<NodeHandle>,
+    mut progress: watch::Receiver<Progress>,
+    out: mpsc::Sender<Report>,
+) {
+    let mut ticks = tokio::time::interval(REPORT_INTERVAL);
+    loop {
+        let error = tokio::select! {
+            () = node.until_stopped() => {
+                let message = "the node ended its run before all was checked";
+                Some(AdminError::change(ChangeErrorKind::Rejected, message))
+            }
+            () = out.closed() => return,
+            done = progress.wait_for(|progress| progress.outcome.is_some()) => {
+                let message = "the check has failed: see the node's log";
+                done.is_err().then(|| AdminError::Internal(message.to_owned()))
+            }
+            _ = ticks.tick() => None,
+        };
+        let report = error.map_or_else(|| report(progress.borrow().clone()), Err);
+        let is_final = report.as_ref().map_or(true, |report| report.result.is_some());
+        if out.send(report).await.is_err() || is_final {
+            break;
+        }
+    }
+    let _ = tokio::time::timeout(FINAL_REPORT_TIME, out.closed()).await;
+}
+
+fn report(Progress { bytes, of_bytes, outcome }: Progress) -> Report {
+    let result = outcome.transpose().map_err(|error| {
+        AdminError::change(ChangeErrorKind::Refused, format!("the store cannot be checked: {error}"))
+    })?;
+    Ok(VerifyProgress { bytes, total_bytes: of_bytes.max(bytes), result })
+}

@@ -1,0 +1,168 @@
+//! Reads and writes. Everything here runs on the shard thread of the client's connection, without
+//! a task or channel between the front end and the shard.
+//!
+//! A front end opens a [`Session`] with a sink for its replies. For each request it *reserves*
+//! memory, which is cheap and comes before decoding, so that overload is rejected quickly. It then
+//! decodes the request and *submits* it. Every reservation gets exactly one reply.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kvorum_node::{Failure, FailureKind, Keyspace, Now, Request, View};
+use tokio::sync::oneshot;
+
+use super::principal::{Principal, Right};
+use crate::runtime::shard_loop::{self, Destination, SessionId, ShardLoop};
+pub(crate) use crate::runtime::shard_loop::{
+    CallReply, Reply, ReplySink, RequestKind, SESSION_BYTES, Ticket, Unread,
+};
+
+/// The timeout of a request that specifies none.
+pub(crate) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A stream of requests from one client. Dropping it discards the replies that are outstanding.
+pub(crate) struct Session {
+    id: SessionId,
+    principal: Principal,
+}
+
+impl Session {
+    pub(crate) fn open(principal: Principal, sink: impl ReplySink + 'static) -> Self {
+        let sink = Destination::Stream(Box::new(sink));
+        Self { id: shard_loop::with(|shard| shard.sessions.open(sink)), principal }
+    }
+
+    /// Reserves and submits a batch of requests. The sink may be called before this returns.
+    pub(crate) fn turn<T>(&self, requests: impl FnOnce(&mut Turn<'_>) -> T) -> T {
+        shard_loop::with(|shard| Turn::run(shard, self.id, &self.principal, requests))
+    }
+
+    /// Releases replies of this total [`Reply::weight`], which have been sent to the client.
+    pub(crate) fn mark_sent(&self, weight: usize) {
+        shard_loop::with(|shard| shard.sessions.mark_sent(self.id, weight));
+    }
+
+    /// Whether every reserved request has had its reply.
+    pub(crate) fn is_idle(&self) -> bool {
+        shard_loop::with(|shard| shard.sessions.is_idle(self.id))
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        shard_loop::with(|shard| shard.sessions.close(self.id));
+    }
+}
+
+/// A session's access to its shard. The clock and the view are read once per turn.
+pub(crate) struct Turn<'a> {
+    shard: &'a mut ShardLoop,
+    session: SessionId,
+    principal: &'a Principal,
+    view: Arc<View>,
+    now: Now,
+}
+
+impl<'a> Turn<'a> {
+    fn run<T>(
+        shard: &'a mut ShardLoop,
+        session: SessionId,
+        principal: &'a Principal,
+        requests: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let (view, now) = (Arc::clone(shard.view()), shard.clock().now());
+        let mut turn = Self { shard, session, principal, view, now };
+        let result = requests(&mut turn);
+        turn.shard.end_turn();
+        result
+    }
+
+    pub(crate) fn view(&self) -> &View {
+        &self.view
+    }
+
+    /// The current time, on the clock of deadlines.
+    pub(crate) fn now(&self) -> Duration {
+        self.now.elapsed
+    }
+
+    /// Converts an instant to the clock of deadlines.
+    pub(crate) fn time_of(&self, instant: Instant) -> Duration {
+        self.shard.clock().elapsed_at(instant)
+    }
+
+    /// Admits a request, which its reply will call `id`. If the session is overloaded or the node
+    /// is stopping, the rejection goes to the sink and there is no ticket.
+    pub(crate) fn reserve(&mut self, id: u64, kind: RequestKind) -> Option<Ticket> {
+        self.shard.reserve(self.session, id, kind, self.now.elapsed)
+    }
+
+    /// Authorises a request and routes it to the shard that owns its key.
+    pub(crate) fn submit(&mut self, ticket: Ticket, request: Request, deadline: Duration) {
+        match authorize(self.principal, &request) {
+            Ok(()) => self.shard.start(ticket, request, deadline, &self.view, self.now),
+            Err(denied) => self.fail(ticket, denied),
+        }
+    }
+
+    /// Replies to a request that could not be decoded.
+    pub(crate) fn fail(&mut self, ticket: Ticket, failure: Failure) {
+        self.shard.fail(ticket, failure);
+    }
+}
+
+pub(super) fn authorize(principal: &Principal, request: &Request) -> Result<(), Failure> {
+    principal.authorize(if request.operation.is_write() { Right::Write } else { Right::Read })
+}
+
+/// Starts a session of one request. `decode` returns the request and its deadline. The channel is
+/// closed without a reply if the node stops first.
+pub(crate) fn call(
+    principal: &Principal,
+    kind: RequestKind,
+    decode: impl FnOnce(&Turn<'_>) -> Result<(Request, Duration), Failure>,
+) -> oneshot::Receiver<CallReply> {
+    let (sender, receiver) = oneshot::channel();
+    shard_loop::with(|shard| {
+        let session = shard.sessions.open(Destination::Call(sender, principal.address));
+        Turn::run(shard, session, principal, |turn| {
+            let Some(ticket) = turn.reserve(0, kind) else { return };
+            match decode(turn) {
+                Ok((request, deadline)) => turn.submit(ticket, request, deadline),
+                Err(failure) => turn.fail(ticket, failure),
+            }
+        });
+    });
+    receiver
+}
+
+/// The current time, on the clock of deadlines.
+pub(crate) fn now() -> Duration {
+    shard_loop::with(|shard| shard.clock().elapsed())
+}
+
+/// Whether the node is shutting down. Sessions end once they are idle.
+pub(crate) fn is_draining() -> bool {
+    shard_loop::with(|shard| shard.is_draining())
+}
+
+/// The size limit of a key and its value together.
+pub(crate) fn max_pair_bytes() -> usize {
+    shard_loop::with(|shard| shard.pair_bytes())
+}
+
+/// Looks up a keyspace by name.
+pub(crate) fn keyspace<'a>(view: &'a View, name: &str) -> Result<&'a Keyspace, Failure> {
+    view.catalog.by_name(name).ok_or_else(|| {
+        let is_behind = view.members.values().any(|member| member.catalog > view.catalog.version());
+        if is_behind {
+            let message = format!(
+                "this node does not know a keyspace `{name}`, and others know newer keyspaces; \
+                 retry"
+            );
+            return Failure::new(FailureKind::Rejected, message);
+        }
+        let message = format!("there is no keyspace `{name}`; see `kvctl keyspace list`");
+        Failure::new(FailureKind::Invalid, message)
+    })
+}

@@ -1,0 +1,110 @@
+//! The status and membership events in protobuf.
+
+use kvorum_node::control::{MemberChange, MemberEvent};
+use kvorum_ring::PartitionId;
+use kvorum_wire::v1;
+use v1::watch_status_response::Update;
+
+use crate::api::admin::{Admin, StatusReport, StatusUpdate};
+use crate::runtime::control_loop::Snapshot;
+
+pub(super) fn to_wire(admin: &Admin, report: StatusReport) -> v1::StatusResponse {
+    let StatusReport { status, snapshot, unix_ms } = report;
+    let members = status.members.into_iter().map(|member| v1::Member {
+        name: member.name,
+        id: member.id.to_string(),
+        client: member.client.to_string(),
+        peer: member.peer.to_string(),
+        dc: member.dc,
+        rack: member.rack,
+        weight: member.weight,
+        state: member.state.to_string(),
+        partitions: u32::try_from(member.partitions).unwrap_or(u32::MAX),
+        bytes: member.bytes,
+        heartbeat_age_ms: member
+            .heartbeat_age
+            .map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+        in_doubt: member.in_doubt,
+        pulled: member.pulled,
+        to_pull: member.to_pull,
+        disk_low: member.disk_low,
+        store_failed: member.store_failed,
+        clock_wrong: member.clock_wrong,
+        load: Some(v1::Load {
+            operations: member.load.operations,
+            queue_us: member.load.queue_us,
+            disk_permille: member.load.disk_permille,
+            memory_permille: member.load.memory_permille,
+            disk_bytes: member.load.disk_bytes,
+        }),
+    });
+    let Snapshot { view, ready, in_step, .. } = snapshot;
+    let in_step_for = |(partition, since): &(PartitionId, Option<u64>)| v1::PartitionInStep {
+        partition: partition.0.into(),
+        for_ms: since.map(|since| unix_ms.saturating_sub(since)),
+    };
+    v1::StatusResponse {
+        cluster: status.cluster.map(|cluster| cluster.to_string()).unwrap_or_default(),
+        epoch: status.epoch,
+        phase: status.phase.to_string(),
+        partitions: status.partitions,
+        members: members.collect(),
+        warnings: status.warnings,
+        answered_by: admin.node_name(),
+        pair_bytes: view.layout.as_ref().map_or(0, |layout| layout.pair_bytes()),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        ready,
+        in_step: in_step.iter().map(in_step_for).collect(),
+    }
+}
+
+pub(super) fn update_to_wire(admin: &Admin, update: StatusUpdate) -> v1::WatchStatusResponse {
+    let (update, missed) = match update {
+        StatusUpdate::Status { report, missed } => {
+            (Update::Present(to_wire(admin, *report)), missed)
+        }
+        StatusUpdate::Event(event) => (Update::Event(event_to_wire(event, &admin.node_name())), 0),
+    };
+    v1::WatchStatusResponse { update: Some(update), missed }
+}
+
+fn event_to_wire(event: MemberEvent, seen_by: &str) -> v1::MemberEvent {
+    let MemberEvent { at_ms, id, name, change, .. } = event;
+    let none = String::new;
+    let (kind, from, to) = match change {
+        MemberChange::Joined => ("joined", none(), "up".to_owned()),
+        MemberChange::Restarted => ("restarted", none(), none()),
+        MemberChange::State { from, to } => ("changed", from.to_string(), to.to_string()),
+        MemberChange::Forgotten => ("forgotten", none(), none()),
+    };
+    let (name, id, kind) = (name.to_string(), id.to_string(), kind.to_owned());
+    v1::MemberEvent {
+        at_ms,
+        name,
+        id,
+        kind,
+        from_state: from.clone(),
+        from,
+        to,
+        seen_by: seen_by.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_gossip::State;
+    use kvorum_node::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn a_state_change_names_both_states_and_its_observer() {
+        let change = MemberChange::State { from: State::Up, to: State::Down };
+        let event =
+            MemberEvent { number: 3, at_ms: 1_003, id: NodeId(3), name: "n3".into(), change };
+        let event = event_to_wire(event, "n1");
+        assert_eq!((event.at_ms, &*event.name, &*event.seen_by), (1_003, "n3", "n1"));
+        assert_eq!((&*event.kind, &*event.from, &*event.to), ("changed", "up", "down"));
+        assert_eq!(event.from_state, event.from);
+    }
+}

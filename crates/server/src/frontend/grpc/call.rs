@@ -1,0 +1,44 @@
+//! One operation of a unary or batch call.
+
+use std::time::Duration;
+
+use kvorum_node::{Failure, FailureKind};
+use kvorum_wire::v1;
+use tokio::sync::oneshot;
+
+use super::call_time::CallTime;
+use super::convert;
+use crate::api::Principal;
+use crate::api::data::{self, CallReply, Unread};
+use crate::codec::client::error_to_wire;
+use crate::net::transit::Transit;
+
+pub(super) struct Call(oneshot::Receiver<CallReply>);
+
+impl Call {
+    pub(super) fn start(
+        operation: v1::request::Operation,
+        time: CallTime,
+        principal: &Principal,
+    ) -> Self {
+        Self(data::call(principal, convert::kind_of(&operation), |turn| {
+            // A single request has no earlier ones from which its transit time could be estimated.
+            let mut transit = Transit::accepted(turn.now(), true);
+            let arrived = turn.time_of(time.timeout_starts(&operation)).min(turn.now());
+            let start = convert::timeout_start(&operation, &mut transit, arrived, turn.now());
+            let request = convert::request_from_wire(turn.view(), operation)?;
+            let call_ends = time.ends.map_or(Duration::MAX, |ends| turn.time_of(ends));
+            let deadline = start.saturating_add(request.timeout).min(call_ends);
+            Ok((request, deadline))
+        }))
+    }
+
+    pub(super) async fn response(self) -> (v1::Response, Unread) {
+        if let Ok(CallReply { reply, unread }) = self.0.await {
+            return (convert::reply_to_wire(reply), unread);
+        }
+        let error = error_to_wire(Failure::new(FailureKind::Indeterminate, "the node is stopping"));
+        let result = Some(v1::response::Result::Error(error));
+        (v1::Response { id: 0, result }, Unread::default())
+    }
+}

@@ -1,0 +1,163 @@
+//! Data requests and replies in protobuf.
+
+use std::mem;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kvorum_node::{Failure, Operation, Record, Request, Response, View, request};
+use kvorum_ring::PartitionId;
+use kvorum_wire::v1;
+
+use crate::api::data::{self, Reply, RequestKind};
+use crate::codec::client::{
+    delete_from_wire, error_to_wire, get_from_wire, invalid, level_from_wire, put_from_wire,
+    replicas_to_wire,
+};
+use crate::net::transit::Transit;
+
+/// The longest prefix or cursor of a scan, which is well above the longest key.
+const MAX_SCAN_BOUND: usize = 4 << 10;
+
+/// A `timeout_ms` field, in which 0 means the default.
+pub(super) fn timeout(ms: u32) -> Duration {
+    if ms == 0 { data::DEFAULT_TIMEOUT } else { Duration::from_millis(ms.into()) }
+}
+
+pub(super) fn kind_of(operation: &v1::request::Operation) -> RequestKind {
+    use v1::request::Operation as Wire;
+    match operation {
+        Wire::Get(_) => RequestKind::Get,
+        Wire::Put(_) => RequestKind::Put,
+        Wire::Delete(_) => RequestKind::Delete,
+        Wire::Scan(_) => RequestKind::Scan,
+    }
+}
+
+/// When the timeout of an operation started, given the earliest time at which it may have arrived.
+pub(super) fn timeout_start(
+    operation: &v1::request::Operation,
+    transit: &mut Transit,
+    arrived: Duration,
+    now: Duration,
+) -> Duration {
+    match (asked_ms(operation), kind_of(operation)) {
+        (Some(asked_ms), _) => transit.moment(asked_ms, arrived, now),
+        (None, RequestKind::Put | RequestKind::Delete) => arrived,
+        // A late read does no harm, and its client may still be waiting.
+        (None, RequestKind::Get | RequestKind::Scan) => now,
+    }
+}
+
+/// Since when a client waits for an operation, by the time of its session, if it says so.
+pub(super) fn asked_ms(operation: &v1::request::Operation) -> Option<i64> {
+    use v1::request::Operation as Wire;
+    match operation {
+        Wire::Get(get) => get.asked_ms,
+        Wire::Put(put) => put.asked_ms,
+        Wire::Delete(delete) => delete.asked_ms,
+        Wire::Scan(scan) => scan.asked_ms,
+    }
+}
+
+pub(super) fn request_from_wire(
+    view: &View,
+    operation: v1::request::Operation,
+) -> Result<Request, Failure> {
+    use v1::request::Operation as Wire;
+    let (keyspace, timeout_ms, operation) = match operation {
+        Wire::Get(mut get) => (mem::take(&mut get.keyspace), get.timeout_ms, get_from_wire(get)?),
+        Wire::Put(mut put) => (mem::take(&mut put.keyspace), put.timeout_ms, put_from_wire(put)?),
+        Wire::Delete(mut delete) => {
+            (mem::take(&mut delete.keyspace), delete.timeout_ms, delete_from_wire(delete)?)
+        }
+        Wire::Scan(scan) => {
+            let cursor = scan.cursor.unwrap_or_default();
+            let longest = scan.prefix.len().max(cursor.after.as_ref().map_or(0, Bytes::len));
+            if longest > MAX_SCAN_BOUND {
+                return Err(invalid(format!(
+                    "the prefix and the cursor of a scan may have at most {MAX_SCAN_BOUND} bytes \
+                     each, not {longest}"
+                )));
+            }
+            let partition = u16::try_from(cursor.partition).map_err(|_| {
+                invalid(format!("the cursor's partition {} does not exist", cursor.partition))
+            })?;
+            let page = request::Scan {
+                partition: PartitionId(partition),
+                prefix: scan.prefix,
+                after: cursor.after,
+                limit_bytes: u32::MAX,
+                limit_rows: (scan.limit > 0).then(|| u32::try_from(scan.limit).unwrap_or(u32::MAX)),
+                keys_only: scan.keys_only,
+                level: level_from_wire(scan.level)?,
+            };
+            (scan.keyspace, scan.timeout_ms, Operation::Scan(page))
+        }
+    };
+    let keyspace = data::keyspace(view, &keyspace)?.id;
+    let timeout = timeout(timeout_ms);
+    Ok(Request { keyspace, timeout, operation })
+}
+
+pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
+    let Reply { id, kind, response, partitions, .. } = reply;
+    use v1::response::Result as Wire;
+    let result = match response {
+        Response::Value { record, context, as_of_ms, replicas } => Wire::Get(v1::GetResponse {
+            versions: record.iter().flat_map(|record| versions(record, as_of_ms)).collect(),
+            replicas: Some(replicas_to_wire(replicas)),
+            context,
+        }),
+        Response::Written { dot, expires_at_ms, replicas } => {
+            let (actor, timestamp) = (dot.actor.0, dot.time.to_bits());
+            let replicas = Some(replicas_to_wire(replicas));
+            if kind == RequestKind::Delete {
+                Wire::Delete(v1::DeleteResponse { actor, timestamp, replicas })
+            } else {
+                Wire::Put(v1::PutResponse { actor, timestamp, replicas, expires_at: expires_at_ms })
+            }
+        }
+        Response::Page { partition, rows, as_of_ms, next, replicas } => {
+            Wire::Scan(v1::ScanResponse {
+                rows: rows
+                    .into_iter()
+                    .map(|(key, record)| v1::Row {
+                        key,
+                        versions: versions(&record, as_of_ms).collect(),
+                    })
+                    .collect(),
+                next: next_cursor(partition, next, partitions),
+                replicas: Some(replicas_to_wire(replicas)),
+            })
+        }
+        Response::Why(_) => {
+            unreachable!("only the `Admin` service asks why, and is answered as the shard answers")
+        }
+        Response::Failed(failure) => Wire::Error(error_to_wire(failure)),
+    };
+    v1::Response { id, result: Some(result) }
+}
+
+fn next_cursor(
+    partition: PartitionId,
+    after: Option<Bytes>,
+    partitions: u32,
+) -> Option<v1::Cursor> {
+    let partition = u32::from(partition.0);
+    match after {
+        Some(after) => Some(v1::Cursor { partition, after: Some(after) }),
+        None => Some(partition + 1)
+            .filter(|next| *next < partitions)
+            .map(|partition| v1::Cursor { partition, after: None }),
+    }
+}
+
+/// The versions that a reader sees, newest first.
+fn versions(record: &Record, as_of_ms: u64) -> impl Iterator<Item = v1::Version> + use<> {
+    record.live_versions(as_of_ms).map(|version| v1::Version {
+        value: version.value.unwrap_or_default(),
+        actor: version.dot.actor.0,
+        timestamp: version.dot.time.to_bits(),
+        expires_at: version.expires_at_ms,
+    })
+}

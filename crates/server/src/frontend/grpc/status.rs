@@ -1,0 +1,82 @@
+//! Errors as gRPC statuses. The metadata `kvorum-outcome` says whether the request may have been
+//! applied.
+
+use kvorum_node::Failure;
+use kvorum_node::control::{ChangeError, ChangeErrorKind};
+use kvorum_wire::v1;
+use tonic::Status;
+use tonic::metadata::MetadataValue;
+
+use crate::api::admin::AdminError;
+use crate::codec::client::error_to_wire;
+use crate::codec::error_text;
+
+impl From<AdminError> for Status {
+    fn from(error: AdminError) -> Self {
+        match error {
+            AdminError::Request(failure) => of_failure(failure),
+            AdminError::Change(error) => of_change(error),
+            AdminError::Internal(message) => Self::internal(message),
+        }
+    }
+}
+
+pub(super) fn of_failure(failure: Failure) -> Status {
+    of_error(error_to_wire(failure))
+}
+
+pub(super) fn of_error(error: v1::Error) -> Status {
+    use v1::error::Kind;
+    let kind = error.kind();
+    let (mut status, outcome) = match kind {
+        Kind::Invalid => (Status::invalid_argument(error.message), "rejected"),
+        Kind::Rejected => (Status::unavailable(format!("rejected: {}", error.message)), "rejected"),
+        Kind::Overloaded => (Status::resource_exhausted(error.message), "rejected"),
+        Kind::TimedOut => (Status::deadline_exceeded(error.message), "rejected"),
+        Kind::DataLoss => (Status::data_loss(error.message), "rejected"),
+        Kind::Precondition => (Status::failed_precondition(error.message), "rejected"),
+        Kind::Indeterminate | Kind::Unspecified => {
+            (Status::unknown(error.message), "indeterminate")
+        }
+    };
+    status.metadata_mut().insert("kvorum-outcome", MetadataValue::from_static(outcome));
+    status
+}
+
+fn of_change(error: ChangeError) -> Status {
+    let ChangeError { kind, message } = error;
+    let message = error_text::bounded(message);
+    let (mut status, outcome) = match kind {
+        ChangeErrorKind::Invalid => (Status::invalid_argument(message), "rejected"),
+        ChangeErrorKind::Exists => (Status::already_exists(message), "rejected"),
+        ChangeErrorKind::Missing => (Status::not_found(message), "rejected"),
+        ChangeErrorKind::Refused => (Status::failed_precondition(message), "rejected"),
+        ChangeErrorKind::Rejected => (Status::unavailable(message), "rejected"),
+        ChangeErrorKind::Indeterminate => (Status::unknown(message), "indeterminate"),
+    };
+    status.metadata_mut().insert("kvorum-outcome", MetadataValue::from_static(outcome));
+    status
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Code;
+
+    use super::*;
+
+    #[test]
+    fn every_refusal_says_whether_the_change_may_have_been_made() {
+        for (kind, code, outcome) in [
+            (ChangeErrorKind::Invalid, Code::InvalidArgument, "rejected"),
+            (ChangeErrorKind::Exists, Code::AlreadyExists, "rejected"),
+            (ChangeErrorKind::Missing, Code::NotFound, "rejected"),
+            (ChangeErrorKind::Refused, Code::FailedPrecondition, "rejected"),
+            (ChangeErrorKind::Rejected, Code::Unavailable, "rejected"),
+            (ChangeErrorKind::Indeterminate, Code::Unknown, "indeterminate"),
+        ] {
+            let status = of_change(ChangeError { kind, message: "because".to_owned() });
+            assert_eq!((status.code(), status.message()), (code, "because"));
+            assert_eq!(status.metadata().get("kvorum-outcome").unwrap(), outcome);
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Matches the outcome of a cluster change to the operator request that waits for it.
+
+use std::collections::BTreeMap;
+
+use kvorum_node::control::ChangeOutcome;
+use tokio::sync::oneshot;
+
+#[derive(Debug)]
+pub(crate) struct Tickets {
+    next: u64,
+    waiting: BTreeMap<u64, oneshot::Sender<ChangeOutcome>>,
+}
+
+impl Tickets {
+    /// Tickets are drawn from a random first one on, so that no two processes of a node have the
+    /// same.
+    pub(crate) fn new(first: u64) -> Self {
+        Self { next: first, waiting: BTreeMap::new() }
+    }
+
+    pub(crate) fn begin(&mut self, reply: oneshot::Sender<ChangeOutcome>) -> u64 {
+        let ticket = self.next;
+        self.next = self.next.wrapping_add(1);
+        self.waiting.insert(ticket, reply);
+        ticket
+    }
+
+    pub(crate) fn end(&mut self, ticket: u64, outcome: ChangeOutcome) {
+        if let Some(reply) = self.waiting.remove(&ticket) {
+            // Who asked may have gone.
+            let _ = reply.send(outcome);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kvorum_node::control::{ChangeError, ChangeErrorKind};
+
+    use super::*;
+
+    #[test]
+    fn an_outcome_finds_who_waits_for_it() {
+        let mut changes = Tickets::new(u64::MAX);
+        let (first, mut of_first) = oneshot::channel();
+        let (second, mut of_second) = oneshot::channel();
+        let tickets = [changes.begin(first), changes.begin(second)];
+        assert_eq!(tickets, [u64::MAX, 0]);
+        let outcome = Err(ChangeError { kind: ChangeErrorKind::Missing, message: "no".to_owned() });
+        changes.end(0, outcome.clone());
+        changes.end(0, outcome.clone());
+        assert_eq!(of_second.try_recv(), Ok(outcome));
+        assert!(of_first.try_recv().is_err());
+    }
+}

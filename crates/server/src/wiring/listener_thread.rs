@@ -1,0 +1,87 @@
+//! The thread that accepts connections and serves HTTP, so that neither can delay gossip.
+
+use std::sync::Arc;
+use std::thread::JoinHandle as ThreadHandle;
+use std::time::Instant;
+
+use kvorum_wire::plain;
+use tokio::net::TcpListener;
+use tokio::sync::{oneshot, watch};
+use tokio::task::AbortHandle;
+
+use super::ports::Ports;
+use super::server::ServerError;
+use super::shard_thread::{ShardThread, runtime};
+use crate::frontend::http::{self, metrics::Sources};
+use crate::host::descriptors::{self, Bounds};
+use crate::net::accept::{Limits, accept};
+use crate::net::arrival::StallWatch;
+use crate::net::wrong_port::WrongPort;
+
+const MAX_CLIENT_CONNECTIONS: usize = 4096;
+const MAX_PEERS: usize = 1024;
+
+pub(crate) struct ListenerThread {
+    thread: ThreadHandle<()>,
+    accepting: [AbortHandle; 2],
+    /// Dropping it ends the thread.
+    stop: oneshot::Sender<()>,
+}
+
+impl ListenerThread {
+    /// Connections may have been waiting in the listen backlog since `opened`.
+    pub(crate) fn start(
+        ports: Ports,
+        opened: Instant,
+        shards: &[ShardThread],
+        sources: Sources,
+        stopped: watch::Receiver<bool>,
+        wrong_port: WrongPort,
+    ) -> Result<Self, ServerError> {
+        let no_thread = |error: std::io::Error| ServerError::System {
+            what: "a thread",
+            why: error.to_string(),
+        };
+        let runtime = runtime("kvorum-listener")?;
+        let entered = runtime.enter();
+        let adopt = |listener: TcpListener| listener.into_std().and_then(TcpListener::from_std);
+        let listeners = [ports.client, ports.peer, ports.http].map(|port| adopt(port.listener));
+        let [clients, peers, probes] = listeners.map(|listener| listener.map_err(no_thread));
+        let (clients, peers, probes) = (clients?, peers?, probes?);
+
+        let stalls = StallWatch::start_at(opened);
+        let descriptors = Bounds::of(descriptors::limit());
+        let [client_refusals, peer_refusals] = sources.refusals.clone();
+        let queues = shards.iter().map(|shard| shard.clients.clone()).collect();
+        let limits =
+            Limits { connections: MAX_CLIENT_CONNECTIONS, descriptors: descriptors.clients };
+        let clients =
+            accept(clients, plain::SESSION, queues, limits, client_refusals, Arc::clone(&stalls));
+        // A peer has two connections per shard, one for gossip, and one more while it reconnects.
+        let connections = MAX_PEERS * (2 * shards.len() + 2);
+        let limits = Limits { connections, descriptors: descriptors.peers };
+        let queues = shards.iter().map(|shard| shard.peers.clone()).collect();
+        let peers = accept(peers, plain::LANE, queues, limits, peer_refusals, stalls);
+        let accepting = [tokio::spawn(clients), tokio::spawn(peers)].map(|it| it.abort_handle());
+        tokio::spawn(http::serve(probes, descriptors.http, sources, stopped, wrong_port));
+        drop(entered);
+
+        let (stop, stopping) = oneshot::channel();
+        let thread = std::thread::Builder::new()
+            .name("kvorum-listener".to_owned())
+            .spawn(move || drop(runtime.block_on(stopping)))
+            .map_err(no_thread)?;
+        Ok(Self { thread, accepting, stop })
+    }
+
+    /// Closes the client and peer ports. HTTP is still served.
+    pub(crate) fn stop_accepting(&self) {
+        self.accepting.iter().for_each(AbortHandle::abort);
+    }
+
+    /// All ports are free when this returns.
+    pub(crate) async fn stop(self) {
+        drop(self.stop);
+        let _ = tokio::task::spawn_blocking(move || self.thread.join()).await;
+    }
+}
