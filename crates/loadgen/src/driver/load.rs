@@ -147,7 +147,7 @@ where
     loop {
         match put().await {
             Err(ClientError::Overloaded { .. }) if Instant::now() + pause < until => {
-                sleep(pause).await
+                sleep(pause).await;
             }
             outcome => return outcome,
         }

@@ -56,7 +56,8 @@ impl Admin {
         })?;
         let before = node.ask(ControlEvent::ClusterStatus).await?;
         let before = before.cluster.map_or(0, |cluster| cluster.version.number);
-        let recovered = node.ask(|reply| ControlEvent::Recover { is_forced, secret, reply }).await?;
+        let recovered =
+            node.ask(|reply| ControlEvent::Recover { is_forced, secret, reply }).await?;
         recovered.map_err(|why| AdminError::change(ChangeErrorKind::Refused, why))?;
         let mut snapshot = node.snapshot.clone();
         let saved = snapshot.wait_for(|it| it.view.catalog.version() > before);
@@ -107,7 +108,6 @@ impl NodeHandle {
         // Whoever does not know it by then will learn it; the change is made all the same.
         let _ = timeout_at(until, snapshot.wait_for(|snapshot| known(&snapshot.view))).await;
     }
-
 }
 
 /// Whether a layout keeps as many replicas in each data centre.

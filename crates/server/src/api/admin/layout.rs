@@ -27,7 +27,10 @@ impl Admin {
     }
 
     /// The layout that a change would produce.
-    pub(crate) async fn plan_layout(&self, change: LayoutRequest) -> Result<LayoutReport, AdminError> {
+    pub(crate) async fn plan_layout(
+        &self,
+        change: LayoutRequest,
+    ) -> Result<LayoutReport, AdminError> {
         let node = self.authorize(Right::Monitor)?;
         let planned = node.ask(|reply| ControlEvent::PlanNodes { change, reply }).await??;
         node.report_layout(planned).await
@@ -119,4 +122,3 @@ fn shortfalls(layout: &Layout) -> Vec<String> {
     }
     warnings
 }
-

@@ -5,138 +5,131 @@ use kvorum_node::{CatalogChange, KeyspaceId, NodeId, Operation, Phase, Request};
 use super::watch_status::feed;
 use super::*;
 
-    /// A control part that has so many events and keeps the last three.
-    struct Control {
-        events: mpsc::Receiver<ControlEvent>,
-        last: watch::Sender<u64>,
-        stop: watch::Sender<bool>,
-        _snapshot: watch::Sender<Snapshot>,
-    }
-
-    fn event(number: u64) -> MemberEvent {
-        let change = MemberChange::State { from: State::Up, to: State::Down };
-        MemberEvent { number, at_ms: 1_000 + number, id: NodeId(3), name: "n3".into(), change }
-    }
-
-    fn setup() -> (Arc<NodeHandle>, Control) {
-        let view = Arc::new(View::new(
-            NodeId(1),
-            None,
-            None,
-            Arc::default(),
-            Default::default(),
-            "dc",
-            None,
-        ));
-        let figures = Figures::default();
-        let (_snapshot, snapshot) = watch::channel(Snapshot {
-            cluster: None,
-            duplicate_of: None,
-            view,
-            serving: true,
-            ready: true,
-            not_ready_because: None,
-            protocol: None,
-            figures,
-            in_step: Arc::default(),
-        });
-        let (control, events) = mpsc::channel(16);
-        let ((last, last_event), (stop, stopped)) = (watch::channel(0), watch::channel(false));
-        let name = "n1".to_owned();
-        let node = NodeHandle {
-            name,
-            control,
-            snapshot,
-            clock: Clock::start(),
-            warnings: vec![],
-            last_event,
-            stopped,
-        };
-        (Arc::new(node), Control { events, last, stop, _snapshot })
-    }
-
-    impl Control {
-        /// Answers one question.
-        async fn answer(&mut self) {
-            let last = *self.last.borrow();
-            match self.events.recv().await.unwrap() {
-                ControlEvent::Status(reply) => {
-                    let status = Status {
-                        cluster: None,
-                        epoch: 0,
-                        phase: Phase::Stable,
-                        partitions: 0,
-                        members: vec![],
-                        warnings: vec![],
-                        last_event: last,
-                    };
-                    reply.send(status).unwrap();
-                }
-                ControlEvent::Events { after, reply } => {
-                    let kept = last.saturating_sub(2).max(1);
-                    let events = match kept.saturating_sub(after + 1) {
-                        0 => Ok((after + 1..=last).map(event).collect()),
-                        missed => Err(missed),
-                    };
-                    reply.send(events).unwrap();
-                }
-                other => panic!("{other:?}"),
-            }
-        }
-    }
-
-    async fn next(from: &mut mpsc::Receiver<Result<StatusUpdate, AdminError>>) -> StatusUpdate {
- let update = tokio::time::timeout(Duration::from_secs(5), from.recv()).await;
- update.expect("it comes at once").expect("it is not over").unwrap()
+/// A control part that has so many events and keeps the last three.
+struct Control {
+    events: mpsc::Receiver<ControlEvent>,
+    last: watch::Sender<u64>,
+    stop: watch::Sender<bool>,
+    _snapshot: watch::Sender<Snapshot>,
 }
 
-    #[tokio::test]
-    async fn who_watches_sees_the_status_and_then_each_event_once() {
-        let (node, mut control) = setup();
-        control.last.send_replace(2);
-        let (out, mut told) = mpsc::channel(8);
-        let task = tokio::spawn(feed(node, out));
-        control.answer().await;
-        assert!(matches!(next(&mut told).await, StatusUpdate::Status { missed: 0, .. }));
-        control.answer().await; // Nothing new.
-        control.last.send_replace(4);
-        control.answer().await;
-        for number in [3, 4] {
-            let StatusUpdate::Event(event) = next(&mut told).await else { panic!("an event") };
-            assert_eq!((event.number, event.at_ms), (number, 1_000 + number));
-        }
-        control.stop.send_replace(true);
-        task.await.unwrap();
-        assert!(told.recv().await.is_none(), "the stream ends with the node");
-    }
+fn event(number: u64) -> MemberEvent {
+    let change = MemberChange::State { from: State::Up, to: State::Down };
+    MemberEvent { number, at_ms: 1_000 + number, id: NodeId(3), name: "n3".into(), change }
+}
 
-    #[tokio::test]
-    async fn who_reads_too_slowly_is_told_what_it_missed_and_sees_the_status_anew() {
-        let (node, mut control) = setup();
-        let (out, mut told) = mpsc::channel(1);
-        let task = tokio::spawn(feed(node, out));
-        control.answer().await;
-        next(&mut told).await;
-        control.answer().await;
-        control.last.send_replace(2);
-        control.answer().await;
-        // Two events wait for the reader while many more happen.
-        control.last.send_replace(50);
-        for _ in 0..2 {
-            assert!(matches!(next(&mut told).await, StatusUpdate::Event(_)));
+fn setup() -> (Arc<NodeHandle>, Control) {
+    let view =
+        Arc::new(View::new(NodeId(1), None, None, Arc::default(), Default::default(), "dc", None));
+    let figures = Figures::default();
+    let (_snapshot, snapshot) = watch::channel(Snapshot {
+        cluster: None,
+        duplicate_of: None,
+        view,
+        serving: true,
+        ready: true,
+        not_ready_because: None,
+        protocol: None,
+        figures,
+        in_step: Arc::default(),
+    });
+    let (control, events) = mpsc::channel(16);
+    let ((last, last_event), (stop, stopped)) = (watch::channel(0), watch::channel(false));
+    let name = "n1".to_owned();
+    let node = NodeHandle {
+        name,
+        control,
+        snapshot,
+        clock: Clock::start(),
+        warnings: vec![],
+        last_event,
+        stopped,
+    };
+    (Arc::new(node), Control { events, last, stop, _snapshot })
+}
+
+impl Control {
+    /// Answers one question.
+    async fn answer(&mut self) {
+        let last = *self.last.borrow();
+        match self.events.recv().await.unwrap() {
+            ControlEvent::Status(reply) => {
+                let status = Status {
+                    cluster: None,
+                    epoch: 0,
+                    phase: Phase::Stable,
+                    partitions: 0,
+                    members: vec![],
+                    warnings: vec![],
+                    last_event: last,
+                };
+                reply.send(status).unwrap();
+            }
+            ControlEvent::Events { after, reply } => {
+                let kept = last.saturating_sub(2).max(1);
+                let events = match kept.saturating_sub(after + 1) {
+                    0 => Ok((after + 1..=last).map(event).collect()),
+                    missed => Err(missed),
+                };
+                reply.send(events).unwrap();
+            }
+            other => panic!("{other:?}"),
         }
-        control.answer().await;
-        control.answer().await;
-        assert!(
-            matches!(next(&mut told).await, StatusUpdate::Status { missed: 45, .. }),
-            "events 3 to 47 are not kept"
-        );
-        drop(told);
-        tokio::time::timeout(Duration::from_secs(5), task)
-            .await
-            .expect("it ends with its reader")
-            .unwrap();
     }
+}
+
+async fn next(from: &mut mpsc::Receiver<Result<StatusUpdate, AdminError>>) -> StatusUpdate {
+    let update = tokio::time::timeout(Duration::from_secs(5), from.recv()).await;
+    update.expect("it comes at once").expect("it is not over").unwrap()
+}
+
+#[tokio::test]
+async fn who_watches_sees_the_status_and_then_each_event_once() {
+    let (node, mut control) = setup();
+    control.last.send_replace(2);
+    let (out, mut told) = mpsc::channel(8);
+    let task = tokio::spawn(feed(node, out));
+    control.answer().await;
+    assert!(matches!(next(&mut told).await, StatusUpdate::Status { missed: 0, .. }));
+    control.answer().await; // Nothing new.
+    control.last.send_replace(4);
+    control.answer().await;
+    for number in [3, 4] {
+        let StatusUpdate::Event(event) = next(&mut told).await else { panic!("an event") };
+        assert_eq!((event.number, event.at_ms), (number, 1_000 + number));
+    }
+    control.stop.send_replace(true);
+    task.await.unwrap();
+    assert!(told.recv().await.is_none(), "the stream ends with the node");
+}
+
+#[tokio::test]
+async fn who_reads_too_slowly_is_told_what_it_missed_and_sees_the_status_anew() {
+    let (node, mut control) = setup();
+    let (out, mut told) = mpsc::channel(1);
+    let task = tokio::spawn(feed(node, out));
+    control.answer().await;
+    next(&mut told).await;
+    control.answer().await;
+    control.last.send_replace(2);
+    control.answer().await;
+    // Two events wait for the reader while many more happen.
+    control.last.send_replace(50);
+    for _ in 0..2 {
+        assert!(matches!(next(&mut told).await, StatusUpdate::Event(_)));
+    }
+    control.answer().await;
+    control.answer().await;
+    assert!(
+        matches!(next(&mut told).await, StatusUpdate::Status { missed: 45, .. }),
+        "events 3 to 47 are not kept"
+    );
+    drop(told);
+    tokio::time::timeout(Duration::from_secs(5), task)
+        .await
+        .expect("it ends with its reader")
+        .unwrap();
+}
 
 #[tokio::test]
 async fn every_action_checks_its_right_before_it_reaches_the_node() {
@@ -169,7 +162,8 @@ async fn every_action_checks_its_right_before_it_reaches_the_node() {
         not_read.trace(Request { keyspace: KeyspaceId(1), timeout, operation }).await.err(),
     ];
     for (index, error) in errors.into_iter().enumerate() {
-        let is_denied = matches!(&error, Some(AdminError::Request(it)) if it.message.contains("denied"));
+        let is_denied =
+            matches!(&error, Some(AdminError::Request(it)) if it.message.contains("denied"));
         assert!(is_denied, "action {index}: {error:?}");
     }
 }

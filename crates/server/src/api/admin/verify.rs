@@ -73,7 +73,10 @@ async fn feed(
 
 fn report(Progress { bytes, of_bytes, outcome }: Progress) -> Report {
     let result = outcome.transpose().map_err(|error| {
-        AdminError::change(ChangeErrorKind::Refused, format!("the store cannot be checked: {error}"))
+        AdminError::change(
+            ChangeErrorKind::Refused,
+            format!("the store cannot be checked: {error}"),
+        )
     })?;
     Ok(VerifyProgress { bytes, total_bytes: of_bytes.max(bytes), result })
 }

@@ -15,7 +15,10 @@ const QUEUE: usize = 8;
 #[derive(Debug)]
 pub(crate) enum StatusUpdate {
     /// The full status, and the number of events that the watcher has missed.
-    Status { report: Box<StatusReport>, missed: u64 },
+    Status {
+        report: Box<StatusReport>,
+        missed: u64,
+    },
     Event(MemberEvent),
 }
 
