@@ -5,8 +5,347 @@ pub(super) mod bootstrap;
 pub(super) mod changes;
 pub(super) mod joining;
 pub(super) mod layout_requests;
-pub(super) mod maintenance;
+mod maintenance;
 pub(super) mod outcome;
-pub(super) mod proposer;
-pub(super) mod recovery;
-pub(super) mod seed_names;
+mod proposer;
+pub(super) mod quorum;
+mod recovery;
+mod seed_names;
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use kvorum_paxos::majority;
+
+use super::agreed::AgreedState;
+use super::context::Context;
+use super::identity::Identity;
+use super::membership::Membership;
+use super::topology::Topology;
+use super::{ControlConfig, SavedState};
+use crate::{
+    Address, Cluster, ClusterVersion, ControlBody, NodeId, Secret, VoteAnswer, VoteRequest, Voter,
+};
+use acceptor::Acceptor;
+use bootstrap::Bootstrap;
+use changes::{ChangeKind, Changes};
+use joining::Joining;
+use maintenance::Maintenance;
+use proposer::{Elector, Electorate, Pending, PhaseEnd, Proposer, Readiness};
+use recovery::{LostVotes, recovered_state, upgraded_state};
+
+/// This node's part in deciding the cluster state. Only this type changes the [`AgreedState`].
+#[derive(Debug)]
+pub(super) struct Consensus {
+    state: AgreedState,
+    proposer: Proposer,
+    acceptor: Acceptor,
+    bootstrap: Bootstrap,
+    changes: Changes,
+    joining: Joining,
+    maintenance: Maintenance,
+    lost_votes: LostVotes,
+}
+
+impl Consensus {
+    pub(super) fn new(config: &ControlConfig) -> Self {
+        let held = config.saved.cluster.as_ref();
+        let next = held.map_or(ClusterVersion::FIRST, |held| held.version.next());
+        let founding = config.founding.clone().filter(|_| held.is_none());
+        Self {
+            state: AgreedState::new(held.cloned(), config.protocols.clone()),
+            proposer: Proposer::default(),
+            acceptor: Acceptor::new(config.saved.votes.clone(), next),
+            bootstrap: Bootstrap::new(founding, config.seeds.clone()),
+            changes: Changes::default(),
+            joining: Joining::default(),
+            maintenance: Maintenance::default(),
+            lost_votes: LostVotes::default(),
+        }
+    }
+
+    pub(super) fn state(&self) -> &AgreedState {
+        &self.state
+    }
+
+    pub(super) fn bootstrap(&self) -> &Bootstrap {
+        &self.bootstrap
+    }
+
+    pub(super) fn bootstrap_mut(&mut self) -> &mut Bootstrap {
+        &mut self.bootstrap
+    }
+
+    /// Why the first layout could not be computed.
+    pub(super) fn layout_error(&self) -> Option<&str> {
+        self.maintenance.layout_error()
+    }
+
+    /// When the proposer's back-off ends, if that is in the future.
+    pub(super) fn next_timeout(&self, now: Duration) -> Option<Duration> {
+        self.proposer.paused_until(now)
+    }
+
+    /// The state to persist.
+    pub(super) fn to_save(&self, members: &Membership) -> SavedState {
+        SavedState {
+            cluster: self.state.to_save(),
+            votes: Some(self.acceptor.seat().clone()),
+            known: members.known().clone(),
+        }
+    }
+
+    /// Queues an operator's change.
+    pub(super) fn request(
+        &mut self,
+        ticket: u64,
+        change: ChangeKind,
+        timeout: Duration,
+        cx: &mut Context,
+    ) {
+        self.changes.push(ticket, change, timeout, cx);
+    }
+
+    /// Answers a greeting from a node that has this one as a seed.
+    pub(super) fn greeted(
+        &mut self,
+        from: NodeId,
+        at: Address,
+        reply_to: Address,
+        members: &Membership,
+        cx: &mut Context,
+    ) {
+        let topo = Topology::new(members, &self.state, cx);
+        self.bootstrap.greeted(topo, from, at, reply_to, cx);
+    }
+
+    /// Looks for a cluster or a newer state, and fails changes that cannot complete.
+    pub(super) fn catch_up(
+        &mut self,
+        members: &Membership,
+        identity: &mut Identity,
+        cx: &mut Context,
+    ) {
+        self.bootstrap.greet_seeds(cx.elapsed(), cx);
+        self.state.fetch(members, cx);
+        if let Some(next) = upgraded_state(Topology::new(members, &self.state, cx)) {
+            self.adopt(Arc::new(next), members, identity, cx);
+        }
+        self.changes.expire(Topology::new(members, &self.state, cx), &self.proposer, cx);
+    }
+
+    /// Starts or continues a proposal, or replaces voters that have lost their votes.
+    pub(super) fn advance(
+        &mut self,
+        members: &mut Membership,
+        identity: &mut Identity,
+        cx: &mut Context,
+    ) {
+        self.joining.settle(members, &self.state, identity, cx);
+        self.propose(members, identity, cx);
+        let topo = Topology::new(members, &self.state, cx);
+        if let Some(next) = self.lost_votes.renewed_state(topo, identity, cx) {
+            self.adopt(Arc::new(next), members, identity, cx);
+        }
+    }
+
+    /// See [`Control::recover`](crate::Control::recover).
+    pub(super) fn recover(
+        &mut self,
+        is_forced: bool,
+        secret: Secret,
+        members: &Membership,
+        identity: &mut Identity,
+        cx: &mut Context,
+    ) -> Result<(), String> {
+        let topo = Topology::new(members, &self.state, cx);
+        let next = recovered_state(topo, is_forced, secret, cx)?;
+        self.adopt(Arc::new(next), members, identity, cx);
+        Ok(())
+    }
+
+    /// Handles a decided state from a peer.
+    pub(super) fn learn(
+        &mut self,
+        cluster: Arc<Cluster>,
+        members: &Membership,
+        identity: &mut Identity,
+        cx: &mut Context,
+    ) {
+        if cx.cluster() == Some(cluster.id) && self.state.speaks(cluster.protocol) {
+            self.adopt(cluster, members, identity, cx);
+        }
+    }
+
+    /// Handles a prepare or accept request. The caller has checked that it is addressed to this
+    /// node's data directory.
+    pub(super) fn vote(
+        &mut self,
+        from: Address,
+        version: ClusterVersion,
+        request: &VoteRequest,
+        members: &Membership,
+        identity: &Identity,
+        cx: &mut Context,
+    ) {
+        let topo = Topology::new(members, &self.state, cx);
+        self.acceptor.vote(from, version, request, topo, identity, cx);
+    }
+
+    /// Handles a voter's response.
+    pub(super) fn voted(
+        &mut self,
+        from: NodeId,
+        version: ClusterVersion,
+        answer: VoteAnswer,
+        members: &Membership,
+        identity: &mut Identity,
+        cx: &mut Context,
+    ) {
+        match self.proposer.voted(from, version, answer, cx) {
+            None => {}
+            Some(PhaseEnd::Prepared(earlier)) => {
+                match earlier.or_else(|| self.next_state(members, identity, cx).map(Arc::new)) {
+                    Some(value) => {
+                        self.proposer.propose(value, cx.elapsed());
+                        self.ask_voters(members, identity, cx);
+                    }
+                    None => self.proposer.abandon(),
+                }
+            }
+            Some(PhaseEnd::Chosen(cluster, voters)) => {
+                cx.set_cluster(cluster.id);
+                identity.data_loss_mut().has_proposed(cx.elapsed());
+                // Voters need the result for the next vote; other members learn it through gossip.
+                let others = voters.into_iter().filter(|(node, _)| *node != members.me());
+                for address in others.filter_map(|(_, voter)| voter.address) {
+                    cx.send(address, ControlBody::Cluster(Arc::clone(&cluster)));
+                }
+                self.adopt(cluster, members, identity, cx);
+            }
+        }
+    }
+
+    /// A save is durable: releases the votes and puts into force the state that it contains.
+    pub(super) fn saved(
+        &mut self,
+        save: u64,
+        members: &mut Membership,
+        identity: &mut Identity,
+        cx: &mut Context,
+    ) {
+        for (to, vote) in self.acceptor.take_saved(save) {
+            match vote {
+                ControlBody::Vote { version, answer } if to == *members.own_address() => {
+                    self.voted(members.me(), version, answer, members, identity, cx);
+                }
+                vote => cx.send(to, vote),
+            }
+        }
+        if let Some(cluster) = self.state.saved(save, members, cx) {
+            self.bootstrap.end();
+            self.acceptor.advance(cluster.version.next());
+            self.changes.answer(members.me(), &cluster, cx);
+        }
+    }
+
+    /// Starts to adopt a state if it is newer.
+    fn adopt(
+        &mut self,
+        cluster: Arc<Cluster>,
+        members: &Membership,
+        identity: &mut Identity,
+        cx: &mut Context,
+    ) {
+        if cluster.version > self.state.newest() {
+            identity.check_next_state(Topology::new(members, &self.state, cx), &cluster, cx);
+            self.state.adopt(cluster, cx);
+        }
+    }
+
+    fn propose(&mut self, members: &Membership, identity: &mut Identity, cx: &mut Context) {
+        match self.proposer.poll(&self.state, cx) {
+            Readiness::Wait => return,
+            Readiness::Resend => {}
+            Readiness::Idle => {
+                let Some(electorate) = self.electorate(members, identity, cx) else { return };
+                self.proposer.prepare(electorate, members.own().actor, cx.elapsed());
+            }
+        }
+        self.ask_voters(members, identity, cx);
+    }
+
+    fn ask_voters(&mut self, members: &Membership, identity: &Identity, cx: &mut Context) {
+        let Some(Pending { version, request, voters }) = self.proposer.pending(members) else {
+            return;
+        };
+        for (node, directory, address) in voters {
+            if node != members.me() {
+                cx.send(
+                    address,
+                    ControlBody::AskVote { version, directory, request: request.clone() },
+                );
+            } else if directory == members.own().directory {
+                self.vote(address, version, &request, members, identity, cx);
+            }
+        }
+    }
+
+    /// The voters to ask, if this node has something to propose now.
+    fn electorate(
+        &mut self,
+        members: &Membership,
+        identity: &mut Identity,
+        cx: &Context,
+    ) -> Option<Electorate> {
+        let topo = Topology::new(members, &self.state, cx);
+        let Some(held) = topo.held() else {
+            let voters = self.bootstrap.founders_to_ask(topo, cx)?;
+            // Unanimity ensures that a node that has lost its directory meets one that has not.
+            return Some(Electorate {
+                version: ClusterVersion::FIRST,
+                needed: voters.len(),
+                voters,
+            });
+        };
+        let is_voted_on = held.version.line > 0;
+        if !is_voted_on || identity.bar(topo).is_some() {
+            return None;
+        }
+        let wants_change = self.changes.are_wanted()
+            || identity.data_loss_mut().wants_change(topo)
+            || self.joining.wants_change(topo)
+            || self.maintenance.wants_change(topo);
+        if !wants_change {
+            return None;
+        }
+        let elector = |voter: &Voter| {
+            let address = members.address_of(voter.node);
+            (voter.node, Elector { directory: voter.directory, address })
+        };
+        let voters: BTreeMap<_, _> = held.voters.iter().map(elector).collect();
+        Some(Electorate { version: held.version.next(), needed: majority(voters.len()), voters })
+    }
+
+    /// The state to propose, from the first source that has a change.
+    fn next_state(
+        &mut self,
+        members: &Membership,
+        identity: &mut Identity,
+        cx: &mut Context,
+    ) -> Option<Cluster> {
+        let topo = Topology::new(members, &self.state, cx);
+        let Some(held) = topo.held() else { return self.bootstrap.first_cluster(topo, cx) };
+        // An operator's change may need the newest protocol, so it does not wait for the upgrade.
+        let protocol = topo.common_protocol(held);
+        if self.changes.are_wanted() && held.layout.is_some() && protocol > held.protocol {
+            return Some(held.with_protocol(protocol));
+        }
+        self.changes
+            .next_state(topo, held, cx)
+            .or_else(|| identity.data_loss_mut().next_state(topo, held))
+            .or_else(|| self.joining.next_state(topo, held, cx))
+            .or_else(|| self.maintenance.next_state(topo, held, cx))
+    }
+}

@@ -1,20 +1,20 @@
-//! The members as gossip tells of them: what they say of themselves, decoded beside the gossip;
-//! what becomes of them; and what this node says of itself. What follows for layout, keyspaces and
-//! tenure is decided elsewhere.
+//! Cluster membership: gossip and failure detection, the metadata that each member announces, and
+//! the members' last known addresses. It knows nothing of consensus or of this node's identity.
 
 pub(super) mod clock;
 pub(super) mod events;
 pub(super) mod meta;
 pub(super) mod transfer;
 
+use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvorum_gossip::{self as gossip, Evidence, Input, State};
+use kvorum_gossip::{self as gossip, Evidence, Gossip, Incarnation, Input, Record, Setup, State};
 
-use super::membership::events::{EventLog, MemberChange};
-use super::{Control, ControlEffect, Load, MemberMeta, Note, note};
-use crate::{Address, ControlBody, NodeId, ViewMember};
+use super::context::Context;
+use super::{EventLog, Load, MemberChange, MemberMeta, Note};
+use crate::{Address, Candidate, ControlBody, DirectoryId, Layout, LayoutMember, NodeId};
 
 /// A member as gossip has it.
 pub(super) type Member<'a> = gossip::Member<'a, NodeId, Address>;
@@ -23,97 +23,170 @@ pub(super) type Member<'a> = gossip::Member<'a, NodeId, Address>;
 pub const STATES: [State; 5] =
     [State::Up, State::Suspect, State::Unreachable, State::Down, State::Left];
 
-/// What the others say of themselves.
-#[derive(Debug, Default)]
-pub(super) struct Members {
-    metas: BTreeMap<NodeId, MemberMeta>,
+/// How long after the start a member that has not been heard from is assumed to be up.
+pub(super) const UNHEARD_GRACE: Duration = Duration::from_secs(3);
+
+/// An effect of gossip, for [`Membership::apply`].
+pub(super) type GossipEffect = gossip::Effect<NodeId, Address>;
+
+/// A gossip event that concerns the identity of a process.
+#[derive(Debug)]
+pub(super) enum ProcessEvent {
+    /// A member's address or metadata may have changed.
+    Updated(NodeId),
+    /// A member was dropped from gossip.
+    Forgotten(NodeId),
+    /// Another process uses or has used this node's id.
+    Superseded(Incarnation, Option<Arc<Record<NodeId, Address>>>),
 }
 
-impl Control {
-    /// What has happened to the members since the start.
-    #[must_use]
-    pub fn events(&self) -> &EventLog {
+/// The members of the cluster, including this node.
+#[derive(Debug)]
+pub(super) struct Membership {
+    me: NodeId,
+    peer: Address,
+    started: Duration,
+    gossip: Gossip<NodeId, Address>,
+    /// This node's metadata.
+    own: MemberMeta,
+    /// The decoded metadata of the other members.
+    metas: BTreeMap<NodeId, MemberMeta>,
+    /// The last address of each other member; saved across restarts.
+    known: BTreeMap<NodeId, Address>,
+    events: EventLog,
+    /// Whether this node's settings have been compared with its entry in the layout.
+    has_compared_settings: bool,
+}
+
+impl Membership {
+    pub(super) fn new(
+        config: gossip::Config,
+        setup: Setup<NodeId, Address>,
+        own: MemberMeta,
+        cx: &mut Context,
+    ) -> Self {
+        let (me, peer, started) = (setup.id, Address::clone(&setup.address), cx.elapsed());
+        let known = setup.known.iter().cloned().collect();
+        let gossip = Gossip::new(config, setup, started)
+            .expect("the shell hands in settings and an address that gossip can work with");
+        let mut members = Self {
+            me,
+            peer,
+            started,
+            gossip,
+            own,
+            metas: BTreeMap::new(),
+            known,
+            events: EventLog::default(),
+            has_compared_settings: false,
+        };
+        members.announce(cx);
+        members
+    }
+
+    pub(super) fn me(&self) -> NodeId {
+        self.me
+    }
+
+    /// This node's metadata.
+    pub(super) fn own(&self) -> &MemberMeta {
+        &self.own
+    }
+
+    /// This node's peer address.
+    pub(super) fn own_address(&self) -> &Address {
+        &self.peer
+    }
+
+    /// When this process started.
+    pub(super) fn started(&self) -> Duration {
+        self.started
+    }
+
+    /// The last address of each other member.
+    pub(super) fn known(&self) -> &BTreeMap<NodeId, Address> {
+        &self.known
+    }
+
+    pub(super) fn events(&self) -> &EventLog {
         &self.events
     }
 
+    /// Read access to failure detection.
+    pub(super) fn gossip(&self) -> &Gossip<NodeId, Address> {
+        &self.gossip
+    }
+
+    pub(super) fn get(&self, id: &NodeId) -> Option<Member<'_>> {
+        self.gossip.member(id)
+    }
+
     /// All members with what they say of themselves, this node included.
-    pub(super) fn members(&self) -> impl Iterator<Item = (Member<'_>, &MemberMeta)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Member<'_>, &MemberMeta)> {
         self.gossip.members().filter_map(|member| Some((member, self.meta_of(member.id())?)))
-    }
-
-    /// The members without those that are gone for good.
-    pub(super) fn remaining(&self) -> impl Iterator<Item = (Member<'_>, &MemberMeta)> {
-        self.members().filter(|(member, meta)| !self.is_gone(*member, meta))
-    }
-
-    /// Whether a member is away and nobody misses it: it has no place in the cluster, and keeps
-    /// nothing for others. Gossip remembers it for a while.
-    fn is_gone(&self, member: Member<'_>, meta: &MemberMeta) -> bool {
-        let has_place = |layout: &crate::Layout| layout.index_of(*member.id()).is_some();
-        matches!(member.state(), State::Down | State::Left)
-            && !meta.owes_hints
-            && self.layout().is_some_and(|layout| !has_place(layout))
-    }
-
-    /// How a member is. One that is gone for good has left, whether or not it said so.
-    fn state_of(&self, member: Member<'_>, meta: &MemberMeta) -> State {
-        if self.is_gone(member, meta) { State::Left } else { member.state() }
-    }
-
-    /// A member as the shards see it.
-    pub(super) fn view_member(&self, member: Member<'_>, meta: &MemberMeta) -> ViewMember {
-        ViewMember {
-            name: Arc::clone(&meta.name),
-            peer: Address::clone(member.address()),
-            client: Address::clone(&meta.client),
-            actor: meta.actor,
-            dc: Arc::clone(&meta.dc),
-            state: self.state_of(member, meta),
-            catalog: meta.version.number,
-        }
     }
 
     /// What a member says of itself.
     pub(super) fn meta_of(&self, id: &NodeId) -> Option<&MemberMeta> {
-        if *id == self.me { Some(&self.meta) } else { self.members.metas.get(id) }
+        if *id == self.me { Some(&self.own) } else { self.metas.get(id) }
     }
 
     pub(super) fn name_of(&self, id: NodeId) -> String {
         self.meta_of(&id).map_or_else(|| id.to_string(), |meta| meta.name.to_string())
     }
 
-    /// Tells once what of this node's settings does not count, because it had a place before it was
-    /// started with them.
-    pub(super) fn compare_settings(&mut self, out: &mut impl Extend<ControlEffect>) {
-        if self.has_compared_settings {
-            return;
+    /// Where a member is reached, or was last.
+    pub(super) fn address_of(&self, node: NodeId) -> Option<Address> {
+        if node == self.me {
+            return Some(Address::clone(&self.peer));
         }
-        let Some(layout) = self.layout() else { return };
-        let Some(placed) = layout.members().iter().find(|placed| placed.id == self.me) else {
-            return;
-        };
-        let texts = [
-            ("name", &placed.name, &self.meta.name),
-            ("dc", &placed.dc, &self.meta.dc),
-            ("rack", &placed.rack, &self.meta.rack),
-        ];
-        let differing = texts.iter().filter(|(_, placed, mine)| placed != mine);
-        let mut differences: Vec<String> =
-            differing.map(|(what, placed, mine)| format!("{what}: {placed}, not {mine}")).collect();
-        // One that has left takes its share again, as large as it was started with.
-        if placed.weight != 0 && placed.weight != self.meta.weight {
-            differences.push(format!("weight: {}, not {}", placed.weight, self.meta.weight));
-        }
-        self.has_compared_settings = true;
-        if !differences.is_empty() {
-            note(out, Note::StandsOtherwise { differences });
-        }
+        let member = self.gossip.member(&node).map(|member| Address::clone(member.address()));
+        member.or_else(|| self.known.get(&node).cloned())
+    }
+
+    pub(super) fn is_live(&self, node: NodeId) -> bool {
+        self.gossip.member(&node).is_some_and(|member| member.state().is_live())
+    }
+
+    /// A member of the layout that was not heard of since the start: where it was last reached, and
+    /// how it is taken to be.
+    pub(super) fn unheard(&self, id: NodeId, now: Duration) -> (Option<Address>, State) {
+        let address = self.known.get(&id).cloned();
+        let state =
+            if self.is_in_grace(now) && address.is_some() { State::Up } else { State::Down };
+        (address, state)
+    }
+
+    /// Whether members that were not heard of yet are still taken to be up.
+    pub(super) fn is_in_grace(&self, now: Duration) -> bool {
+        now.saturating_sub(self.started) < UNHEARD_GRACE
+    }
+
+    /// Changes this node's metadata and announces it.
+    pub(super) fn update(&mut self, cx: &mut Context, change: impl FnOnce(&mut MemberMeta)) {
+        change(&mut self.own);
+        self.announce(cx);
+    }
+
+    /// Replaces the id of the data directory. Peers learn it with the next announcement.
+    pub(super) fn set_directory(&mut self, directory: DirectoryId) {
+        self.own.directory = directory;
+    }
+
+    /// Raises this process's incarnation number.
+    pub(super) fn raise_incarnation(&mut self, to: Incarnation) {
+        self.gossip.raise(to);
+    }
+
+    /// Members of the layout are never forgotten, however long they are down.
+    pub(super) fn keep(&mut self, layout: &Layout) {
+        self.gossip.keep(layout.members().iter().map(|member| member.id).collect());
     }
 
     /// Tells the others what has changed in what this node says of itself.
-    pub(super) fn tell_meta(&mut self) {
-        self.view_is_stale = true;
-        for (key, value) in meta::entries(&self.meta) {
+    fn announce(&mut self, cx: &mut Context) {
+        cx.invalidate_view();
+        for (key, value) in meta::entries(&self.own) {
             match value {
                 Some(value) => drop(
                     self.gossip.set(key, value).expect("an entry keeps to the limits of gossip"),
@@ -124,171 +197,213 @@ impl Control {
     }
 
     /// The bytes that the store takes. The others are told seldom.
-    pub(super) fn measured(&mut self, bytes: u64) {
-        if meta::is_worth_telling(self.meta.bytes, bytes) {
-            self.meta.bytes = bytes;
-            self.tell_meta();
+    pub(super) fn set_store_size(&mut self, bytes: u64, cx: &mut Context) {
+        if meta::is_worth_telling(self.own.bytes, bytes) {
+            self.own.bytes = bytes;
+            self.announce(cx);
         }
     }
 
     /// How busy this node is. The others are told when that has changed by much.
-    pub(super) fn is_busy(&mut self, load: Load) {
-        if meta::is_other_load(self.meta.load, load) {
-            self.meta.load = load;
-            self.tell_meta();
+    pub(super) fn set_load(&mut self, load: Load, cx: &mut Context) {
+        if meta::is_other_load(self.own.load, load) {
+            self.own.load = load;
+            self.announce(cx);
         }
     }
 
     /// Whether this node's disk is almost full: everybody is told, for an operator may ask any
     /// node.
-    pub(super) fn disk_is_low(&mut self, is_low: bool) {
-        if self.meta.disk_low != is_low {
-            self.meta.disk_low = is_low;
-            self.tell_meta();
+    pub(super) fn set_disk_low(&mut self, is_low: bool, cx: &mut Context) {
+        if self.own.disk_low != is_low {
+            self.own.disk_low = is_low;
+            self.announce(cx);
         }
     }
 
     /// Whether this node is to go, and somebody waits for what it keeps for others.
-    pub(super) fn settle_debts(&mut self) {
-        let goes = |layout: &crate::Layout| layout.wanted_share(self.me) == 0;
-        let owes = self.hints.values().flatten().any(|queue| queue.owed > 0)
-            && self.layout().is_some_and(|layout| goes(layout));
-        if self.meta.owes_hints != owes {
-            self.meta.owes_hints = owes;
-            self.tell_meta();
+    pub(super) fn settle_owed_hints(
+        &mut self,
+        has_owed_hints: bool,
+        layout: Option<&Layout>,
+        cx: &mut Context,
+    ) {
+        let goes = |layout: &Layout| layout.wanted_share(self.me) == 0;
+        let owes = has_owed_hints && layout.is_some_and(goes);
+        if self.own.owes_hints != owes {
+            self.own.owes_hints = owes;
+            self.announce(cx);
         }
     }
 
-    /// Hands something to gossip, and does what it wants.
-    pub(super) fn gossips(
-        &mut self,
-        input: Input<NodeId, Address>,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        let mut effects = Vec::new();
-        self.gossip.handle(self.now.elapsed, input, &mut effects);
-        self.carry_out(effects, out);
+    /// Tells once what of this node's settings does not count, because it had a place before it was
+    /// started with them.
+    pub(super) fn compare_settings(&mut self, layout: Option<&Layout>, cx: &mut Context) {
+        if self.has_compared_settings {
+            return;
+        }
+        let Some(layout) = layout else { return };
+        let Some(placed) = layout.members().iter().find(|placed| placed.id == self.me) else {
+            return;
+        };
+        let texts = [
+            ("name", &placed.name, &self.own.name),
+            ("dc", &placed.dc, &self.own.dc),
+            ("rack", &placed.rack, &self.own.rack),
+        ];
+        let differing = texts.iter().filter(|(_, placed, mine)| placed != mine);
+        let mut differences: Vec<String> =
+            differing.map(|(what, placed, mine)| format!("{what}: {placed}, not {mine}")).collect();
+        // One that has left takes its share again, as large as it was started with.
+        if placed.weight != 0 && placed.weight != self.own.weight {
+            differences.push(format!("weight: {}, not {}", placed.weight, self.own.weight));
+        }
+        self.has_compared_settings = true;
+        if !differences.is_empty() {
+            cx.note(Note::StandsOtherwise { differences });
+        }
     }
 
-    /// The connection to an address is there, or is gone. Gossip hears of it when that is news
-    /// about a member.
-    pub(super) fn lane(
-        &mut self,
+    /// The gossip inputs that follow from a peer connection going up or down.
+    pub(super) fn connection_changed(
+        &self,
         address: &Address,
         is_up: bool,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
+    ) -> Vec<Input<NodeId, Address>> {
         let is_there = |member: &Member<'_>| member.address() == address && *member.id() != self.me;
         let there: Vec<_> = self.gossip.members().filter(is_there).collect();
-        let inputs: Vec<_> = if is_up {
+        if is_up {
             let is_news = there.iter().any(|member| !member.state().is_live());
             is_news.then(|| Input::Contact(Address::clone(address))).into_iter().collect()
         } else {
             let live = there.iter().filter(|member| member.state().is_live());
             live.map(|member| Input::Evidence { id: *member.id(), evidence: Evidence::Failed })
                 .collect()
-        };
-        inputs.into_iter().for_each(|input| self.gossips(input, out));
+        }
     }
 
-    pub(super) fn carry_out(
+    /// Passes an input to gossip. The caller must [`apply`](Self::apply) the effects in order.
+    pub(super) fn handle(
         &mut self,
-        effects: Vec<gossip::Effect<NodeId, Address>>,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        for effect in &effects {
+        now: Duration,
+        input: Input<NodeId, Address>,
+    ) -> Vec<GossipEffect> {
+        let mut effects = Vec::new();
+        self.gossip.handle(now, input, &mut effects);
+        self.decode_changes(&effects);
+        effects
+    }
+
+    /// As [`Self::handle`], for a timeout.
+    pub(super) fn handle_timeout(&mut self, now: Duration) -> Vec<GossipEffect> {
+        let mut effects = Vec::new();
+        self.gossip.handle_timeout(now, &mut effects);
+        self.decode_changes(&effects);
+        effects
+    }
+
+    fn decode_changes(&mut self, effects: &[GossipEffect]) {
+        for effect in effects {
             if let gossip::Effect::Event(
                 gossip::Event::Joined { id }
                 | gossip::Event::Restarted { id }
                 | gossip::Event::MetaChanged { id, .. },
             ) = effect
+                && let Some(member) = self.gossip.member(id).filter(|_| *id != self.me)
             {
-                self.read(*id);
-            }
-        }
-        for effect in effects {
-            match effect {
-                gossip::Effect::Send { to, message } => {
-                    self.send(to, ControlBody::Gossip(message), out);
-                }
-                gossip::Effect::Event(event) => self.event(event, out),
+                self.metas.insert(*id, meta::read(*id, member.record()));
             }
         }
     }
 
-    /// Reads anew what a member says of itself.
-    fn read(&mut self, id: NodeId) {
-        if let Some(member) = self.gossip.member(&id).filter(|_| id != self.me) {
-            self.members.metas.insert(id, meta::read(id, member.record()));
-        }
-    }
-
-    fn event(
-        &mut self,
-        event: gossip::Event<NodeId, Address>,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
+    /// Applies an effect of gossip, and returns the part that concerns process identity.
+    pub(super) fn apply(&mut self, effect: GossipEffect, cx: &mut Context) -> Option<ProcessEvent> {
+        let event = match effect {
+            gossip::Effect::Send { to, message } => {
+                cx.send(to, ControlBody::Gossip(message));
+                return None;
+            }
+            gossip::Effect::Event(event) => event,
+        };
         let quiet = matches!(
             &event,
             gossip::Event::MetaChanged { keys, .. } if !keys.iter().any(|key| meta::is_shown(key))
         );
-        self.view_is_stale |= !quiet;
+        if !quiet {
+            cx.invalidate_view();
+        }
         match event {
-            gossip::Event::Joined { id } => self.arrived(id, MemberChange::Joined, out),
-            gossip::Event::Restarted { id } => self.arrived(id, MemberChange::Restarted, out),
+            gossip::Event::Joined { id } => self.arrived(id, MemberChange::Joined, cx),
+            gossip::Event::Restarted { id } => self.arrived(id, MemberChange::Restarted, cx),
             gossip::Event::MetaChanged { id, .. } | gossip::Event::AddressChanged { id } => {
-                self.remember(id);
+                self.remember(id, cx)
             }
             gossip::Event::StateChanged { id, from, to } => {
-                self.log(id, MemberChange::State { from, to });
-                note(out, Note::MemberChanged { name: self.name_of(id), from, to });
+                self.log(id, MemberChange::State { from, to }, cx);
+                cx.note(Note::MemberChanged { name: self.name_of(id), from, to });
+                None
             }
             gossip::Event::Forgotten { id } => {
-                self.log(id, MemberChange::Forgotten);
-                self.members.metas.remove(&id);
-                self.tenure.forget(id);
-                self.unsaved |= self.known.remove(&id).is_some();
+                self.log(id, MemberChange::Forgotten, cx);
+                self.metas.remove(&id);
+                if self.known.remove(&id).is_some() {
+                    cx.request_save();
+                }
+                Some(ProcessEvent::Forgotten(id))
             }
             gossip::Event::Refuted { .. } => {
                 self.events.refuted();
-                note(out, Note::Refuted);
+                cx.note(Note::Refuted);
+                None
             }
             gossip::Event::Superseded { incarnation, record } => {
                 self.events.superseded();
-                self.superseded(self.now, incarnation, record, out);
+                Some(ProcessEvent::Superseded(incarnation, record))
             }
         }
     }
 
-    fn arrived(&mut self, id: NodeId, change: MemberChange, out: &mut impl Extend<ControlEffect>) {
-        self.remember(id);
-        self.log(id, change);
-        note(out, Note::MemberJoined { name: self.name_of(id), id });
+    fn arrived(
+        &mut self,
+        id: NodeId,
+        change: MemberChange,
+        cx: &mut Context,
+    ) -> Option<ProcessEvent> {
+        self.log(id, change, cx);
+        cx.note(Note::MemberJoined { name: self.name_of(id), id });
+        self.remember(id, cx)
     }
 
-    fn log(&mut self, id: NodeId, change: MemberChange) {
+    fn log(&mut self, id: NodeId, change: MemberChange, cx: &Context) {
         let name: Arc<str> = self.name_of(id).into();
-        self.events.add(self.now.unix_ms, id, name, change);
+        self.events.add(cx.now().unix_ms, id, name, change);
     }
 
-    fn remember(&mut self, id: NodeId) {
-        let Some(member) = self.gossip.member(&id).filter(|_| id != self.me) else { return };
-        let address = Address::clone(member.address());
-        if let Some(meta) = self.members.metas.get(&id) {
-            self.tenure.remember(id, &address, meta, self.now.elapsed);
+    /// Records another member's current address.
+    fn remember(&mut self, id: NodeId, cx: &mut Context) -> Option<ProcessEvent> {
+        let address = self.gossip.member(&id).filter(|_| id != self.me)?.address().clone();
+        if self.known.insert(id, Address::clone(&address)) != Some(address) {
+            cx.request_save();
         }
-        let before = self.known.insert(id, Address::clone(&address));
-        self.unsaved |= before != Some(address);
+        Some(ProcessEvent::Updated(id))
     }
+}
 
-    /// How many members there are in each state.
-    pub(super) fn states(&self) -> [u64; STATES.len()] {
-        let mut counts = [0; STATES.len()];
-        for (member, meta) in self.members() {
-            let state = self.state_of(member, meta);
-            let place = STATES.iter().position(|it| *it == state);
-            place.into_iter().for_each(|place| counts[place] += 1);
-        }
-        counts
+/// A member as it may get a place or a vote.
+pub(super) fn candidate(id: NodeId, meta: &MemberMeta) -> Candidate {
+    let member = LayoutMember {
+        id,
+        name: Arc::clone(&meta.name),
+        dc: Arc::clone(&meta.dc),
+        rack: Arc::clone(&meta.rack),
+        weight: meta.weight,
+    };
+    Candidate { member, directory: meta.directory }
+}
+
+impl MemberMeta {
+    /// Whether all that others must know of it has arrived.
+    pub(super) fn is_whole(&self) -> bool {
+        self.directory != DirectoryId(0)
     }
 }

@@ -3,20 +3,24 @@
 //! A shard may report once per request. Reports are therefore merged rather than queued: none is
 //! dropped, and neither their memory nor the work of applying them grows with the request rate.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use kvorum_gossip as gossip;
 use kvorum_ring::PartitionId;
 
-use super::{Control, ControlEffect, Note, PATIENCE, due, note};
+use super::context::{Context, PATIENCE, due};
+use super::membership::Membership;
+use super::{Figures, Note};
 use crate::{
-    Agreement, HintQueue, NodeId, Now, PullProgress, RepairProgress, Report, RowVersion,
-    ShardIndex, StoreError,
+    Agreement, HintQueue, NodeId, PullProgress, RepairProgress, Report, RowVersion, ShardIndex,
+    StoreError,
 };
 
-/// Any number of [`Report`]s, merged for [`Control::handle_reports`]: events are counted or kept
-/// as sets, and a shard's state replaces its previous one. The size is bounded by the numbers of
-/// shards, nodes and partitions.
+/// Any number of [`Report`]s, merged for
+/// [`Control::handle_reports`](crate::Control::handle_reports): events are counted or kept as sets,
+/// and a shard's state replaces its previous one. The size is bounded by the numbers of shards,
+/// nodes and partitions.
 #[derive(Debug, Default)]
 pub struct MergedReports {
     store_failure: Option<StoreError>,
@@ -78,47 +82,164 @@ impl From<Report> for MergedReports {
     }
 }
 
-impl Control {
-    /// Applies many reports in one step; see
-    /// [`ControlInput::Reported`](super::ControlInput::Reported) for a single one.
-    pub fn handle_reports(
+/// The latest state and the counters of this node's shards.
+#[derive(Debug, Default)]
+pub(super) struct ShardReports {
+    shards: usize,
+    store_failure: Option<StoreError>,
+    /// The hint queues of each shard.
+    hints: BTreeMap<ShardIndex, Vec<HintQueue>>,
+    /// The anti-entropy results of each shard.
+    repairs: BTreeMap<ShardIndex, (RepairProgress, Vec<Agreement>)>,
+    /// Since when each partition has been in sync with all other replicas.
+    in_step: Arc<[(PartitionId, Option<u64>)]>,
+    /// Replicas that missed a write for which no hint is kept, with the Unix time in milliseconds.
+    dirty: BTreeMap<(NodeId, PartitionId), u64>,
+    last_drift_warning: Option<Duration>,
+    hints_dropped: u64,
+    clock_refusals: u64,
+    clock_drifts: u64,
+    pruned: u64,
+}
+
+/// The parts of [`MergedReports`] that other components act on.
+#[derive(Debug)]
+pub(super) struct FollowUp {
+    pub(super) pulls: BTreeMap<ShardIndex, (PullProgress, Vec<(PartitionId, RowVersion)>)>,
+    pub(super) newer_peers: BTreeSet<NodeId>,
+    pub(super) failed_peers: BTreeSet<NodeId>,
+}
+
+impl ShardReports {
+    pub(super) fn new(shards: usize) -> Self {
+        Self { shards, ..Self::default() }
+    }
+
+    /// Records the shards' state and counters, and returns the rest.
+    pub(super) fn record(
         &mut self,
-        now: Now,
         reports: MergedReports,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        self.now = now;
+        members: &mut Membership,
+        cx: &mut Context,
+    ) -> FollowUp {
+        let now = cx.now();
         if let Some(error) = reports.store_failure {
-            self.store_failed = Some(error.clone());
-            self.meta.store_failed = true;
-            self.tell_meta();
-            note(out, Note::StoreFailed { error });
+            self.store_failure = Some(error.clone());
+            members.update(cx, |own| own.store_failed = true);
+            cx.note(Note::StoreFailed { error });
         }
         self.clock_refusals += reports.writes_refused;
         self.clock_drifts += reports.clock_drifts;
         if let Some((from, ahead_ms)) = reports.latest_drift
-            && due(&mut self.last_drift, now.elapsed, PATIENCE)
+            && due(&mut self.last_drift_warning, now.elapsed, PATIENCE)
         {
-            note(out, Note::ClockDrift { name: self.name_of(from), ahead_ms });
+            cx.note(Note::ClockDrift { name: members.name_of(from), ahead_ms });
         }
         self.pruned = self.pruned.saturating_add(reports.pruned);
         self.hints_dropped += reports.hints_dropped;
         self.dirty.extend(reports.dirty.into_iter().map(|replica| (replica, now.unix_ms)));
         self.hints.extend(reports.hints);
-        for (shard, (progress, filled)) in reports.pulls {
-            self.transfer.record(now.elapsed, shard, progress);
-            self.pulled(shard, progress, filled);
-        }
         for (shard, (progress, agreements)) in reports.repairs {
             self.repaired(shard, progress, agreements);
         }
-        for id in reports.newer_peers {
-            self.fetch_cluster_from(id, out);
+        FollowUp {
+            pulls: reports.pulls,
+            newer_peers: reports.newer_peers,
+            failed_peers: reports.failed_peers,
         }
-        for id in reports.failed_peers {
-            self.gossips(gossip::Input::Evidence { id, evidence: gossip::Evidence::Failed }, out);
+    }
+
+    pub(super) fn store_failure(&self) -> Option<&StoreError> {
+        self.store_failure.as_ref()
+    }
+
+    /// The number of pruned context entries.
+    pub(super) fn pruned(&self) -> u64 {
+        self.pruned
+    }
+
+    /// The number of hints that counted towards W.
+    pub(super) fn owed_hints(&self) -> u64 {
+        self.hints.values().flatten().map(|queue| queue.owed).sum()
+    }
+
+    /// The replicas that missed a write for which no hint is kept.
+    pub(super) fn dirty(&self) -> impl Iterator<Item = &(NodeId, PartitionId)> {
+        self.dirty.keys()
+    }
+
+    /// The metrics that come from the shards; the others have their defaults.
+    pub(super) fn figures(&self) -> Figures {
+        let queues = || self.hints.values().flatten();
+        Figures {
+            clock_refusals: self.clock_refusals,
+            clock_drifts: self.clock_drifts,
+            hints: queues().map(|queue| queue.count).sum(),
+            hint_bytes: queues().map(|queue| queue.bytes).sum(),
+            owed_hints: self.owed_hints(),
+            dropped_hints: self.hints_dropped,
+            repair: self.repairs_progress(),
+            ..Figures::default()
         }
-        self.settle(now, out);
+    }
+
+    /// What this node keeps for others, one entry for each, and how many hints it has refused or
+    /// dropped.
+    pub(super) fn hints(&self) -> (Vec<HintQueue>, u64) {
+        let mut queues: BTreeMap<NodeId, HintQueue> = BTreeMap::new();
+        for queue in self.hints.values().flatten() {
+            queues
+                .entry(queue.target)
+                .and_modify(|sum| {
+                    let oldest_unix_ms = sum.oldest_unix_ms.min(queue.oldest_unix_ms);
+                    let (count, bytes, owed) =
+                        (sum.count + queue.count, sum.bytes + queue.bytes, sum.owed + queue.owed);
+                    *sum = HintQueue { target: sum.target, count, bytes, owed, oldest_unix_ms };
+                })
+                .or_insert(*queue);
+        }
+        (queues.into_values().collect(), self.hints_dropped)
+    }
+
+    /// What this node has compared with others, and since when each of its partitions has been in
+    /// step with that of each other replica. The run is the last that all shards have begun.
+    pub(super) fn repairs(&self) -> (RepairProgress, Vec<Agreement>) {
+        let mut agreements: Vec<Agreement> =
+            self.repairs.values().flat_map(|(_, agreements)| agreements).copied().collect();
+        agreements.sort_unstable_by_key(|it| (it.partition, it.node));
+        (self.repairs_progress(), agreements)
+    }
+
+    /// Since when each partition of this node has been in step with all other replicas, in
+    /// milliseconds since the Unix epoch; none where it was not found to be.
+    pub(super) fn in_step(&self) -> Arc<[(PartitionId, Option<u64>)]> {
+        Arc::clone(&self.in_step)
+    }
+
+    fn repairs_progress(&self) -> RepairProgress {
+        let runs = self.repairs.values().map(|(progress, _)| progress.run);
+        let run = runs.min().filter(|_| self.repairs.len() == self.shards).unwrap_or(0);
+        let mut sum = RepairProgress { run, ..RepairProgress::default() };
+        for (progress, _) in self.repairs.values() {
+            sum.waiting += progress.waiting;
+            sum.compared += progress.compared;
+            sum.rows += progress.rows;
+            sum.bytes += progress.bytes;
+            sum.trees += progress.trees;
+            sum.tree_bytes += progress.tree_bytes;
+        }
+        sum
+    }
+
+    /// Works that out from what the shards have told.
+    fn judge_agreements(&mut self) {
+        let mut in_step: BTreeMap<PartitionId, Option<u64>> = BTreeMap::new();
+        for agreement in self.repairs.values().flat_map(|(_, agreements)| agreements) {
+            let since = in_step.entry(agreement.partition).or_insert(agreement.since_ms);
+            // It was not in step before the last of them agreed.
+            *since = since.zip(agreement.since_ms).map(|(one, other)| one.max(other));
+        }
+        self.in_step = in_step.into_iter().collect();
     }
 
     fn repaired(

@@ -1,21 +1,28 @@
-//! What a node can tell an operator of the cluster.
+//! Status, readiness, health and metrics for operators. Nothing here changes state.
 
-pub(super) mod addresses;
+mod addresses;
+pub(super) mod figures;
 pub(super) mod health;
-pub(super) mod stalls;
+mod stalls;
+pub(super) mod voters;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use kvorum_gossip as gossip;
-use kvorum_ring::PartitionId;
 
-use super::membership::Member;
-use super::{Control, Load, MemberMeta};
-use crate::{
-    Address, Agreement, ClusterId, DISK_LOW, HintQueue, NodeId, Phase, RepairProgress, StoreError,
-};
+use super::consensus::Consensus;
+use super::consensus::joining::why_not_admitted;
+use super::consensus::quorum::why_undecidable_by;
+use super::context::Context;
+use super::identity::Identity;
+use super::membership::clock::PeerClocks;
+use super::membership::{Member, UNHEARD_GRACE};
+use super::publisher::Publisher;
+use super::reports::ShardReports;
+use super::topology::Topology;
+use super::{Load, MemberMeta};
+use crate::{Address, Bar, ClusterId, DISK_LOW, Fitness, Layout, NodeId, Phase, StoreError, View};
 
 /// How long a member may take to save what the cluster has agreed on.
 const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(10);
@@ -103,17 +110,30 @@ impl core::fmt::Display for MemberState {
     }
 }
 
-impl Control {
-    /// The cluster as this node sees it now.
-    #[must_use]
-    pub fn status(&self, now: Duration) -> Status {
-        let layout = self.layout().map(|layout| &**layout);
-        let mut members: Vec<MemberStatus> =
-            self.remaining().map(|(member, meta)| self.member_status(now, member, meta)).collect();
-        for placed in layout.map(crate::Layout::members).unwrap_or_default() {
-            if self.gossip.member(&placed.id).is_none() {
+/// Read-only access to all components, from which the reports for operators are computed.
+#[derive(Debug)]
+pub(super) struct Inspector<'a> {
+    pub(super) cx: &'a Context,
+    pub(super) topo: Topology<'a>,
+    pub(super) clock: &'a PeerClocks,
+    pub(super) identity: &'a Identity,
+    pub(super) consensus: &'a Consensus,
+    pub(super) reports: &'a ShardReports,
+    pub(super) publisher: &'a Publisher,
+}
+
+impl Inspector<'_> {
+    pub(super) fn status(&self, now: Duration) -> Status {
+        let layout = self.topo.layout();
+        let mut members: Vec<MemberStatus> = self
+            .topo
+            .remaining()
+            .map(|(member, meta)| self.member_status(now, member, meta))
+            .collect();
+        for placed in layout.map(Layout::members).unwrap_or_default() {
+            if self.topo.members.get(&placed.id).is_none() {
                 let unknown = Address::from("?");
-                let (peer, state) = self.unheard(placed.id, now);
+                let (peer, state) = self.topo.members.unheard(placed.id, now);
                 members.push(MemberStatus {
                     name: placed.name.to_string(),
                     id: placed.id,
@@ -138,47 +158,77 @@ impl Control {
         }
         members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
         Status {
-            cluster: self.cluster,
+            cluster: self.cx.cluster(),
             epoch: self.epoch(),
-            phase: if layout.is_some_and(crate::Layout::is_moving) {
+            phase: if layout.is_some_and(Layout::is_moving) {
                 Phase::Moving
             } else {
                 Phase::Stable
             },
             partitions: layout.map_or(0, |layout| layout.partitions().count()),
             warnings: self.warnings(&members),
-            last_event: self.events.last(),
+            last_event: self.topo.members.events().last(),
             members,
         }
     }
 
-    /// Why this node serves no data; none when it does.
-    #[must_use]
-    pub fn not_ready_because(&self) -> Option<String> {
+    pub(super) fn is_serving(&self) -> bool {
+        let waits = self.topo.held().is_some_and(|held| {
+            // Whoever starts the nodes may wait for this one before it starts the next.
+            let has_losses = self.fitness().bar == Some(Bar::Losses);
+            held.layout.is_none() || has_losses && why_undecidable_by(self.topo, held).is_some()
+        });
+        self.is_ready()
+            || self.reports.store_failure().is_none()
+                && (waits || self.consensus.bootstrap().awaits_initial_nodes(self.topo, self.cx))
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        let is_well = self.reports.store_failure().is_none() && self.fitness().bar.is_none();
+        is_well && self.topo.layout().is_some_and(|layout| self.has_met(layout))
+    }
+
+    /// Whether it has heard of all that data is laid out on. In a cluster that was just founded it
+    /// hears of some a moment later, and could not write until then. Who is gone is not waited for
+    /// for long.
+    fn has_met(&self, layout: &Layout) -> bool {
+        let has_met = |id: &NodeId| *id == self.topo.me || self.topo.members.get(id).is_some();
+        let is_new = |at| self.topo.now.saturating_sub(at) < UNHEARD_GRACE;
+        !self.topo.state.laid_out_at().is_some_and(is_new)
+            || layout.members().iter().all(|member| has_met(&member.id))
+    }
+
+    pub(super) fn epoch(&self) -> u64 {
+        self.topo.layout().map_or(0, Layout::epoch)
+    }
+
+    pub(super) fn not_ready_because(&self) -> Option<String> {
         if self.is_ready() {
             return None;
         }
-        let of_view = || self.published.as_ref().map(|view| view.not_ready_because());
-        Some(match &self.store_failed {
+        let of_view = || self.publisher.published().map(View::not_ready_because);
+        Some(match self.reports.store_failure() {
             Some(StoreError::Io(why)) => format!("the node's store has failed: {why}"),
             Some(error) => format!("the node's store has failed: {error}"),
-            None if self.cluster.is_none()
-                && let Some(why) = &self.founding.refused =>
+            None if self.cx.cluster().is_none()
+                && let Some(why) = self.consensus.bootstrap().refusal() =>
             {
                 format!(
                     "no cluster can be founded as this node was told: {why}; correct its settings \
                      and start it again"
                 )
             }
-            None if self.cluster.is_none() => self.why_no_cluster(),
-            None if self.layout().is_none()
+            None if self.cx.cluster().is_none() => {
+                self.consensus.bootstrap().why_no_cluster(self.topo)
+            }
+            None if self.topo.layout().is_none()
                 && let Some((why, remedy)) =
-                    self.held().and_then(|held| self.why_undecidable_by(held)) =>
+                    self.topo.held().and_then(|held| why_undecidable_by(self.topo, held)) =>
             {
                 format!("the cluster's founding cannot go on: {why}; {remedy}")
             }
-            None if self.layout().is_none()
-                && let Some(why) = &self.upkeep.unplaceable =>
+            None if self.topo.layout().is_none()
+                && let Some(why) = self.consensus.layout_error() =>
             {
                 format!(
                     "data cannot be laid out over the nodes that are present: {why}; start nodes \
@@ -186,7 +236,7 @@ impl Control {
                      empty directories"
                 )
             }
-            None if self.fitness().bar.is_none() && self.layout().is_some() => {
+            None if self.fitness().bar.is_none() && self.topo.layout().is_some() => {
                 "this node has not yet heard of all nodes of the new cluster".to_owned()
             }
             None => of_view().unwrap_or_else(|| "this node is starting".to_owned()),
@@ -194,11 +244,11 @@ impl Control {
     }
 
     fn member_status(&self, now: Duration, member: Member<'_>, meta: &MemberMeta) -> MemberStatus {
-        let layout = self.layout();
+        let layout = self.topo.layout();
         let (partitions, wanted) = layout.map_or((0, 0), |layout| {
             (layout.share(*member.id()), layout.wanted_share(*member.id()))
         });
-        let members = self.held().map(|held| held.members()).unwrap_or_default();
+        let members = self.topo.held().map(|held| held.members()).unwrap_or_default();
         let placed = members.iter().find(|placed| placed.id == *member.id());
         let state = match member.state() {
             gossip::State::Up if layout.is_none() || partitions == 0 && wanted > 0 => {
@@ -238,78 +288,18 @@ impl Control {
         }
     }
 
-    /// What this node keeps for others, one entry for each, and how many hints it has refused or
-    /// dropped.
-    #[must_use]
-    pub fn hints(&self) -> (Vec<HintQueue>, u64) {
-        let mut queues: BTreeMap<NodeId, HintQueue> = BTreeMap::new();
-        for queue in self.hints.values().flatten() {
-            queues
-                .entry(queue.target)
-                .and_modify(|sum| {
-                    let oldest_unix_ms = sum.oldest_unix_ms.min(queue.oldest_unix_ms);
-                    let (count, bytes, owed) =
-                        (sum.count + queue.count, sum.bytes + queue.bytes, sum.owed + queue.owed);
-                    *sum = HintQueue { target: sum.target, count, bytes, owed, oldest_unix_ms };
-                })
-                .or_insert(*queue);
-        }
-        (queues.into_values().collect(), self.hints_dropped)
-    }
-
-    /// What this node has compared with others, and since when each of its partitions has been in
-    /// step with that of each other replica. The run is the last that all shards have begun.
-    #[must_use]
-    pub fn repairs(&self) -> (RepairProgress, Vec<Agreement>) {
-        let mut agreements: Vec<Agreement> =
-            self.repairs.values().flat_map(|(_, agreements)| agreements).copied().collect();
-        agreements.sort_unstable_by_key(|it| (it.partition, it.node));
-        (self.repairs_progress(), agreements)
-    }
-
-    pub(super) fn repairs_progress(&self) -> RepairProgress {
-        let runs = self.repairs.values().map(|(progress, _)| progress.run);
-        let run = runs.min().filter(|_| self.repairs.len() == self.shards).unwrap_or(0);
-        let mut sum = RepairProgress { run, ..RepairProgress::default() };
-        for (progress, _) in self.repairs.values() {
-            sum.waiting += progress.waiting;
-            sum.compared += progress.compared;
-            sum.rows += progress.rows;
-            sum.bytes += progress.bytes;
-            sum.trees += progress.trees;
-            sum.tree_bytes += progress.tree_bytes;
-        }
-        sum
-    }
-
-    /// Since when each partition of this node has been in step with all other replicas, in
-    /// milliseconds since the Unix epoch; none where it was not found to be.
-    #[must_use]
-    pub fn in_step(&self) -> Arc<[(PartitionId, Option<u64>)]> {
-        Arc::clone(&self.in_step)
-    }
-
-    /// Works that out from what the shards have told.
-    pub(super) fn judge_agreements(&mut self) {
-        let mut in_step: BTreeMap<PartitionId, Option<u64>> = BTreeMap::new();
-        for agreement in self.repairs.values().flat_map(|(_, agreements)| agreements) {
-            let since = in_step.entry(agreement.partition).or_insert(agreement.since_ms);
-            // It was not in step before the last of them agreed.
-            *since = since.zip(agreement.since_ms).map(|(one, other)| one.max(other));
-        }
-        self.in_step = in_step.into_iter().collect();
-    }
-
     /// Members that know an older state than they should by now.
     pub(super) fn stragglers(&self) -> impl Iterator<Item = (NodeId, &MemberMeta)> {
-        let is_late = self.now.elapsed >= self.agreed.since + TAKEN_OVER_WITHIN;
-        let held = self.held().filter(|_| is_late).map(|held| held.version);
+        let is_late = self.topo.now >= self.topo.state.adopted_at() + TAKEN_OVER_WITHIN;
+        let held = self.topo.held().filter(|_| is_late).map(|held| held.version);
         let up = self
-            .members()
+            .topo
+            .members
+            .iter()
             .filter(|(member, meta)| member.state() == gossip::State::Up && meta.is_whole());
         // Who has just started has yet to fetch it.
         let runs = |meta: &MemberMeta| {
-            Duration::from_millis(self.now.unix_ms.saturating_sub(meta.began_ms))
+            Duration::from_millis(self.cx.now().unix_ms.saturating_sub(meta.began_ms))
         };
         let up = up.filter(move |(_, meta)| runs(meta) >= TAKEN_OVER_WITHIN);
         up.filter(move |(_, meta)| held.is_some_and(|held| meta.version < held))
@@ -318,16 +308,16 @@ impl Control {
 
     fn warnings(&self, members: &[MemberStatus]) -> Vec<String> {
         let mut warnings = Vec::new();
-        if let Some(error) = &self.store_failed {
-            warnings.push(format!("{} serves no data: {error}", self.meta.name));
+        if let Some(error) = self.reports.store_failure() {
+            warnings.push(format!("{} serves no data: {error}", self.topo.own().name));
         }
-        if let Some(bar) = self.fitness().bar.filter(|_| self.layout().is_some()) {
-            warnings.push(format!("{} serves nothing: {bar}", self.meta.name));
+        if let Some(bar) = self.fitness().bar.filter(|_| self.topo.layout().is_some()) {
+            warnings.push(format!("{} serves nothing: {bar}", self.topo.own().name));
         }
-        if let Some(fault) = self.clock_fault {
-            warnings.push(fault.account(&self.meta.name));
+        if let Some(fault) = self.fitness().clock {
+            warnings.push(fault.account(&self.topo.own().name));
         }
-        for (_, meta) in self.remaining() {
+        for (_, meta) in self.topo.remaining() {
             if let Some(why) = &meta.in_doubt {
                 let progress = match (meta.pulled, meta.to_pull) {
                     (_, 0) => String::new(),
@@ -351,7 +341,7 @@ impl Control {
         warnings.extend(duplicates.iter().map(|problem| problem.message.clone()));
         warnings.extend(self.duplicate_peer_addresses().into_iter().map(|it| it.message));
         warnings.extend(self.client_address_warnings());
-        for member in members.iter().filter(|it| it.store_failed && it.id != self.me) {
+        for member in members.iter().filter(|it| it.store_failed && it.id != self.topo.me) {
             warnings.push(format!(
                 "{} serves no data: its store has failed; its log says why, and what to do",
                 member.name
@@ -368,18 +358,18 @@ impl Control {
             ));
         }
         let mut lacking: BTreeMap<NodeId, usize> = BTreeMap::new();
-        for (target, _) in self.dirty.keys() {
+        for (target, _) in self.reports.dirty() {
             *lacking.entry(*target).or_default() += 1;
         }
         for (target, partitions) in lacking {
             warnings.push(format!(
                 "{} lacks writes of {partitions} partitions that {} could not keep for it: they \
                  come when these are compared, or when their keys are read",
-                self.name_of(target),
-                self.meta.name
+                self.topo.members.name_of(target),
+                self.topo.own().name
             ));
         }
-        let spoken = || self.remaining().filter(|(_, meta)| meta.protocol > 0);
+        let spoken = || self.topo.remaining().filter(|(_, meta)| meta.protocol > 0);
         let newest = spoken().map(|(_, meta)| meta.protocol).max().unwrap_or(0);
         for (_, meta) in spoken().filter(|(_, meta)| meta.protocol < newest) {
             warnings.push(format!(
@@ -388,7 +378,7 @@ impl Control {
                 meta.name
             ));
         }
-        match self.layout() {
+        match self.topo.layout() {
             None => {
                 let why = self.not_ready_because();
                 warnings.extend(why.map(|why| format!("not ready: {why}")));
@@ -414,8 +404,14 @@ impl Control {
                 warnings.extend(layout.rack_warnings());
                 let idle = members.iter().filter(|it| it.partitions == 0 && !has_twin(it));
                 for member in idle {
-                    let meta = self.meta_of(&member.id).filter(|_| self.is_there(member.id));
-                    if let Some(why) = meta.and_then(|it| self.why_not_admitted(member.id, it)) {
+                    let meta = self
+                        .topo
+                        .members
+                        .meta_of(&member.id)
+                        .filter(|_| self.topo.members.is_live(member.id));
+                    if let Some(why) =
+                        meta.and_then(|it| why_not_admitted(self.topo, member.id, it))
+                    {
                         warnings.push(why);
                     } else if member.weight > 0
                         && matches!(member.state, MemberState::Detected(gossip::State::Up))
@@ -439,5 +435,9 @@ impl Control {
             }
         }
         warnings
+    }
+
+    fn fitness(&self) -> Fitness {
+        self.identity.fitness(self.topo, self.clock)
     }
 }

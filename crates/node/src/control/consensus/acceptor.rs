@@ -7,8 +7,11 @@ use std::sync::Arc;
 use kvorum_gossip::State;
 use kvorum_paxos::{Ballot, Heard};
 
-use crate::control::{Control, ControlEffect};
-use crate::{ActorId, Address, Cluster, ClusterVersion, ControlBody, DirectoryId, VoteRequest};
+use crate::control::context::Context;
+use crate::control::identity::Identity;
+use crate::control::identity::incarnation::IncarnationGuard;
+use crate::control::topology::Topology;
+use crate::{ActorId, Address, Cluster, ClusterVersion, ControlBody, VoteRequest};
 
 /// What a node has voted for, of the states that may follow on the one it knows.
 pub type Seat = kvorum_paxos::Seat<ClusterVersion, Ballot<ActorId>, Arc<Cluster>>;
@@ -27,26 +30,52 @@ pub(in crate::control) fn is_far_fetched(
 
 /// A vote that leaves when the save with this number is durable.
 #[derive(Debug)]
-pub(in crate::control) struct UnsavedVote {
+struct UnsavedVote {
     save: u64,
     to: Address,
     vote: ControlBody,
 }
 
-impl Control {
+/// This node's promises and accepted values, and the votes that wait for them to be durable.
+#[derive(Debug)]
+pub(super) struct Acceptor {
+    seat: Seat,
+    votes: Vec<UnsavedVote>,
+}
+
+impl Acceptor {
+    /// Restores the saved votes; `next` is the version to be decided.
+    pub(super) fn new(saved: Option<Seat>, next: ClusterVersion) -> Self {
+        let mut seat = saved.unwrap_or_else(|| Seat::new(next));
+        seat.go_on(next);
+        Self { seat, votes: Vec::new() }
+    }
+
+    /// The state to persist.
+    pub(super) fn seat(&self) -> &Seat {
+        &self.seat
+    }
+
+    /// Moves on to the next version to be decided.
+    pub(super) fn advance(&mut self, next: ClusterVersion) {
+        self.seat.go_on(next);
+    }
+
     /// Somebody wants a vote about the state with this version.
-    pub(in crate::control) fn asked_for_vote(
+    pub(super) fn vote(
         &mut self,
         from: Address,
         version: ClusterVersion,
-        directory: DirectoryId,
         request: &VoteRequest,
-        out: &mut impl Extend<ControlEffect>,
+        topo: Topology<'_>,
+        identity: &Identity,
+        cx: &mut Context,
     ) {
-        let may_have_forgotten = self.held().is_some_and(|held| self.may_have_forgotten(held));
+        let may_have_forgotten =
+            topo.held().is_some_and(|held| may_have_forgotten(topo, identity.incarnation(), held));
         // Who has joined a cluster founds no other.
-        let has_joined = self.held().is_none() && self.cluster.is_some();
-        if directory != self.directory || may_have_forgotten || has_joined {
+        let has_joined = topo.held().is_none() && cx.cluster().is_some();
+        if may_have_forgotten || has_joined {
             return;
         }
         let (VoteRequest::Prepare(ballot) | VoteRequest::Accept(ballot, _)) = request;
@@ -58,54 +87,33 @@ impl Control {
                 let vote = ControlBody::Vote { version, answer };
                 // Who asks again waits for one answer only.
                 self.votes.retain(|unsaved| unsaved.to != from);
-                self.votes.push(UnsavedVote { save: self.save_version + 1, to: from, vote });
-                self.unsaved = true;
+                self.votes.push(UnsavedVote { save: cx.request_save(), to: from, vote });
             }
-            Heard::Decided => self.tell_cluster(from, ClusterVersion::default(), out),
+            Heard::Decided => topo.state.send_if_newer(from, ClusterVersion::default(), cx),
             Heard::Behind => {
-                let have = self.agreed.newest();
-                self.send(from, ControlBody::FetchCluster { have }, out);
+                let have = topo.state.newest();
+                cx.send(from, ControlBody::FetchCluster { have });
             }
         }
     }
 
-    /// Whether this node may have voted on the next version before, and not know it. Its peers tell
-    /// an old copy of its directory by what they remember. A young one they cannot tell, but they
-    /// may know what was decided since: so it first hears what they know, and catches up.
-    fn may_have_forgotten(&self, held: &Cluster) -> bool {
-        // What only a member knows that is gone is decided once more, from the votes.
-        let mut present = self
-            .members()
-            .filter(|(member, _)| matches!(member.state(), State::Up | State::Suspect));
-        self.tenure.bar().is_some()
-            || self.awaits_versions()
-            || present.any(|(_, meta)| meta.version > held.version)
+    /// Removes and returns the votes that the save with this version has made durable.
+    pub(super) fn take_saved(&mut self, version: u64) -> Vec<(Address, ControlBody)> {
+        let saved = self.votes.extract_if(.., |vote| vote.save <= version);
+        saved.map(|UnsavedVote { to, vote, .. }| (to, vote)).collect()
     }
+}
 
-    /// Sends the votes that are durable now.
-    pub(in crate::control) fn votes_saved(
-        &mut self,
-        version: u64,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        let (saved, unsaved) =
-            core::mem::take(&mut self.votes).into_iter().partition(|vote| vote.save <= version);
-        self.votes = unsaved;
-        let saved: Vec<UnsavedVote> = saved;
-        for UnsavedVote { to, vote, .. } in saved {
-            match vote {
-                ControlBody::Vote { version, answer } if to == self.peer => {
-                    self.voted(self.me, version, answer, out);
-                }
-                vote => self.send(to, vote, out),
-            }
-        }
-    }
-
-    /// This directory is an older copy: what it tells of votes is not all.
-    pub(in crate::control) fn forget_votes(&mut self) {
-        self.directory = DirectoryId(self.draw());
-        self.meta.directory = self.directory;
-        self.identity_changed();
-    }
+/// Whether this node may have voted on the next version before, and not know it. Its peers tell
+/// an old copy of its directory by what they remember. A young one they cannot tell, but they
+/// may know what was decided since: so it first hears what they know, and catches up.
+fn may_have_forgotten(topo: Topology<'_>, incarnation: &IncarnationGuard, held: &Cluster) -> bool {
+    // What only a member knows that is gone is decided once more, from the votes.
+    let mut present = topo
+        .members
+        .iter()
+        .filter(|(member, _)| matches!(member.state(), State::Up | State::Suspect));
+    incarnation.bar().is_some()
+        || incarnation.awaits_versions(topo)
+        || present.any(|(_, meta)| meta.version > held.version)
 }

@@ -11,10 +11,12 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::maintenance::candidate;
 use super::proposer::Elector;
 use super::seed_names::SeedNames;
-use crate::control::{Control, ControlEffect, Note, due, note};
+use crate::control::Note;
+use crate::control::context::{Context, due};
+use crate::control::membership::candidate;
+use crate::control::topology::Topology;
 use crate::{Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, Plan, Secret};
 
 /// How long a founder listens. A lane that broke is tried again within a second.
@@ -45,15 +47,15 @@ pub struct Founding {
 
 /// Who is there to found a cluster with.
 #[derive(Debug)]
-pub(in crate::control) struct Founders {
+pub(in crate::control) struct Bootstrap {
     /// None when a cluster is known, or none can be founded.
     founding: Option<Founding>,
     /// Why this node can found none.
-    pub(in crate::control) refused: Option<String>,
+    refused: Option<String>,
     /// What this node was started with.
     own_seeds: Vec<Address>,
     /// The addresses of those that are host names.
-    pub(in crate::control) names: SeedNames,
+    names: SeedNames,
     /// When each node without a cluster last greeted this one.
     greeters: BTreeMap<NodeId, Duration>,
     /// These, what those were started with, and so on.
@@ -76,7 +78,7 @@ struct Met {
     seeds: Vec<Address>,
 }
 
-impl Founders {
+impl Bootstrap {
     pub(in crate::control) fn new(founding: Option<Founding>, own_seeds: Vec<Address>) -> Self {
         Self {
             founding,
@@ -174,45 +176,65 @@ impl Founders {
             greeters.map(|(id, _)| *id).chain(founders).chain([me]).collect();
         (nodes.len() < required).then_some((seed, nodes.len(), required))
     }
-}
 
-impl Control {
-    /// Greets the seeds: they learn that they are founders, and tell who they are.
-    pub(in crate::control) fn greet_seeds(
+    /// Why this node's settings do not allow a bootstrap.
+    pub(in crate::control) fn refusal(&self) -> Option<&str> {
+        self.refused.as_deref()
+    }
+
+    /// Delays the bootstrap until this seed name has been resolved.
+    pub(in crate::control) fn expect_addresses(&mut self, seed: Address) {
+        self.names.expect(seed);
+    }
+
+    /// Records the addresses of a seed name. Returns those that gossip should contact.
+    pub(in crate::control) fn seed_resolved(
         &mut self,
-        now: Duration,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        if self.founding.founding.is_none()
-            || self.cluster.is_some()
-            || self.founding.seeds.is_empty()
-            || !due(&mut self.founding.greeted, now, GREET)
+        seed: Address,
+        addresses: Vec<Address>,
+        cx: &Context,
+    ) -> Vec<Address> {
+        let addresses = self.names.set(seed, addresses);
+        if cx.cluster().is_none() {
+            self.gather_seeds();
+        }
+        // Members that all restart at new addresses find each other only this way.
+        if cx.cluster().is_some() && addresses.len() > 1 { addresses } else { Vec::new() }
+    }
+
+    /// Greets the seeds: they learn that they are founders, and tell who they are.
+    pub(in crate::control) fn greet_seeds(&mut self, now: Duration, cx: &mut Context) {
+        if self.founding.is_none()
+            || cx.cluster().is_some()
+            || self.seeds.is_empty()
+            || !due(&mut self.greeted, now, GREET)
         {
             return;
         }
-        for at in self.founding.seeds.clone() {
-            self.send(Address::clone(&at), ControlBody::Greet { at }, out);
+        for at in self.seeds.clone() {
+            cx.send(Address::clone(&at), ControlBody::Greet { at });
         }
     }
 
     /// Somebody without a cluster has this node among its seeds.
     pub(in crate::control) fn greeted(
         &mut self,
+        topo: Topology<'_>,
         from: NodeId,
         at: Address,
         reply_to: Address,
-        out: &mut impl Extend<ControlEffect>,
+        cx: &mut Context,
     ) {
-        self.founding.is_seed = true;
-        let now = self.now.elapsed;
-        let greeters = &mut self.founding.greeters;
+        self.is_seed = true;
+        let now = topo.now;
+        let greeters = &mut self.greeters;
         greeters.retain(|_, at| now < *at + CONTACT_LASTS);
         if greeters.len() < MOST_GREETERS {
             greeters.insert(from, now);
         }
-        let founder = candidate(self.me, &self.meta);
-        let seeds = self.founding.seeds_to_share();
-        self.send(reply_to, ControlBody::Greeted { at, founder, seeds }, out);
+        let founder = candidate(topo.me, topo.own());
+        let seeds = self.seeds_to_share();
+        cx.send(reply_to, ControlBody::Greeted { at, founder, seeds });
     }
 
     /// A seed tells who it is, and whom it has among its own.
@@ -223,28 +245,29 @@ impl Control {
         reply_to: Address,
         seeds: Vec<Address>,
     ) {
-        if self.founding.seeds.contains(&at) {
-            self.founding.met.insert(at, Met { founder, address: reply_to, seeds });
-            self.founding.gather_seeds();
+        if self.seeds.contains(&at) {
+            self.met.insert(at, Met { founder, address: reply_to, seeds });
+            self.gather_seeds();
         }
     }
 
     /// Those who must vote for the first state, when it is this node's turn to propose one.
     pub(in crate::control) fn founders_to_ask(
         &mut self,
-        now: Duration,
+        topo: Topology<'_>,
+        cx: &Context,
     ) -> Option<BTreeMap<NodeId, Elector>> {
-        let founders = &mut self.founding;
-        founders.founding.as_ref()?;
-        if self.cluster.is_some() || !founders.is_seed || founders.missing().next().is_some() {
+        let now = topo.now;
+        self.founding.as_ref()?;
+        if cx.cluster().is_some() || !self.is_seed || self.missing().next().is_some() {
             return None;
         }
-        if founders.shortfall(self.me, now).is_some() {
-            founders.complete = None;
+        if self.shortfall(topo.me, now).is_some() {
+            self.complete = None;
             return None;
         }
-        let since = *founders.complete.get_or_insert(now);
-        let mut asked: BTreeMap<NodeId, Elector> = founders
+        let since = *self.complete.get_or_insert(now);
+        let mut asked: BTreeMap<NodeId, Elector> = self
             .met
             .values()
             .map(|Met { founder, address, .. }| {
@@ -252,39 +275,46 @@ impl Control {
                 (founder.member.id, Elector { directory, address })
             })
             .collect();
-        let directory = self.directory;
-        asked.insert(self.me, Elector { directory, address: Some(Address::clone(&self.peer)) });
-        let turn = asked.keys().take_while(|id| **id < self.me).count();
-        let first = since.max(self.started + LISTEN);
+        let directory = topo.own().directory;
+        asked.insert(
+            topo.me,
+            Elector { directory, address: Some(Address::clone(topo.members.own_address())) },
+        );
+        let turn = asked.keys().take_while(|id| **id < topo.me).count();
+        let first = since.max(topo.members.started() + LISTEN);
         (now >= first + TURN * u32::try_from(turn).unwrap_or(u32::MAX)).then_some(asked)
     }
 
     /// Whether only more nodes are needed for a bootstrap through an indirect seed. The node then
     /// reports that it has started: a script may wait for that before it starts the next one.
-    pub(in crate::control) fn awaits_initial_nodes(&self) -> bool {
-        let (founders, now) = (&self.founding, self.now.elapsed);
-        if self.cluster.is_some() || founders.missing().next().is_some() {
+    pub(in crate::control) fn awaits_initial_nodes(
+        &self,
+        topo: Topology<'_>,
+        cx: &Context,
+    ) -> bool {
+        let now = topo.now;
+        if cx.cluster().is_some() || self.missing().next().is_some() {
             return false;
         }
-        if founders.is_seed {
-            now >= self.started + LISTEN && founders.shortfall(self.me, now).is_some()
+        if self.is_seed {
+            now >= topo.members.started() + LISTEN && self.shortfall(topo.me, now).is_some()
         } else {
-            now >= self.started + BOOTSTRAP_TAKES && founders.indirect().next().is_some()
+            now >= topo.members.started() + BOOTSTRAP_TAKES && self.indirect().next().is_some()
         }
     }
 
     /// Why this node has no cluster yet.
-    pub(in crate::control) fn why_no_cluster(&self) -> String {
+    pub(in crate::control) fn why_no_cluster(&self, topo: Topology<'_>) -> String {
         const WAITS: &str = "this node has not yet learned of a cluster from its seeds";
-        let missing: Vec<&str> = self.founding.missing().map(|seed| &**seed).collect();
+        let missing: Vec<&str> = self.missing().map(|seed| &**seed).collect();
         if !missing.is_empty() {
             let missing = missing.join(", ");
             return format!(
                 "{WAITS}; to found one, all of them must answer, and {missing} did not"
             );
         }
-        match self.founding.shortfall(self.me, self.now.elapsed) {
-            Some((seed, found, required)) if self.founding.is_seed => format!(
+        match self.shortfall(topo.me, topo.now) {
+            Some((seed, found, required)) if self.is_seed => format!(
                 "{WAITS}, and does not bootstrap one: {seed} may stand for several nodes, and only \
                  {found} of {required} (--initial-nodes) are in contact; start the others, make \
                  the name resolve to all of them, or list their --peer-advertise addresses in \
@@ -297,26 +327,28 @@ impl Control {
     /// The first state of the cluster, as this node would have it.
     pub(in crate::control) fn first_cluster(
         &mut self,
-        out: &mut impl Extend<ControlEffect>,
+        topo: Topology<'_>,
+        cx: &mut Context,
     ) -> Option<Cluster> {
-        let Founding { cluster, secret, plan } = self.founding.founding.clone()?;
-        let others = self.founding.met.values().map(|met| &met.founder);
-        let others = others.filter(|founder| founder.member.id != self.me).cloned();
+        let Founding { cluster, secret, plan } = self.founding.clone()?;
+        let others = self.met.values().map(|met| &met.founder);
+        let others = others.filter(|founder| founder.member.id != topo.me).cloned();
         let mut founders: Vec<Candidate> = others.collect();
-        founders.push(candidate(self.me, &self.meta));
+        founders.push(candidate(topo.me, topo.own()));
         founders.sort_by_key(|founder| founder.member.id);
         founders.dedup_by_key(|founder| founder.member.id);
         // Other nodes may be older; their protocols are known only once they gossip.
         let is_alone = founders.len() == 1 && plan.nodes <= 1;
-        let protocol = *if is_alone { self.protocols.end() } else { self.protocols.start() };
+        let protocol =
+            *if is_alone { topo.state.protocols().end() } else { topo.state.protocols().start() };
         let found = |plan| Cluster::found(cluster, secret, protocol, plan, &founders);
         match found(plan.clone()) {
             Ok(cluster) => Some(cluster),
             Err(error) => {
                 // It would be the same with every attempt.
-                self.founding.founding = None;
-                self.founding.refused = Some(error.to_string());
-                note(out, Note::BadLayout { error: error.to_string() });
+                self.founding = None;
+                self.refused = Some(error.to_string());
+                cx.note(Note::BadLayout { error: error.to_string() });
                 None
             }
         }

@@ -11,8 +11,13 @@ use std::sync::Arc;
 use kvorum_gossip::State;
 use kvorum_ring::Replication;
 
-use super::maintenance::candidate;
-use crate::control::{Control, ControlEffect, MemberMeta, Note, note};
+use crate::control::agreed::AgreedState;
+use crate::control::context::Context;
+use crate::control::identity::Identity;
+use crate::control::identity::incarnation::IncarnationGuard;
+use crate::control::membership::{Membership, candidate};
+use crate::control::topology::Topology;
+use crate::control::{MemberMeta, Note};
 use crate::{
     ChangeId, Cluster, ClusterVersion, ExclusionReason, Layout, LayoutChange, LayoutMember, NodeId,
 };
@@ -30,141 +35,145 @@ pub(in crate::control) struct Joining {
     was_active: bool,
 }
 
-impl Control {
-    /// Why this node gets no data until an operator acts, with the commands that do so. `None` if
-    /// it holds data, is about to join, or was started with `--join manual`.
-    #[must_use]
-    pub fn not_admitted_because(&self) -> Option<String> {
-        self.why_not_admitted(self.me, &self.meta)
-    }
-
-    /// The same for any node.
-    pub(in crate::control) fn why_not_admitted(
-        &self,
-        id: NodeId,
-        meta: &MemberMeta,
-    ) -> Option<String> {
-        let layout = self.layout().filter(|layout| !is_active(layout, id))?;
-        let name = &meta.name;
-        match layout.exclusion(id, name).map(|exclusion| exclusion.reason) {
-            Some(ExclusionReason::Lost) => Some(format!(
-                "{name} was removed from the cluster as lost, so it does not rejoin and keeps its \
-                 data. To take it back and recover that data, run `kvctl node add {name}`. To \
-                 discard the data, stop it and delete its data directory"
-            )),
-            Some(ExclusionReason::KeptOut) => Some(format!(
-                "{name} was decommissioned with --keep-out, so it does not rejoin. To take it \
-                 back, run `kvctl node add {name}`"
-            )),
-            None => self.why_centre_is_unknown(id, meta),
-        }
-    }
-
-    /// Why a node that would join automatically waits for its data centre to be added.
-    pub(in crate::control) fn why_centre_is_unknown(
-        &self,
-        id: NodeId,
-        meta: &MemberMeta,
-    ) -> Option<String> {
-        let layout = self.layout().filter(|layout| !is_active(layout, id))?;
-        let MemberMeta { name, dc, .. } = meta;
-        if !asks_to_join(meta) || layout.has_centre(dc) || layout.exclusion(id, name).is_some() {
-            return None;
-        }
-        let centres = layout.centres();
-        let factor = |dc: &str| layout.replication().factor(dc);
-        let mut extended = match layout.replication() {
-            Replication::Centres(factors) => factors.clone(),
-            Replication::PerCentre(_) => {
-                centres.iter().map(|dc| ((*dc).to_owned(), factor(dc))).collect()
-            }
-        };
-        extended.insert(dc.to_string(), extended.values().copied().max().unwrap_or(1));
-        Some(format!(
-            "{name} is in data centre {dc}, which the cluster does not have (it has {}), so it \
-             waits for an operator and holds no data. If that is a mistake, restart it with the \
-             right --dc. To add the data centre, run `kvctl layout replicate {}`",
-            Vec::from_iter(centres).join(", "),
-            Replication::Centres(extended)
-        ))
-    }
-
+impl Joining {
     /// A process that is decommissioned stops asking to join, so only a restart brings it back.
-    pub(in crate::control) fn settle_joining(&mut self) {
-        let Some(held) = self.held().filter(|_| self.meta.joins) else { return };
+    pub(in crate::control) fn settle(
+        &mut self,
+        members: &mut Membership,
+        state: &AgreedState,
+        identity: &Identity,
+        cx: &mut Context,
+    ) {
+        let Some(held) = state.held().filter(|_| members.own().joins) else { return };
         let Some(layout) = &held.layout else { return };
-        if is_active(layout, self.me) {
+        if is_active(layout, members.me()) {
             // The saved state of a restarted node may not show yet that it has left.
-            self.joining.was_active = self.joining.was_active || self.is_up_to_date(held);
-        } else if self.joining.was_active {
-            self.meta.joins = false;
-            self.tell_meta();
+            self.was_active = self.was_active
+                || is_up_to_date(Topology::new(members, state, cx), identity.incarnation(), held);
+        } else if self.was_active {
+            members.update(cx, |own| own.joins = false);
         }
-    }
-
-    fn is_up_to_date(&self, held: &Cluster) -> bool {
-        self.tenure.bar().is_none() && !self.agreed.is_changing() && !self.may_be_behind(held)
-    }
-
-    /// The nodes that are up and may join now, one for each name.
-    fn joiners(&self, layout: &Layout) -> Vec<LayoutMember> {
-        // Only a decommissioned member itself knows whether it has been restarted.
-        let is_new =
-            |id: NodeId| layout.index_of(id).is_none() || id == self.me && !is_active(layout, id);
-        let mut names: BTreeSet<Arc<str>> = layout
-            .members()
-            .iter()
-            .filter(|member| !layout.is_removed(member.id) && !is_new(member.id))
-            .map(|member| Arc::clone(&member.name))
-            .collect();
-        self.members()
-            .filter(|(member, meta)| {
-                member.state() == State::Up
-                    && asks_to_join(meta)
-                    && is_new(*member.id())
-                    && !layout.is_removed(*member.id())
-                    && self.why_not_admitted(*member.id(), meta).is_none()
-            })
-            .filter(|(_, meta)| names.insert(Arc::clone(&meta.name)))
-            .map(|(member, meta)| candidate(*member.id(), meta).member)
-            .collect()
     }
 
     /// Whether this node should propose now that it joins.
-    pub(in crate::control) fn wants_to_join(&mut self, now: Duration) -> bool {
+    pub(in crate::control) fn wants_change(&mut self, topo: Topology<'_>) -> bool {
+        let now = topo.now;
         let is_eligible = |held: &Cluster| {
-            let layout = held.layout.as_ref().filter(|layout| !is_active(layout, self.me));
-            self.joining.refused_in != Some(held.version)
-                && layout.is_some_and(|it| self.joiners(it).iter().any(|node| node.id == self.me))
+            let layout = held.layout.as_ref().filter(|layout| !is_active(layout, topo.me));
+            self.refused_in != Some(held.version)
+                && layout.is_some_and(|it| joiners(topo, it).iter().any(|node| node.id == topo.me))
         };
-        if !self.meta.joins || !self.held().is_some_and(|held| is_eligible(held)) {
-            self.joining.since = None;
+        if !topo.own().joins || !topo.held().is_some_and(|held| is_eligible(held)) {
+            self.since = None;
             return false;
         }
-        now >= *self.joining.since.get_or_insert(now) + BATCH_WINDOW
+        now >= *self.since.get_or_insert(now) + BATCH_WINDOW
     }
 
     /// The next state, in which all eligible nodes join.
-    pub(in crate::control) fn next_by_joining(
+    pub(in crate::control) fn next_state(
         &mut self,
+        topo: Topology<'_>,
         held: &Cluster,
-        out: &mut impl Extend<ControlEffect>,
+        cx: &mut Context,
     ) -> Option<Cluster> {
-        if !self.wants_to_join(self.now.elapsed) {
+        if !self.wants_change(topo) {
             return None;
         }
-        let change = LayoutChange::Add(self.joiners(held.layout.as_ref()?));
-        let id = ChangeId { node: self.me, ticket: self.draw() };
+        let change = LayoutChange::Add(joiners(topo, held.layout.as_ref()?));
+        let id = ChangeId { node: topo.me, ticket: cx.draw() };
         match held.with_layout(id, |layout, version| layout.safely_changed(&change, version)) {
             Ok(next) => (next.version > held.version).then_some(next),
             Err(error) => {
                 // The next attempt waits for another cluster state.
-                self.joining.refused_in = Some(held.version);
-                note(out, Note::BadLayout { error: error.to_string() });
+                self.refused_in = Some(held.version);
+                cx.note(Note::BadLayout { error: error.to_string() });
                 None
             }
         }
     }
+}
+
+/// Why a node gets no data until an operator acts, with the commands that do so.
+pub(in crate::control) fn why_not_admitted(
+    topo: Topology<'_>,
+    id: NodeId,
+    meta: &MemberMeta,
+) -> Option<String> {
+    let layout = topo.layout().filter(|layout| !is_active(layout, id))?;
+    let name = &meta.name;
+    match layout.exclusion(id, name).map(|exclusion| exclusion.reason) {
+        Some(ExclusionReason::Lost) => Some(format!(
+            "{name} was removed from the cluster as lost, so it does not rejoin and keeps its \
+             data. To take it back and recover that data, run `kvctl node add {name}`. To \
+             discard the data, stop it and delete its data directory"
+        )),
+        Some(ExclusionReason::KeptOut) => Some(format!(
+            "{name} was decommissioned with --keep-out, so it does not rejoin. To take it \
+             back, run `kvctl node add {name}`"
+        )),
+        None => why_centre_is_unknown(topo, id, meta),
+    }
+}
+
+/// Why a node that would join automatically waits for its data centre to be added.
+pub(in crate::control) fn why_centre_is_unknown(
+    topo: Topology<'_>,
+    id: NodeId,
+    meta: &MemberMeta,
+) -> Option<String> {
+    let layout = topo.layout().filter(|layout| !is_active(layout, id))?;
+    let MemberMeta { name, dc, .. } = meta;
+    if !asks_to_join(meta) || layout.has_centre(dc) || layout.exclusion(id, name).is_some() {
+        return None;
+    }
+    let centres = layout.centres();
+    let factor = |dc: &str| layout.replication().factor(dc);
+    let mut extended = match layout.replication() {
+        Replication::Centres(factors) => factors.clone(),
+        Replication::PerCentre(_) => {
+            centres.iter().map(|dc| ((*dc).to_owned(), factor(dc))).collect()
+        }
+    };
+    extended.insert(dc.to_string(), extended.values().copied().max().unwrap_or(1));
+    Some(format!(
+        "{name} is in data centre {dc}, which the cluster does not have (it has {}), so it \
+         waits for an operator and holds no data. If that is a mistake, restart it with the \
+         right --dc. To add the data centre, run `kvctl layout replicate {}`",
+        Vec::from_iter(centres).join(", "),
+        Replication::Centres(extended)
+    ))
+}
+
+/// The nodes that are up and may join now, one for each name.
+fn joiners(topo: Topology<'_>, layout: &Layout) -> Vec<LayoutMember> {
+    // Only a decommissioned member itself knows whether it has been restarted.
+    let is_new =
+        |id: NodeId| layout.index_of(id).is_none() || id == topo.me && !is_active(layout, id);
+    let mut names: BTreeSet<Arc<str>> = layout
+        .members()
+        .iter()
+        .filter(|member| !layout.is_removed(member.id) && !is_new(member.id))
+        .map(|member| Arc::clone(&member.name))
+        .collect();
+    topo.members
+        .iter()
+        .filter(|(member, meta)| {
+            member.state() == State::Up
+                && asks_to_join(meta)
+                && is_new(*member.id())
+                && !layout.is_removed(*member.id())
+                && why_not_admitted(topo, *member.id(), meta).is_none()
+        })
+        .filter(|(_, meta)| names.insert(Arc::clone(&meta.name)))
+        .map(|(member, meta)| candidate(*member.id(), meta).member)
+        .collect()
+}
+
+fn is_up_to_date(topo: Topology<'_>, incarnation: &IncarnationGuard, held: &Cluster) -> bool {
+    incarnation.bar().is_none()
+        && !topo.state.is_changing()
+        && !incarnation.may_be_behind(topo, held)
 }
 
 fn asks_to_join(meta: &MemberMeta) -> bool {

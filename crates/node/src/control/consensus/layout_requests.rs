@@ -1,19 +1,16 @@
 //! Operators' changes of the layout: resolves node names, applies the safety check, and records
 //! which nodes must stay out afterwards. Automatic joins are in `joining.rs`.
 
-use core::time::Duration;
 use std::sync::Arc;
 
-use kvorum_gossip::State;
 use kvorum_ring::Replication;
 
-use super::changes::ChangeKind;
-use super::maintenance::candidate;
-use super::outcome::{ChangeError, ChangeErrorKind};
-use crate::control::{Control, ControlEffect};
+use crate::control::membership::candidate;
+use crate::control::topology::Topology;
+use crate::control::{ChangeError, ChangeErrorKind};
 use crate::{
     ChangeId, Cluster, ExclusionReason, Layout, LayoutChange, LayoutError, LayoutMember, NodeId,
-    Now, TransferRate,
+    TransferRate,
 };
 
 /// The first peer protocol whose layouts carry exclusions and the transfer rate. Older nodes would
@@ -66,7 +63,8 @@ pub enum NodeChange {
     Replicate(Replication),
 }
 
-/// An operator's request to change the layout, with its options. See [`Control::change_layout`].
+/// An operator's request to change the layout, with its options. See
+/// [`Control::change_layout`](crate::Control::change_layout).
 #[derive(Clone, Debug, PartialEq)]
 pub struct LayoutRequest {
     action: Action,
@@ -124,208 +122,166 @@ impl From<LayoutError> for ChangeError {
     }
 }
 
-impl Control {
-    /// Asks for a change of the layout, as [`ControlInput::ChangeNodes`](crate::control::ControlInput) does,
-    /// with options. The outcome is a [`ControlEffect::Changed`] with this ticket.
-    pub fn change_layout(
-        &mut self,
-        now: Now,
-        ticket: u64,
-        request: LayoutRequest,
-        timeout: Duration,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        self.now = now;
-        self.change(ticket, ChangeKind::Layout(request), timeout, out);
-        self.settle(now, out);
-    }
+/// The layout that would follow on a request.
+pub(in crate::control) fn plan_layout(
+    topo: Topology<'_>,
+    request: &LayoutRequest,
+) -> Result<Arc<Layout>, ChangeError> {
+    let no_layout = || refused("the cluster is not founded yet".to_owned());
+    let held = topo.held().filter(|held| held.layout.is_some()).ok_or_else(no_layout)?;
+    let id = ChangeId { node: topo.me, ticket: 0 };
+    with_request(topo, held, id, request)?.layout.ok_or_else(no_layout)
+}
 
-    /// What a change comes to, now that the nodes stand as they do.
-    ///
-    /// # Errors
-    /// Why it cannot be made.
-    fn resolve(&self, held: &Cluster, change: &NodeChange) -> Result<LayoutChange, ChangeError> {
-        Ok(match change {
-            NodeChange::Add { name, weight } => {
-                let mut member = self.present(held, name)?;
-                member.weight = weight.unwrap_or(member.weight.max(1));
-                LayoutChange::Add(vec![member])
+/// The next state, with the request applied.
+pub(in crate::control) fn with_request(
+    topo: Topology<'_>,
+    held: &Cluster,
+    id: ChangeId,
+    request: &LayoutRequest,
+) -> Result<Cluster, ChangeError> {
+    let is_extended = held.protocol.max(topo.common_protocol(held)) >= EXTENDED_LAYOUT_PROTOCOL;
+    let needs_upgrade = |feature: &str| {
+        refused(format!(
+            "{feature} needs peer protocol {EXTENDED_LAYOUT_PROTOCOL}: upgrade all nodes \
+             first; `kvctl status` names the old ones"
+        ))
+    };
+    let change = match &request.action {
+        Action::TransferRate(_) if !is_extended => {
+            return Err(needs_upgrade("a transfer rate for the whole cluster"));
+        }
+        Action::TransferRate(rate) => {
+            return Ok(held.with_layout(id, |layout, version| {
+                let rate = TransferRate::new(*rate, version.0);
+                Ok(layout.clone().with_transfer_rate(Some(rate)))
+            })?);
+        }
+        Action::Nodes(_) if request.keep_out && !is_extended => {
+            return Err(needs_upgrade("--keep-out"));
+        }
+        Action::Nodes(change) => resolve(topo, held, change)?,
+    };
+    let (excluded, reason) = match &change {
+        LayoutChange::Leave(nodes) if request.keep_out => (&nodes[..], ExclusionReason::KeptOut),
+        LayoutChange::Remove { node, .. }
+        | LayoutChange::Replace { old: node, is_lost: true, .. }
+            if is_extended =>
+        {
+            (core::slice::from_ref(node), ExclusionReason::Lost)
+        }
+        _ => (&[][..], ExclusionReason::Lost),
+    };
+    Ok(held.with_layout(id, |before, version| {
+        let next = match request.force {
+            true => before.changed(&change, version)?,
+            false => before.safely_changed(&change, version)?,
+        };
+        Ok(excluded.iter().fold(next, |next, node| next.excluding(before, *node, reason)))
+    })?)
+}
+
+/// What a change comes to, now that the nodes stand as they do.
+///
+/// # Errors
+/// Why it cannot be made.
+fn resolve(
+    topo: Topology<'_>,
+    held: &Cluster,
+    change: &NodeChange,
+) -> Result<LayoutChange, ChangeError> {
+    Ok(match change {
+        NodeChange::Add { name, weight } => {
+            let mut member = present(topo, held, name)?;
+            member.weight = weight.unwrap_or(member.weight.max(1));
+            LayoutChange::Add(vec![member])
+        }
+        NodeChange::Leave { names, .. } => {
+            let leavers = names.iter().map(|name| leaver(topo, held, name));
+            LayoutChange::Leave(leavers.collect::<Result<_, _>>()?)
+        }
+        NodeChange::Remove { name, is_forced } => {
+            let node = placed(held, name)?;
+            if topo.members.is_live(node) {
+                let has_failed = topo.members.meta_of(&node).is_some_and(|meta| meta.store_failed);
+                let remedy = match has_failed {
+                    true => "its store has failed: stop it, then say this again".to_owned(),
+                    false => format!("`kvctl node leave {name}` has it hand on what it holds"),
+                };
+                return Err(refused(format!("{name} is up: {remedy}")));
             }
-            NodeChange::Leave { names, .. } => {
-                let leavers = names.iter().map(|name| self.leaver(held, name));
-                LayoutChange::Leave(leavers.collect::<Result<_, _>>()?)
+            LayoutChange::Remove { node, is_forced: *is_forced }
+        }
+        NodeChange::Replace { old, new } => {
+            let node = placed(held, old)?;
+            let mut member = present(topo, held, new)?;
+            if member.id == node {
+                return Err(refused(format!(
+                    "{old} cannot take its own place: name a node that is new, or see `kvctl \
+                     node leave {old}`"
+                )));
             }
-            NodeChange::Remove { name, is_forced } => {
-                let node = placed(held, name)?;
-                if self.is_there(node) {
-                    let has_failed = self.meta_of(&node).is_some_and(|meta| meta.store_failed);
-                    let remedy = match has_failed {
-                        true => "its store has failed: stop it, then say this again".to_owned(),
-                        false => format!("`kvctl node leave {name}` has it hand on what it holds"),
-                    };
-                    return Err(refused(format!("{name} is up: {remedy}")));
-                }
-                LayoutChange::Remove { node, is_forced: *is_forced }
+            if held.members().iter().any(|placed| placed.id == member.id && placed.weight > 0) {
+                return Err(refused(format!(
+                    "{new} has a share of its own: name a node that was started with --join \
+                     manual. To go on without {old}, see `kvctl node leave` and `remove`"
+                )));
             }
-            NodeChange::Replace { old, new } => {
-                let node = placed(held, old)?;
-                let mut member = self.present(held, new)?;
-                if member.id == node {
-                    return Err(refused(format!(
-                        "{old} cannot take its own place: name a node that is new, or see `kvctl \
-                         node leave {old}`"
-                    )));
-                }
-                if held.members().iter().any(|placed| placed.id == member.id && placed.weight > 0) {
-                    return Err(refused(format!(
-                        "{new} has a share of its own: name a node that was started with --join \
-                         manual. To go on without {old}, see `kvctl node leave` and `remove`"
-                    )));
-                }
-                let before = held.members().iter().find(|member| member.id == node);
-                member.weight = before.map_or(member.weight, |before| before.weight).max(1);
-                LayoutChange::Replace { old: node, is_lost: !self.is_there(node), new: member }
-            }
-            NodeChange::Set { name, weight, dc, rack } => LayoutChange::Set {
-                node: match weight {
-                    Some(0) => self.leaver(held, name)?,
-                    _ => placed(held, name)?,
-                },
-                weight: *weight,
-                dc: dc.clone(),
-                rack: rack.clone(),
+            let before = held.members().iter().find(|member| member.id == node);
+            member.weight = before.map_or(member.weight, |before| before.weight).max(1);
+            LayoutChange::Replace { old: node, is_lost: !topo.members.is_live(node), new: member }
+        }
+        NodeChange::Set { name, weight, dc, rack } => LayoutChange::Set {
+            node: match weight {
+                Some(0) => leaver(topo, held, name)?,
+                _ => placed(held, name)?,
             },
-            NodeChange::Replicate(replication) => LayoutChange::Replicate(replication.clone()),
-        })
-    }
+            weight: *weight,
+            dc: dc.clone(),
+            rack: rack.clone(),
+        },
+        NodeChange::Replicate(replication) => LayoutChange::Replicate(replication.clone()),
+    })
+}
 
-    /// The next state, with the request applied.
-    pub(in crate::control) fn with_request(
-        &self,
-        held: &Cluster,
-        id: ChangeId,
-        request: &LayoutRequest,
-    ) -> Result<Cluster, ChangeError> {
-        let is_extended = held.protocol.max(self.common_protocol(held)) >= EXTENDED_LAYOUT_PROTOCOL;
-        let needs_upgrade = |feature: &str| {
-            refused(format!(
-                "{feature} needs peer protocol {EXTENDED_LAYOUT_PROTOCOL}: upgrade all nodes \
-                 first; `kvctl status` names the old ones"
-            ))
-        };
-        let change = match &request.action {
-            Action::TransferRate(_) if !is_extended => {
-                return Err(needs_upgrade("a transfer rate for the whole cluster"));
-            }
-            Action::TransferRate(rate) => {
-                return Ok(held.with_layout(id, |layout, version| {
-                    let rate = TransferRate::new(*rate, version.0);
-                    Ok(layout.clone().with_transfer_rate(Some(rate)))
-                })?);
-            }
-            Action::Nodes(_) if request.keep_out && !is_extended => {
-                return Err(needs_upgrade("--keep-out"));
-            }
-            Action::Nodes(change) => self.resolve(held, change)?,
-        };
-        let (excluded, reason) = match &change {
-            LayoutChange::Leave(nodes) if request.keep_out => {
-                (&nodes[..], ExclusionReason::KeptOut)
-            }
-            LayoutChange::Remove { node, .. }
-            | LayoutChange::Replace { old: node, is_lost: true, .. }
-                if is_extended =>
-            {
-                (core::slice::from_ref(node), ExclusionReason::Lost)
-            }
-            _ => (&[][..], ExclusionReason::Lost),
-        };
-        Ok(held.with_layout(id, |before, version| {
-            let next = match request.force {
-                true => before.changed(&change, version)?,
-                false => before.safely_changed(&change, version)?,
-            };
-            Ok(excluded.iter().fold(next, |next, node| next.excluding(before, *node, reason)))
-        })?)
+/// A node that can hand on what it holds.
+fn leaver(topo: Topology<'_>, held: &Cluster, name: &str) -> Result<NodeId, ChangeError> {
+    let node = placed(held, name)?;
+    if topo.members.is_live(node) {
+        return Ok(node);
     }
+    Err(refused(format!(
+        "{name} is down, and cannot hand on what it holds: start it, or see `kvctl node remove \
+         --lost`"
+    )))
+}
 
-    /// The layout that would follow on a change.
-    ///
-    /// # Errors
-    /// The same as for the change itself.
-    pub fn plan(&self, change: &NodeChange) -> Result<Arc<Layout>, ChangeError> {
-        self.plan_layout(&change.clone().into())
+/// A node that is up, as it may get a place.
+fn present(topo: Topology<'_>, held: &Cluster, name: &str) -> Result<LayoutMember, ChangeError> {
+    let mut up = topo.members.iter().filter(|(member, meta)| {
+        member.state().is_live() && meta.is_whole() && &*meta.name == name
+    });
+    let Some((member, meta)) = up.next() else {
+        let message = format!(
+            "no node called {name} is up: start it with --seeds first, and with --join \
+             manual if it is not to take a share by itself"
+        );
+        return Err(ChangeError { kind: ChangeErrorKind::Missing, message });
+    };
+    if let Some((other, _)) = up.next() {
+        return Err(refused(format!(
+            "two nodes are called {name}, at {} and {}: restart one with another --name",
+            member.address(),
+            other.address()
+        )));
     }
-
-    /// As [`Control::plan`], for a request with options.
-    ///
-    /// # Errors
-    /// The same as for the request itself.
-    pub fn plan_layout(&self, request: &LayoutRequest) -> Result<Arc<Layout>, ChangeError> {
-        let no_layout = || refused("the cluster is not founded yet".to_owned());
-        let held = self.held().filter(|held| held.layout.is_some()).ok_or_else(no_layout)?;
-        let id = ChangeId { node: self.me, ticket: 0 };
-        self.with_request(held, id, request)?.layout.ok_or_else(no_layout)
-    }
-
-    /// A node that can hand on what it holds.
-    fn leaver(&self, held: &Cluster, name: &str) -> Result<NodeId, ChangeError> {
-        let node = placed(held, name)?;
-        if self.is_there(node) {
-            return Ok(node);
-        }
-        Err(refused(format!(
-            "{name} is down, and cannot hand on what it holds: start it, or see `kvctl node remove \
-             --lost`"
-        )))
-    }
-
-    pub(in crate::control) fn is_there(&self, node: NodeId) -> bool {
-        self.gossip.member(&node).is_some_and(|member| member.state().is_live())
-    }
-
-    /// A node that is up, as it may get a place.
-    fn present(&self, held: &Cluster, name: &str) -> Result<LayoutMember, ChangeError> {
-        let mut up = self.members().filter(|(member, meta)| {
-            member.state().is_live() && meta.is_whole() && &*meta.name == name
-        });
-        let Some((member, meta)) = up.next() else {
-            let message = format!(
-                "no node called {name} is up: start it with --seeds first, and with --join \
-                 manual if it is not to take a share by itself"
-            );
-            return Err(ChangeError { kind: ChangeErrorKind::Missing, message });
-        };
-        if let Some((other, _)) = up.next() {
-            return Err(refused(format!(
-                "two nodes are called {name}, at {} and {}: restart one with another --name",
-                member.address(),
-                other.address()
-            )));
-        }
-        // It may stand elsewhere by now than it was started.
-        let placed = held.members().iter().find(|placed| placed.id == *member.id());
-        let new = candidate(*member.id(), meta).member;
-        Ok(placed.map_or(new.clone(), |placed| LayoutMember {
-            weight: new.weight.max(placed.weight),
-            ..placed.clone()
-        }))
-    }
-
-    /// A member that has nothing left to hand on and was stopped.
-    pub(in crate::control) fn departed(&self, held: &Cluster) -> Option<NodeId> {
-        let layout = held.layout.as_ref()?;
-        let is_empty = |id: NodeId| layout.share(id) == 0;
-        let mut left = held.members().iter().filter(|it| it.weight == 0 && is_empty(it.id));
-        let is_gone = |id: NodeId| {
-            let state = self.gossip.member(&id).map(|member| member.state());
-            match state {
-                Some(state) => matches!(state, State::Left | State::Down),
-                None => !self.is_in_grace(self.now.elapsed),
-            }
-        };
-        left.find(|member| is_gone(member.id)).map(|member| member.id)
-    }
+    // It may stand elsewhere by now than it was started.
+    let placed = held.members().iter().find(|placed| placed.id == *member.id());
+    let new = candidate(*member.id(), meta).member;
+    Ok(placed.map_or(new.clone(), |placed| LayoutMember {
+        weight: new.weight.max(placed.weight),
+        ..placed.clone()
+    }))
 }
 
 fn is_removed(held: &Cluster, node: NodeId) -> bool {

@@ -6,13 +6,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kvorum_paxos::{Ballot, Proposer, Step, majority};
+use kvorum_paxos::{Ballot, Step};
 
 use super::acceptor::is_far_fetched;
-use crate::control::{Control, ControlEffect};
+use crate::control::agreed::AgreedState;
+use crate::control::context::Context;
+use crate::control::membership::Membership;
 use crate::{
-    ActorId, Address, Cluster, ClusterVersion, ControlBody, DirectoryId, NodeId, VoteAnswer,
-    VoteRequest,
+    ActorId, Address, Cluster, ClusterVersion, DirectoryId, NodeId, VoteAnswer, VoteRequest,
 };
 
 /// How long answers are awaited before voters are asked again.
@@ -29,16 +30,51 @@ pub(in crate::control) struct Elector {
     pub(in crate::control) address: Option<Address>,
 }
 
+/// The voters on one version, and how many of them must agree.
+#[derive(Debug)]
+pub(super) struct Electorate {
+    pub(super) version: ClusterVersion,
+    pub(super) voters: BTreeMap<NodeId, Elector>,
+    pub(super) needed: usize,
+}
+
+/// A request, and the voters that have not responded to it.
+#[derive(Debug)]
+pub(super) struct Pending {
+    pub(super) version: ClusterVersion,
+    pub(super) request: VoteRequest,
+    pub(super) voters: Vec<(NodeId, DirectoryId, Address)>,
+}
+
+/// What the proposer is ready for.
+#[derive(Debug)]
+pub(super) enum Readiness {
+    Wait,
+    /// The pending request is due to be sent again.
+    Resend,
+    /// A new proposal may start.
+    Idle,
+}
+
+/// The end of a Paxos phase.
+#[derive(Debug)]
+pub(super) enum PhaseEnd {
+    /// A quorum has promised. A value that may already be chosen must be proposed again.
+    Prepared(Option<Arc<Cluster>>),
+    /// The value is chosen by these voters.
+    Chosen(Arc<Cluster>, BTreeMap<NodeId, Elector>),
+}
+
 #[derive(Debug)]
 struct Proposal {
     version: ClusterVersion,
-    proposer: Proposer<NodeId, Ballot<ActorId>, Arc<Cluster>>,
+    proposer: kvorum_paxos::Proposer<NodeId, Ballot<ActorId>, Arc<Cluster>>,
     voters: BTreeMap<NodeId, Elector>,
     asked_at: Duration,
 }
 
 #[derive(Debug, Default)]
-pub(in crate::control) struct Proposing {
+pub(in crate::control) struct Proposer {
     proposal: Option<Proposal>,
     /// The highest ballot that was heard of. They are named by processes: the next one of this node
     /// does not remember which it has used.
@@ -48,7 +84,7 @@ pub(in crate::control) struct Proposing {
     pause_until: Duration,
 }
 
-impl Proposing {
+impl Proposer {
     /// When it may propose again, if that is yet to come.
     pub(in crate::control) fn paused_until(&self, now: Duration) -> Option<Duration> {
         Some(self.pause_until).filter(|until| *until > now)
@@ -59,164 +95,91 @@ impl Proposing {
         let asked = self.proposal.iter().flat_map(|proposal| proposal.proposer.unanswered());
         asked.copied().collect()
     }
-}
 
-impl Control {
-    /// Begins to propose if there is something to, and asks voters again that have not answered.
-    pub(in crate::control) fn propose(
-        &mut self,
-        now: Duration,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        let next = self.agreed.newest().next();
-        let has_joined = self.held().is_none() && self.cluster.is_some();
-        self.proposing.proposal.take_if(|proposal| proposal.version < next || has_joined);
-        if self.agreed.is_changing() {
-            return;
+    /// Drops an obsolete proposal, and checks the timers.
+    pub(super) fn poll(&mut self, state: &AgreedState, cx: &Context) -> Readiness {
+        let (now, next) = (cx.elapsed(), state.newest().next());
+        let has_joined = state.held().is_none() && cx.cluster().is_some();
+        self.proposal.take_if(|proposal| proposal.version < next || has_joined);
+        if state.is_changing() {
+            return Readiness::Wait;
         }
-        if let Some(proposal) = &mut self.proposing.proposal {
-            if now >= proposal.asked_at + ASK_AGAIN {
+        match &mut self.proposal {
+            Some(proposal) if now >= proposal.asked_at + ASK_AGAIN => {
                 proposal.asked_at = now;
-                self.ask_voters(out);
+                Readiness::Resend
             }
-            return;
+            None if now >= self.pause_until => Readiness::Idle,
+            _ => Readiness::Wait,
         }
-        if now < self.proposing.pause_until {
-            return;
-        }
-        let Some((version, voters, needed)) = self.electorate(now) else { return };
-        let ballot = Ballot::above(self.proposing.highest.as_ref(), self.meta.actor);
-        self.proposing.highest = Some(ballot);
-        let proposer = Proposer::new(voters.keys().copied(), needed, ballot);
-        self.proposing.proposal = Some(Proposal { version, proposer, voters, asked_at: now });
-        self.ask_voters(out);
     }
 
-    /// Who decides now, if this node wants something decided, and how many of them must agree.
-    fn electorate(
-        &mut self,
-        now: Duration,
-    ) -> Option<(ClusterVersion, BTreeMap<NodeId, Elector>, usize)> {
-        let Some(held) = self.held().cloned() else {
-            let founders = self.founders_to_ask(now)?;
-            // Whoever has lost its directory since meets one that has not.
-            let all = founders.len();
-            return Some((ClusterVersion::FIRST, founders, all));
-        };
-        let is_voted_on = held.version.line > 0;
-        if !is_voted_on || self.identity_bar().is_some() || !self.wants_a_change(now) {
-            return None;
-        }
-        let asked = |voter: &crate::Voter| {
-            let address = self.address_of(voter.node);
-            (voter.node, Elector { directory: voter.directory, address })
-        };
-        let voters: BTreeMap<_, _> = held.voters.iter().map(asked).collect();
-        let needed = majority(voters.len());
-        Some((held.version.next(), voters, needed))
+    /// Starts the prepare phase with a new ballot.
+    pub(super) fn prepare(&mut self, electorate: Electorate, actor: ActorId, now: Duration) {
+        let Electorate { version, voters, needed } = electorate;
+        let ballot = Ballot::above(self.highest.as_ref(), actor);
+        self.highest = Some(ballot);
+        let proposer = kvorum_paxos::Proposer::new(voters.keys().copied(), needed, ballot);
+        self.proposal = Some(Proposal { version, proposer, voters, asked_at: now });
     }
 
-    /// Where a member is reached, or was last.
-    pub(in crate::control) fn address_of(&self, node: NodeId) -> Option<Address> {
-        if node == self.me {
-            return Some(Address::clone(&self.peer));
+    /// Starts the accept phase.
+    pub(super) fn propose(&mut self, value: Arc<Cluster>, now: Duration) {
+        if let Some(proposal) = &mut self.proposal {
+            proposal.asked_at = now;
+            proposal.proposer.propose(value);
         }
-        let member = self.gossip.member(&node).map(|member| Address::clone(member.address()));
-        member.or_else(|| self.known.get(&node).cloned())
     }
 
-    fn ask_voters(&mut self, out: &mut impl Extend<ControlEffect>) {
-        let Some(Proposal { version, proposer, voters, .. }) = &self.proposing.proposal else {
-            return;
-        };
-        let Some(request) = proposer.request() else { return };
-        let version = *version;
+    /// Ends a proposal for which there is no value.
+    pub(super) fn abandon(&mut self) {
+        self.proposal = None;
+    }
+
+    pub(super) fn pending(&self, members: &Membership) -> Option<Pending> {
+        let Proposal { version, proposer, voters, .. } = self.proposal.as_ref()?;
+        let request = proposer.request()?;
         let unanswered = proposer.unanswered().filter_map(|node| {
             let Elector { directory, address } = voters.get(node)?;
-            // It may have come back elsewhere.
-            let address = self.address_of(*node).or_else(|| address.clone())?;
+            // It may have restarted at another address.
+            let address = members.address_of(*node).or_else(|| address.clone())?;
             Some((*node, *directory, address))
         });
-        let unanswered: Vec<(NodeId, DirectoryId, Address)> = unanswered.collect();
-        for (node, directory, address) in unanswered {
-            if node == self.me {
-                self.asked_for_vote(address, version, directory, &request, out);
-            } else {
-                let request = VoteRequest::clone(&request);
-                self.send(address, ControlBody::AskVote { version, directory, request }, out);
-            }
-        }
+        Some(Pending { version: *version, request, voters: unanswered.collect() })
     }
 
-    /// A voter has answered.
-    pub(in crate::control) fn voted(
+    /// Counts a vote.
+    pub(super) fn voted(
         &mut self,
         from: NodeId,
         version: ClusterVersion,
         answer: VoteAnswer,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        let Some(proposal) =
-            self.proposing.proposal.as_mut().filter(|proposal| proposal.version == version)
-        else {
-            return;
-        };
-        let value = match proposal.proposer.answered(&from, answer) {
-            Step::Wait => return,
-            Step::Outbid(higher) => return self.outbid(higher),
-            Step::Chosen(cluster) => {
-                let voters = proposal.voters.clone();
-                return self.decided(cluster, voters, out);
+        cx: &mut Context,
+    ) -> Option<PhaseEnd> {
+        let proposal = self.proposal.as_mut().filter(|proposal| proposal.version == version)?;
+        match proposal.proposer.answered(&from, answer) {
+            Step::Wait => None,
+            Step::Outbid(higher) => {
+                self.back_off(higher, cx);
+                None
             }
-            Step::Propose(Some(earlier)) => Some(earlier),
-            Step::Propose(None) => self.next_cluster(out).map(Arc::new),
-        };
-        let Some(value) = value else {
-            self.proposing.proposal = None;
-            return;
-        };
-        if let Some(proposal) = &mut self.proposing.proposal {
-            proposal.asked_at = self.now.elapsed;
-            proposal.proposer.propose(value);
+            Step::Propose(earlier) => Some(PhaseEnd::Prepared(earlier)),
+            Step::Chosen(cluster) => {
+                let voters = core::mem::take(&mut proposal.voters);
+                *self = Self { highest: self.highest, ..Self::default() };
+                Some(PhaseEnd::Chosen(cluster, voters))
+            }
         }
-        self.ask_voters(out);
     }
 
-    fn outbid(&mut self, higher: Ballot<ActorId>) {
-        let proposing = &mut self.proposing;
-        proposing.proposal = None;
-        if !is_far_fetched(&higher, proposing.highest.as_ref()) {
-            proposing.highest = proposing.highest.max(Some(higher));
+    fn back_off(&mut self, higher: Ballot<ActorId>, cx: &mut Context) {
+        self.proposal = None;
+        if !is_far_fetched(&higher, self.highest.as_ref()) {
+            self.highest = self.highest.max(Some(higher));
         }
-        let longest = PAUSE * (2 << proposing.outbid.min(DOUBLINGS));
-        proposing.outbid += 1;
-        let drawn = self.draw() % (longest.as_micros() as u64);
-        self.proposing.pause_until = self.now.elapsed + PAUSE + Duration::from_micros(drawn);
-    }
-
-    /// The voters know at once what they vote on next; all others hear of it by gossip.
-    fn decided(
-        &mut self,
-        cluster: Arc<Cluster>,
-        voters: BTreeMap<NodeId, Elector>,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        self.proposing = Proposing { highest: self.proposing.highest, ..Proposing::default() };
-        self.cluster = Some(cluster.id);
-        self.has_proposed(self.now.elapsed);
-        for (_, Elector { address, .. }) in voters.into_iter().filter(|(node, _)| *node != self.me)
-        {
-            let Some(address) = address else { continue };
-            self.send(address, ControlBody::Cluster(Arc::clone(&cluster)), out);
-        }
-        self.adopt(cluster);
-    }
-
-    /// A number that nobody can foresee.
-    pub(in crate::control) fn draw(&mut self) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        let longest = PAUSE * (2 << self.outbid.min(DOUBLINGS));
+        self.outbid += 1;
+        let drawn = cx.draw() % (longest.as_micros() as u64);
+        self.pause_until = cx.elapsed() + PAUSE + Duration::from_micros(drawn);
     }
 }

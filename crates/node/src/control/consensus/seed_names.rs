@@ -5,11 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use kvorum_gossip::Input;
-
 use super::bootstrap::MOST_SEEDS;
-use crate::control::{Control, ControlEffect};
-use crate::{Address, Now};
+use crate::Address;
 
 /// The latest addresses of each seed name; none until the first lookup has succeeded.
 #[derive(Debug, Default)]
@@ -40,38 +37,18 @@ impl SeedNames {
         }
         missing
     }
-}
 
-impl Control {
-    /// Announces that [`Control::seed_resolved`] will be called for this seed. The node does not
-    /// bootstrap a cluster before that.
-    pub fn expect_seed_addresses(&mut self, seed: Address) {
-        self.founding.names.0.entry(seed).or_default();
+    /// Registers a name whose first lookup is pending.
+    pub(super) fn expect(&mut self, name: Address) {
+        self.0.entry(name).or_default();
     }
 
-    /// Takes the current addresses of a seed's host name, each as `IP:PORT`.
-    pub fn seed_resolved(
-        &mut self,
-        now: Now,
-        seed: Address,
-        mut addresses: Vec<Address>,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        self.now = now;
+    /// Replaces the addresses of a name, and returns those that are kept.
+    pub(super) fn set(&mut self, name: Address, mut addresses: Vec<Address>) -> Vec<Address> {
         addresses.sort();
         addresses.dedup();
         addresses.truncate(MOST_SEEDS);
-        self.founding.names.0.insert(seed, addresses.clone());
-        if self.cluster.is_none() {
-            self.founding.gather_seeds();
-        } else if addresses.len() > 1 {
-            // Members that all restart at new addresses find each other only this way.
-            for address in addresses {
-                if !self.gossip.members().any(|member| *member.address() == address) {
-                    self.gossips(Input::Contact(address), out);
-                }
-            }
-        }
-        self.settle(now, out);
+        self.0.insert(name, addresses.clone());
+        addresses
     }
 }

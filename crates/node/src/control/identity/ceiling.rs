@@ -1,7 +1,7 @@
 //! The clock's durable ceiling: a time some seconds ahead of the wall clock, which rises on disk
 //! for as long as the node lives, whatever the clock does. Peers remember it, so a process that
-//! starts with a lower one knows that it runs on an older copy of its data directory (`incarnation.rs`).
-//! Hints are numbered above it, too (`ShardConfig::floor`).
+//! starts with a lower one knows that it runs on an older copy of its data directory
+//! (`incarnation.rs`). Hints are numbered above it, too (`ShardConfig::floor`).
 //!
 //! It bounds no timestamp. Each process is an actor of its own, so versions need no ceiling to be
 //! told apart, and a clock that began at the last one would run ahead of all others.

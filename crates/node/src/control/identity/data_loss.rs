@@ -2,8 +2,8 @@
 //! its machine went down.
 //!
 //! 1. Before it serves anything, the cluster agrees that it may lack something: all its places are
-//!    silent from then on, and their rows have a new version (`shard/replica_sets.rs`). Until then the
-//!    reason stands in its identity, for it may be ended at any moment.
+//!    silent from then on, and their rows have a new version (`shard/replica_sets.rs`). Until then
+//!    the reason stands in its identity, for it may be ended at any moment.
 //! 2. It takes writes, and fetches partition by partition what the others hold
 //!    (`shard/repair/streaming.rs`).
 //! 3. The cluster agrees that these are whole again, many at a time. Their answers count.
@@ -17,7 +17,12 @@ use std::sync::Arc;
 use kvorum_gossip::State;
 use kvorum_ring::PartitionId;
 
-use crate::control::{Control, ControlEffect, Note, emit, note};
+use super::incarnation::IncarnationGuard;
+use crate::control::Note;
+use crate::control::agreed::AgreedState;
+use crate::control::context::Context;
+use crate::control::membership::Membership;
+use crate::control::topology::Topology;
 use crate::{ChangeId, Cluster, Layout, NodeId, PullProgress, RowVersion, ShardIndex};
 
 /// How long partitions that are whole again wait for others, to be agreed on together.
@@ -28,13 +33,10 @@ const SELDOM: Duration = Duration::from_secs(5);
 /// So many requests a second are some.
 const SOME_REQUESTS: u64 = 50;
 
-/// How soon a member that has answered says by gossip what it knows: some rounds.
-const SAID_WITHIN: Duration = Duration::from_secs(3);
-
 const STOPPED: &str = "it was stopped before it had fetched again what it may lack";
 
 #[derive(Debug, Default)]
-pub(in crate::control) struct Losses {
+pub(in crate::control) struct DataLoss {
     /// Why this node may have lost something, while the cluster has not agreed on that.
     untold: Option<Arc<str>>,
     /// How far each shard is, and what is whole again there.
@@ -45,63 +47,70 @@ pub(in crate::control) struct Losses {
     proposed: Option<Duration>,
     /// How many losses the cluster has taken note of that this process found out about.
     told: u64,
+    shards: usize,
 }
 
-impl Losses {
-    pub(in crate::control) fn new(untold: Option<Arc<str>>) -> Self {
-        Self { untold, ..Self::default() }
+impl DataLoss {
+    pub(in crate::control) fn new(untold: Option<Arc<str>>, shards: usize) -> Self {
+        Self { untold, shards, ..Self::default() }
     }
 
     /// Whether the cluster must agree on something before this node serves anything.
-    pub(in crate::control) fn are_untold(&self) -> bool {
+    pub(in crate::control) fn is_unrecorded(&self) -> bool {
         self.untold.is_some()
     }
-}
 
-impl Control {
+    /// The reason for a possible loss that the cluster has not recorded yet.
+    pub(in crate::control) fn unrecorded(&self) -> Option<Arc<str>> {
+        self.untold.clone()
+    }
+
     /// This node may have lost something.
-    pub(in crate::control) fn may_have_lost(
+    pub(in crate::control) fn suspect(
         &mut self,
         why: &str,
-        out: &mut impl Extend<ControlEffect>,
+        members: &mut Membership,
+        state: &AgreedState,
+        cx: &mut Context,
     ) {
-        let is_told = self.held().is_some_and(|held| held.changes.contains(&self.loss()));
-        if self.losses.untold.is_none() && !is_told {
-            self.losses.untold = Some(why.into());
-            self.identity_changed();
-            self.is_in_doubt(why, out);
+        let is_told = state.held().is_some_and(|held| held.changes.contains(&self.loss(members)));
+        if self.untold.is_none() && !is_told {
+            self.untold = Some(why.into());
+
+            announce_recovery(why, members, cx);
         }
     }
 
     /// What a process has lost it had lost when it began: it is told once. But a recovery may go on
     /// from a state of before.
-    fn loss(&self) -> ChangeId {
-        ChangeId { node: self.me, ticket: self.meta.actor.0.wrapping_add(self.losses.told) }
-    }
-
-    fn is_in_doubt(&mut self, why: &str, out: &mut impl Extend<ControlEffect>) {
-        self.meta.in_doubt = Some(why.into());
-        self.tell_meta();
-        note(out, Note::InDoubt { why: why.to_owned() });
+    fn loss(&self, members: &Membership) -> ChangeId {
+        ChangeId { node: members.me(), ticket: members.own().actor.0.wrapping_add(self.told) }
     }
 
     /// A newer state may say that this node has partitions which this process has not fetched, and
     /// the one before did not know: its directory is a copy from before that, or a recovery went on
     /// from an older state. Then it may lack them. Its identity says so before that state is saved.
-    pub(in crate::control) fn keep_losses(&mut self, after: &Cluster) {
-        let Some((before, after_it)) = self.layout().zip(after.layout.as_ref()) else { return };
-        let told: BTreeSet<_> = self.losses.fills.values().flat_map(|(_, filled)| filled).collect();
-        let had: BTreeSet<PartitionId> = before.whole(self.me).collect();
+    /// Returns whether the identity must be saved.
+    pub(in crate::control) fn check_next_state(
+        &mut self,
+        topo: Topology<'_>,
+        after: &Cluster,
+    ) -> bool {
+        let Some((before, after_it)) = topo.layout().zip(after.layout.as_ref()) else {
+            return false;
+        };
+        let told: BTreeSet<_> = self.fills.values().flat_map(|(_, filled)| filled).collect();
+        let had: BTreeSet<PartitionId> = before.whole(topo.me).collect();
         let is_there = |partition: &PartitionId| {
             let row = before.row(*partition).since;
             had.contains(partition) || told.contains(&(*partition, row))
         };
-        let lacks = after_it.whole(self.me).any(|partition| !is_there(&partition));
+        let lacks = after_it.whole(topo.me).any(|partition| !is_there(&partition));
         if lacks {
-            self.losses.told += u64::from(after.changes.contains(&self.loss()));
-            self.losses.untold.get_or_insert_with(|| STOPPED.into());
-            self.identity_changed();
+            self.told += u64::from(after.changes.contains(&self.loss(topo.members)));
+            self.untold.get_or_insert_with(|| STOPPED.into());
         }
+        lacks
     }
 
     /// A shard tells how far it is with fetching what this node may lack.
@@ -110,126 +119,122 @@ impl Control {
         shard: ShardIndex,
         progress: PullProgress,
         filled: Vec<(PartitionId, RowVersion)>,
+        members: &mut Membership,
+        cx: &mut Context,
     ) {
         if usize::from(shard.0) >= self.shards {
             return;
         }
-        self.losses.fills.insert(shard, (progress, filled));
+        self.fills.insert(shard, (progress, filled));
         let sum = |of: fn(&PullProgress) -> u32| {
-            self.losses.fills.values().map(|(progress, _)| of(progress)).sum::<u32>()
+            self.fills.values().map(|(progress, _)| of(progress)).sum::<u32>()
         };
         let (pulled, to_pull) = (sum(|progress| progress.pulled), sum(|progress| progress.of));
-        if (self.meta.pulled, self.meta.to_pull) != (pulled, to_pull) {
-            (self.meta.pulled, self.meta.to_pull) = (pulled, to_pull);
-            self.tell_meta();
+        if (members.own().pulled, members.own().to_pull) != (pulled, to_pull) {
+            members.update(cx, |own| (own.pulled, own.to_pull) = (pulled, to_pull));
         }
     }
 
     /// Whether the cluster is to agree on something about what this node has.
-    pub(in crate::control) fn wants_row_change(&mut self, now: Duration) -> bool {
-        let Some(layout) = self.layout().cloned() else { return false };
-        if self.losses.are_untold() {
+    pub(in crate::control) fn wants_change(&mut self, topo: Topology<'_>) -> bool {
+        let now = topo.now;
+        let Some(layout) = topo.layout() else { return false };
+        if self.is_unrecorded() {
             return true;
         }
-        let filled = self.filled(&layout);
+        let filled = self.filled(topo, layout);
         if filled.is_empty() {
-            self.losses.waiting = None;
+            self.waiting = None;
             return false;
         }
-        let waiting = *self.losses.waiting.get_or_insert(now);
-        let is_all = layout.to_fill(self.me).count() == filled.len();
+        let waiting = *self.waiting.get_or_insert(now);
+        let is_all = layout.to_fill(topo.me).count() == filled.len();
         // Reads wait for replicas that are silent, and nobody for those that move.
-        let is_urgent = layout.silent(self.me).next().is_some();
-        (is_all || now >= waiting + TOGETHER) && (is_urgent || self.is_time_for_rows(now))
+        let is_urgent = layout.silent(topo.me).next().is_some();
+        (is_all || now >= waiting + TOGETHER) && (is_urgent || self.is_time_for_rows(topo))
     }
 
     /// Something that this node has proposed is agreed on.
     pub(in crate::control) fn has_proposed(&mut self, now: Duration) {
-        if self.losses.waiting.take().is_some() {
-            self.losses.proposed = Some(now);
+        if self.waiting.take().is_some() {
+            self.proposed = Some(now);
         }
     }
 
     /// Whether it is time to have something agreed on that nobody waits for. While there are
     /// requests nodes do that seldom, and one right after the other.
-    fn is_time_for_rows(&self, now: Duration) -> bool {
-        let has_requests = self.members().any(|(member, meta)| {
+    fn is_time_for_rows(&self, topo: Topology<'_>) -> bool {
+        let now = topo.now;
+        let has_requests = topo.members.iter().any(|(member, meta)| {
             member.state() == State::Up && meta.load.operations >= SOME_REQUESTS
         });
         let has_rested = |since: Duration| now >= since + SELDOM;
-        let since = self.agreed.since;
-        let joins_others = now < since + TOGETHER && self.losses.proposed.is_none_or(has_rested);
+        let since = topo.state.adopted_at();
+        let joins_others = now < since + TOGETHER && self.proposed.is_none_or(has_rested);
         !has_requests || has_rested(since) || joins_others
     }
 
     /// What is whole again and does not count yet, as far as all that are up have learned that it
     /// was lost. Whoever coordinates, or stands in for a replica, counts no answer from before by
     /// then.
-    fn filled(&self, layout: &Layout) -> BTreeSet<(PartitionId, RowVersion)> {
-        let up = self.members().filter(|(it, meta)| it.state() == State::Up && meta.is_whole());
+    fn filled(&self, topo: Topology<'_>, layout: &Layout) -> BTreeSet<(PartitionId, RowVersion)> {
+        let up =
+            topo.members.iter().filter(|(it, meta)| it.state() == State::Up && meta.is_whole());
         let known = up.map(|(_, meta)| meta.version.number).min().unwrap_or(0);
-        let told = self.losses.fills.values().flat_map(|(_, filled)| filled);
+        let told = self.fills.values().flat_map(|(_, filled)| filled);
         let told: BTreeSet<_> = told.filter(|(_, row)| row.0 <= known).collect();
-        layout.to_fill(self.me).filter(|row| told.contains(row)).collect()
+        layout.to_fill(topo.me).filter(|row| told.contains(row)).collect()
     }
 
     /// What to propose about what this node has.
-    pub(in crate::control) fn next_by_rows(&mut self, held: &Cluster) -> Option<Cluster> {
-        if self.losses.are_untold() {
-            return held.layout.is_some().then(|| held.with_lost(self.loss()));
+    pub(in crate::control) fn next_state(
+        &self,
+        topo: Topology<'_>,
+        held: &Cluster,
+    ) -> Option<Cluster> {
+        if self.is_unrecorded() {
+            return held.layout.is_some().then(|| held.with_lost(self.loss(topo.members)));
         }
-        held.with_filled(self.me, &self.filled(held.layout.as_ref()?))
+        held.with_filled(topo.me, &self.filled(topo, held.layout.as_ref()?))
     }
 
     /// What follows from what the cluster has agreed on.
-    pub(in crate::control) fn settle_losses(&mut self, out: &mut impl Extend<ControlEffect>) {
-        let Some(held) = self.held().cloned().filter(|_| !self.agreed.is_changing()) else {
-            return;
+    /// Returns whether the identity must be saved.
+    pub(in crate::control) fn settle(
+        &mut self,
+        incarnation: &IncarnationGuard,
+        members: &mut Membership,
+        state: &AgreedState,
+        cx: &mut Context,
+    ) -> bool {
+        let Some(held) = state.held().filter(|_| !state.is_changing()) else {
+            return false;
         };
-        let Some(layout) = &held.layout else { return };
+        let Some(layout) = &held.layout else { return false };
         // A newer state may name others, of which an old copy of the directory does not know.
-        let has_others = self.may_be_behind(&held) || shares(layout, self.me);
-        if self.losses.are_untold() && (held.changes.contains(&self.loss()) || !has_others) {
-            self.losses.untold = None;
-            self.identity_changed();
+        let has_others = incarnation.may_be_behind(Topology::new(members, state, cx), held)
+            || shares(layout, members.me());
+        let is_resolved =
+            self.is_unrecorded() && (held.changes.contains(&self.loss(members)) || !has_others);
+        if is_resolved {
+            self.untold = None;
         }
-        let lacks = self.losses.are_untold() || layout.silent(self.me).next().is_some();
-        if lacks && self.meta.in_doubt.is_none() {
-            self.is_in_doubt(STOPPED, out);
-        } else if !lacks && self.meta.in_doubt.take().is_some() {
-            self.losses.fills.clear();
-            (self.meta.pulled, self.meta.to_pull) = (0, 0);
-            self.tell_meta();
+        let lacks = self.is_unrecorded() || layout.silent(members.me()).next().is_some();
+        if lacks && members.own().in_doubt.is_none() {
+            announce_recovery(STOPPED, members, cx);
+        } else if !lacks && members.own().in_doubt.is_some() {
+            self.fills.clear();
+            members.update(cx, |own| (own.in_doubt, own.pulled, own.to_pull) = (None, 0, 0));
             let how = if has_others { DoubtEnd::Pulled } else { DoubtEnd::Alone };
-            note(out, Note::DoubtEnded { how });
+            cx.note(Note::DoubtEnded { how });
         }
+        is_resolved
     }
+}
 
-    /// Whether others may have agreed on more than this.
-    pub(in crate::control) fn may_be_behind(&self, held: &Cluster) -> bool {
-        self.members().any(|(_, meta)| meta.version > held.version) || self.awaits_versions()
-    }
-
-    /// Whether a member that has answered this new process is yet to say which version it knows.
-    pub(in crate::control) fn awaits_versions(&self) -> bool {
-        let has_said = |id: &NodeId| self.meta_of(id).is_some_and(|meta| meta.version.number > 0);
-        self.tenure.answered().any(|(id, at)| self.now.elapsed < at + SAID_WITHIN && !has_said(id))
-    }
-
-    /// The identity on disk must be written again.
-    pub(in crate::control) fn identity_changed(&mut self) {
-        self.identity_unsaved = true;
-        self.view_is_stale = true;
-    }
-
-    pub(in crate::control) fn save_identity(&mut self, out: &mut impl Extend<ControlEffect>) {
-        if self.identity_unsaved && !self.identity_saving {
-            (self.identity_unsaved, self.identity_saving) = (false, true);
-            let in_doubt = self.losses.untold.clone();
-            let (boot, directory) = (self.boot, self.directory);
-            emit(out, ControlEffect::SaveIdentity { boot, in_doubt, directory });
-        }
-    }
+fn announce_recovery(why: &str, members: &mut Membership, cx: &mut Context) {
+    members.update(cx, |own| own.in_doubt = Some(why.into()));
+    cx.note(Note::InDoubt { why: why.to_owned() });
 }
 
 /// Whether a node holds a replica beside others.

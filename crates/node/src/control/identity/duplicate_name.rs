@@ -5,10 +5,12 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use kvorum_gossip::{Incarnation, Input, State};
+use kvorum_gossip::{Incarnation, State};
 
-use crate::control::{Control, ControlEffect, Note, due, emit, note};
-use crate::{Address, NodeId, Now};
+use crate::control::Note;
+use crate::control::context::{Context, due};
+use crate::control::topology::Topology;
+use crate::{Address, Layout, NodeId};
 
 /// How long a member may be unknown after a start before another node takes its place.
 const UNHEARD: Duration = Duration::from_secs(6);
@@ -21,7 +23,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 const HEARTBEATS_OF_PROOF: u64 = 25;
 
 #[derive(Debug, Default)]
-pub(in crate::control) struct Namesakes {
+pub(in crate::control) struct DuplicateName {
     /// Members with this node's name that were alive while this data directory existed.
     seen_alive: BTreeSet<NodeId>,
     /// The first heartbeat known of the namesake's current incarnation.
@@ -31,110 +33,116 @@ pub(in crate::control) struct Namesakes {
     has_taken_over: bool,
 }
 
-impl Control {
-    /// The live node whose name this node shares while it is not in the layout itself. The caller
-    /// must persist it, and pass it to [`Control::restore_duplicate_of`] after a restart.
-    #[must_use]
-    pub fn duplicate_of(&self) -> Option<NodeId> {
-        let seen_alive = &self.namesakes.seen_alive;
+/// What a name conflict requires of gossip.
+#[derive(Debug)]
+pub(in crate::control) enum NameAction {
+    /// Contact the node at this address to find out whether it is alive.
+    Probe(Address),
+    /// Leave under the temporary id, and restart as this member.
+    TakeOver { id: NodeId, boot: u64 },
+}
+
+impl DuplicateName {
+    pub(in crate::control) fn duplicate_of(&self, topo: Topology<'_>) -> Option<NodeId> {
+        let seen_alive = &self.seen_alive;
         if seen_alive.is_empty() {
             return None;
         }
-        match self.layout() {
-            Some(_) => self.namesake().filter(|namesake| seen_alive.contains(namesake)),
+        match topo.layout() {
+            Some(_) => namesake(topo).filter(|namesake| seen_alive.contains(namesake)),
             // The layout arrives later than gossip, and this node may be restarted in between.
             None => seen_alive.first().copied(),
         }
     }
 
-    /// Restores an earlier process's [`Control::duplicate_of`]. Call it before any input.
-    pub fn restore_duplicate_of(&mut self, member: NodeId) {
-        self.namesakes.seen_alive.insert(member);
-    }
-
-    /// The member of the layout that has this node's name, if this node is not in the layout.
-    pub(in crate::control) fn namesake(&self) -> Option<NodeId> {
-        let layout = self.layout().filter(|layout| layout.index_of(self.me).is_none())?;
-        let mut members = layout.members().iter().filter(|member| !layout.is_removed(member.id));
-        members.find(|member| member.name == self.meta.name).map(|member| member.id)
+    /// Records that a member with this name was seen alive.
+    pub(in crate::control) fn restore_duplicate_of(&mut self, member: NodeId) {
+        self.seen_alive.insert(member);
     }
 
     /// Records a message that came directly from another node, which proves that it is alive.
-    pub(in crate::control) fn heard_directly(&mut self, from: NodeId) {
-        if self.meta_of(&from).is_some_and(|meta| meta.name == self.meta.name) {
-            self.namesakes.seen_alive.insert(from);
+    pub(in crate::control) fn heard_directly(&mut self, topo: Topology<'_>, from: NodeId) {
+        if topo.members.meta_of(&from).is_some_and(|meta| meta.name == topo.own().name) {
+            self.seen_alive.insert(from);
         }
     }
 
     /// Finds out whether the namesake is alive, and takes over if it is not.
-    pub(in crate::control) fn settle_name(
+    pub(in crate::control) fn settle(
         &mut self,
-        now: Now,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        if self.namesakes.has_taken_over {
-            return;
+        topo: Topology<'_>,
+        cx: &mut Context,
+    ) -> Option<NameAction> {
+        if self.has_taken_over {
+            return None;
         }
-        let Some(namesake) = self.namesake() else { return self.watch_rival(now.elapsed, out) };
+        let Some(namesake) = namesake(topo) else { return self.watch_rival(topo, cx) };
         // A removed node holds data of its own, and its name has been given to its successor.
-        let mut exclusions = self.layout().into_iter().flat_map(|layout| layout.exclusions());
-        let was_removed = exclusions.any(|exclusion| exclusion.node == self.me);
-        if was_removed || self.namesakes.seen_alive.contains(&namesake) {
-            return self.warn_of_name(namesake, now.elapsed, out);
+        let mut exclusions = topo.layout().into_iter().flat_map(Layout::exclusions);
+        let was_removed = exclusions.any(|exclusion| exclusion.node == topo.me);
+        if was_removed || self.seen_alive.contains(&namesake) {
+            self.warn_of_name(namesake, topo, cx);
+            return None;
         }
-        let boot = match self.gossip.member(&namesake) {
+        let boot = match topo.members.get(&namesake) {
             Some(member) if member.state() == State::Down => member.incarnation().0 >> 32,
-            Some(_) => return self.probe(namesake, now.elapsed, out),
+            Some(_) => return self.probe(namesake, topo),
             // After a restart of the whole cluster, gossip does not know a member that is down.
-            None if now.elapsed.saturating_sub(self.started) >= UNHEARD => 0,
-            None => return,
+            None if topo.now.saturating_sub(topo.members.started()) >= UNHEARD => 0,
+            None => return None,
         };
-        self.namesakes.has_taken_over = true;
-        // Its own id was only temporary.
-        self.leave(now, out);
-        emit(out, ControlEffect::TakeOver { id: namesake, boot });
+        self.has_taken_over = true;
+        Some(NameAction::TakeOver { id: namesake, boot })
     }
 
     /// Asks the namesake for a direct response, and follows its heartbeat in case it is reachable
     /// only through other members.
-    fn probe(&mut self, namesake: NodeId, now: Duration, out: &mut impl Extend<ControlEffect>) {
-        let Some(member) = self.gossip.member(&namesake) else { return };
+    fn probe(&mut self, namesake: NodeId, topo: Topology<'_>) -> Option<NameAction> {
+        let member = topo.members.get(&namesake)?;
         let address = Address::clone(member.address());
-        match self.namesakes.first_heartbeat {
+        match self.first_heartbeat {
             Some((incarnation, first)) if incarnation == member.incarnation() => {
                 if member.heartbeat().saturating_sub(first) >= HEARTBEATS_OF_PROOF {
-                    self.namesakes.seen_alive.insert(namesake);
+                    self.seen_alive.insert(namesake);
                 }
             }
-            _ => self.namesakes.first_heartbeat = Some((member.incarnation(), member.heartbeat())),
+            _ => self.first_heartbeat = Some((member.incarnation(), member.heartbeat())),
         }
-        if address != self.peer && due(&mut self.namesakes.last_probe, now, PROBE_INTERVAL) {
-            self.gossips(Input::Contact(address), out);
-        }
+        let is_due = address != *topo.members.own_address()
+            && due(&mut self.last_probe, topo.now, PROBE_INTERVAL);
+        is_due.then_some(NameAction::Probe(address))
     }
 
     /// Watches another node of this name while neither is known to be in the layout. It may turn
     /// out to be the namesake when the layout arrives.
-    fn watch_rival(&mut self, now: Duration, out: &mut impl Extend<ControlEffect>) {
-        if self.layout().is_some_and(|layout| layout.index_of(self.me).is_some()) {
-            return;
+    fn watch_rival(&mut self, topo: Topology<'_>, cx: &mut Context) -> Option<NameAction> {
+        if topo.layout().is_some_and(|layout| layout.index_of(topo.me).is_some()) {
+            return None;
         }
-        let rival = self.members().find(|(member, meta)| {
+        let rival = topo.members.iter().find(|(member, meta)| {
             let is_down = matches!(member.state(), State::Down | State::Left);
-            *member.id() != self.me && !is_down && meta.name == self.meta.name
+            *member.id() != topo.me && !is_down && meta.name == topo.own().name
         });
-        let Some(rival) = rival.map(|(member, _)| *member.id()) else { return };
-        if self.namesakes.seen_alive.contains(&rival) {
-            self.warn_of_name(rival, now, out);
+        let rival = *rival?.0.id();
+        if self.seen_alive.contains(&rival) {
+            self.warn_of_name(rival, topo, cx);
+            None
         } else {
-            self.probe(rival, now, out);
+            self.probe(rival, topo)
         }
     }
 
-    fn warn_of_name(&mut self, by: NodeId, now: Duration, out: &mut impl Extend<ControlEffect>) {
-        if due(&mut self.namesakes.last_warning, now, WARNING_INTERVAL) {
-            let address = self.address_of(by).unwrap_or_default();
-            note(out, Note::NameTaken { name: self.meta.name.to_string(), by, address });
+    fn warn_of_name(&mut self, by: NodeId, topo: Topology<'_>, cx: &mut Context) {
+        if due(&mut self.last_warning, topo.now, WARNING_INTERVAL) {
+            let address = topo.members.address_of(by).unwrap_or_default();
+            cx.note(Note::NameTaken { name: topo.own().name.to_string(), by, address });
         }
     }
+}
+
+/// The member of the layout that has this node's name, if this node is not in the layout.
+pub(in crate::control) fn namesake(topo: Topology<'_>) -> Option<NodeId> {
+    let layout = topo.layout().filter(|layout| layout.index_of(topo.me).is_none())?;
+    let mut members = layout.members().iter().filter(|member| !layout.is_removed(member.id));
+    members.find(|member| member.name == topo.own().name).map(|member| member.id)
 }

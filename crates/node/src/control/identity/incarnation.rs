@@ -8,9 +8,9 @@
 //! reached when they are up again: doubt may come late. Their answers also tell whether its clock
 //! is right, so that who is ready can write.
 //!
-//! **Twins.** Two live processes with one id hear of each other as [`gossip::Event::Superseded`].
-//! The *younger* of two is the one that began later ([`Process`]); both sides can tell. The older
-//! contests: gossip outranks the younger with the next incarnation. The younger must find out
+//! **Twins.** Two live processes with one id hear of each other as a `Superseded` gossip event.
+//! The *younger* of two is the one that began later ([`meta::Process`]); both sides can tell. The
+//! older contests: gossip outranks the younger with the next incarnation. The younger must find out
 //! whether the older is alive or only remembered. So each process begins with an incarnation that
 //! nobody can guess, the number of its start above a part of its actor. What lies right above that
 //! one was said by somebody who has heard it, and is alive: the younger stops for good. What lies
@@ -27,10 +27,12 @@ use std::sync::Arc;
 use kvorum_gossip::{Incarnation, Record};
 use kvorum_vclock::Timestamp;
 
-use crate::cluster::fitness::Bar;
+use crate::control::context::Context;
+use crate::control::membership::Membership;
 use crate::control::membership::meta;
-use crate::control::{Control, ControlEffect, MemberMeta, Note, note};
-use crate::{ActorId, Address, ControlBody, NodeId, Now};
+use crate::control::topology::Topology;
+use crate::control::{MemberMeta, Note};
+use crate::{ActorId, Address, Bar, Cluster, ControlBody, NodeId};
 
 /// How long a process waits for what its peers remember. When all of them are down, nobody will
 /// ever answer.
@@ -45,15 +47,8 @@ const CLAIM_STANDS: Duration = Duration::from_secs(2);
 /// Answers to an incarnation lie so close above it: each time it is contradicted or refuted it
 /// rises by one.
 const ANSWERS: u64 = 1024;
-
-/// One process of a node. The larger of two is the younger.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::control) struct Process {
-    /// See [`MemberMeta::since_ms`].
-    pub(in crate::control) since_ms: u64,
-    pub(in crate::control) began_ms: u64,
-    pub(in crate::control) actor: ActorId,
-}
+/// How long a peer that has responded may take to gossip its cluster version.
+const SAID_WITHIN: Duration = Duration::from_secs(3);
 
 /// What a peer remembers of the processes of a node before the one that asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,10 +77,12 @@ struct Memory {
 }
 
 #[derive(Debug)]
-pub(in crate::control) struct Tenure {
+pub(in crate::control) struct IncarnationGuard {
     started: Duration,
     is_later_boot: bool,
     stage: Stage,
+    /// The highest boot number that this node has reached.
+    boot: u64,
     /// The incarnation that this process began with, or claimed last.
     claim: Incarnation,
     floor: Timestamp,
@@ -116,25 +113,27 @@ enum Stage {
 }
 
 /// An incarnation above all of the boots before that nobody can guess.
-pub(in crate::control) fn claim(boot: u64, actor: ActorId) -> Incarnation {
+fn claim(boot: u64, actor: ActorId) -> Incarnation {
     // Below it there is room for answers within the same boot.
     Incarnation(boot << 32 | (actor.0 >> 33))
 }
 
-impl Tenure {
-    /// `is_first`: the node's first process has nothing to compare.
+impl IncarnationGuard {
+    /// The node's first process has nothing to compare.
     pub(in crate::control) fn new(
-        is_first: bool,
-        claim: Incarnation,
+        boot: u64,
+        actor: ActorId,
         floor: Timestamp,
         started: Duration,
     ) -> Self {
+        let is_first = boot <= 1;
         let stage = if is_first { Stage::Holding } else { Stage::Comparing };
         Self {
             started,
             is_later_boot: !is_first,
             stage,
-            claim,
+            boot,
+            claim: claim(boot, actor),
             floor,
             answers: BTreeMap::new(),
             memories: BTreeMap::new(),
@@ -157,11 +156,11 @@ impl Tenure {
     }
 
     /// Who has told what it remembers, and when.
-    pub(in crate::control) fn answered(&self) -> impl Iterator<Item = (&NodeId, Duration)> {
+    fn answered(&self) -> impl Iterator<Item = (&NodeId, Duration)> {
         self.answers.iter().map(|(id, answer)| (id, answer.at))
     }
 
-    pub(in crate::control) fn is_twin(&self) -> bool {
+    pub(in crate::control) fn is_fenced(&self) -> bool {
         self.stage == Stage::Twin
     }
 
@@ -226,40 +225,52 @@ impl Tenure {
         waited >= NOTES_WITHIN
             || answered && knows_its_clock && (is_quiet || waited >= CONTEST_WITHIN)
     }
-}
 
-impl Control {
+    pub(in crate::control) fn boot(&self) -> u64 {
+        self.boot
+    }
+
+    /// The incarnation number that this process has claimed.
+    pub(in crate::control) fn number(&self) -> Incarnation {
+        self.claim
+    }
+
     /// Asks the peers that have not answered yet what they remember of this node.
-    pub(in crate::control) fn ask_what_is_remembered(&self, out: &mut impl Extend<ControlEffect>) {
-        if self.tenure.is_twin() || !self.tenure.is_later_boot {
+    pub(in crate::control) fn query_peers(&self, topo: Topology<'_>, cx: &mut Context) {
+        if self.is_fenced() || !self.is_later_boot {
             return;
         }
         // Who could not be reached at first is asked when it is up again: it may be the one that
         // knows better.
         let asks = |id: &NodeId| {
-            let is_live = || self.gossip.member(id).is_some_and(|member| member.state().is_live());
-            *id != self.me
-                && !self.tenure.answers.contains_key(id)
-                && (self.tenure.stage == Stage::Comparing || is_live())
+            let is_live = || topo.members.get(id).is_some_and(|member| member.state().is_live());
+            *id != topo.me
+                && !self.answers.contains_key(id)
+                && (self.stage == Stage::Comparing || is_live())
         };
-        for (_, address) in self.known.iter().filter(|(id, _)| asks(id)) {
-            self.send(Address::clone(address), ControlBody::Recall { actor: self.meta.actor }, out);
+        for (_, address) in topo.members.known().iter().filter(|(id, _)| asks(id)) {
+            cx.send(Address::clone(address), ControlBody::Recall { actor: topo.own().actor });
         }
     }
 
     /// What this node remembers of another one's earlier processes.
-    pub(in crate::control) fn recall(&self, id: NodeId, actor: ActorId, now: Now) -> Remembered {
-        let Some(memory) = self.tenure.memories.get(&id) else {
+    pub(in crate::control) fn recall(
+        &self,
+        id: NodeId,
+        actor: ActorId,
+        topo: Topology<'_>,
+    ) -> Remembered {
+        let Some(memory) = self.memories.get(&id) else {
             return Remembered { by: actor, ceiling: None, silent_ms: None };
         };
         if memory.actor == actor {
             return Remembered { by: actor, ceiling: memory.earlier, silent_ms: None };
         }
         // Of those that this node does not watch it hears by chance: a long silence tells nothing.
-        let is_watched = self.gossip.watched().any(|watched| *watched == id);
-        let silent = self.gossip.member(&id).map(|member| {
+        let is_watched = topo.members.gossip().watched().any(|watched| *watched == id);
+        let silent = topo.members.get(&id).map(|member| {
             if is_watched || !member.state().is_live() {
-                member.heartbeat_age(now.elapsed)
+                member.heartbeat_age(topo.now)
             } else {
                 Duration::ZERO
             }
@@ -272,113 +283,124 @@ impl Control {
     }
 
     /// A peer tells what it remembers of this node.
+    /// Returns whether that shows the data directory to be an older copy.
     pub(in crate::control) fn recalled(
         &mut self,
         from: NodeId,
         remembered: Remembered,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
+        members: &Membership,
+        now: Duration,
+    ) -> bool {
         let Remembered { by, ceiling, silent_ms } = remembered;
-        if by != self.meta.actor {
-            return;
+        if by != members.own().actor {
+            return false;
         }
         let is_quiet =
             silent_ms.is_some_and(|silent| Duration::from_millis(silent) >= ALIVE_WITHIN);
         let answer = Answer {
-            at: self.now.elapsed,
+            at: now,
             remembers: ceiling.is_some(),
             is_quiet: is_quiet || ceiling.is_none(),
         };
-        self.tenure.answers.insert(from, answer);
-        if ceiling > Some(self.tenure.floor) {
-            self.forget_votes();
-            self.may_have_lost(
-                "its data directory is an older copy: its peers remember a later state of it",
-                out,
-            );
-        }
+        self.answers.insert(from, answer);
+        ceiling > Some(self.floor)
     }
 
     /// What follows for the tenure as time passes.
-    pub(in crate::control) fn settle_tenure(&mut self, now: Now) {
-        let (knows_its_clock, now) = (self.knows_its_clock(now), now.elapsed);
-        self.view_is_stale |= self.tenure.release(now);
-        match self.tenure.stage {
+    pub(in crate::control) fn settle(
+        &mut self,
+        topo: Topology<'_>,
+        knows_its_clock: bool,
+        cx: &mut Context,
+    ) {
+        let now = topo.now;
+        if self.release(now) {
+            cx.invalidate_view();
+        }
+        match self.stage {
             stage @ (Stage::Comparing | Stage::Alone) => {
                 // Before data is laid out there is nothing to remember.
-                let Some(held) = self.held() else { return };
+                let Some(held) = topo.held() else { return };
                 let others: Vec<NodeId> = held
                     .members()
                     .iter()
                     .map(|member| member.id)
-                    .filter(|id| *id != self.me)
+                    .filter(|id| *id != topo.me)
                     .collect();
                 if stage == Stage::Alone && !others.is_empty() {
                     // They may have joined after its directory was copied.
-                    self.tenure.started = now;
+                    self.started = now;
                 }
                 let next = if others.is_empty() {
                     Stage::Alone
-                } else if self.tenure.has_compared(&others, knows_its_clock, now) {
+                } else if self.has_compared(&others, knows_its_clock, now) {
                     Stage::Holding
                 } else {
                     Stage::Comparing
                 };
-                self.view_is_stale |= next != stage;
-                self.tenure.stage = next;
+                if next != stage {
+                    cx.invalidate_view();
+                }
+                self.stage = next;
             }
             Stage::Claiming { until } if now >= until => {
-                self.tenure.stage = Stage::Holding;
-                self.view_is_stale = true;
+                self.stage = Stage::Holding;
+                cx.invalidate_view();
             }
             Stage::Claiming { .. } | Stage::Holding | Stage::Twin => {}
         }
     }
 
+    /// Whether others may have agreed on more than this.
+    pub(in crate::control) fn may_be_behind(&self, topo: Topology<'_>, held: &Cluster) -> bool {
+        topo.members.iter().any(|(_, meta)| meta.version > held.version)
+            || self.awaits_versions(topo)
+    }
+
+    /// Whether a member that has answered this new process is yet to say which version it knows.
+    pub(in crate::control) fn awaits_versions(&self, topo: Topology<'_>) -> bool {
+        let has_said =
+            |id: &NodeId| topo.members.meta_of(id).is_some_and(|meta| meta.version.number > 0);
+        self.answered().any(|(id, at)| topo.now < at + SAID_WITHIN && !has_said(id))
+    }
+
     /// Somebody else speaks for this node's id, or did so once. Gossip has outranked it.
+    /// Returns whether that shows the data directory to be an older copy.
     pub(in crate::control) fn superseded(
         &mut self,
-        now: Now,
         foreign: Incarnation,
         record: Option<Arc<Record<NodeId, Address>>>,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        if self.tenure.is_twin() {
-            return;
-        }
+        members: &mut Membership,
+        cx: &mut Context,
+    ) -> bool {
         // The next process must begin above whatever is remembered now.
         self.boot = self.boot.max(foreign.0 >> 32);
         let other = record
             .and_then(|record| Some((meta::process(&record)?, Address::clone(record.address()))));
-        let mine = self.meta.process();
+        let mine = members.own().process();
         let is_own = other.as_ref().is_some_and(|(process, _)| process.actor == mine.actor);
         let is_younger = other.as_ref().is_some_and(|(process, _)| mine > *process);
-        let answers = foreign > self.tenure.claim && foreign.0 - self.tenure.claim.0 <= ANSWERS;
+        let answers = foreign > self.claim && foreign.0 - self.claim.0 <= ANSWERS;
         if is_own {
-            self.identity_changed();
-            return;
+            return false;
         }
-        let is_unknown =
-            other.is_none() && !matches!(self.tenure.stage, Stage::Holding | Stage::Alone);
+        let is_unknown = other.is_none() && !matches!(self.stage, Stage::Holding | Stage::Alone);
         let address = other.map(|(_, address)| address);
         if is_younger && answers {
-            self.tenure.stage = Stage::Twin;
-            self.view_is_stale = true;
-            note(out, Note::Twin { address: address.unwrap_or_default() });
+            self.stage = Stage::Twin;
+            cx.mute();
+            cx.invalidate_view();
+            cx.note(Note::Twin { address: address.unwrap_or_default() });
         } else if is_younger || is_unknown && !answers {
             self.boot += 1;
-            self.tenure.claim = claim(self.boot, self.meta.actor);
-            self.gossip.raise(self.tenure.claim);
-            self.tenure.stage = Stage::Claiming { until: now.elapsed.saturating_add(CLAIM_STANDS) };
-            self.view_is_stale = true;
-            self.forget_votes();
-            self.may_have_lost(
-                "its data directory is an older copy: its peers remember a later life of it",
-                out,
-            );
+            self.claim = claim(self.boot, members.own().actor);
+            members.raise_incarnation(self.claim);
+            self.stage = Stage::Claiming { until: cx.elapsed().saturating_add(CLAIM_STANDS) };
+            cx.invalidate_view();
+            return true;
         } else {
-            note(out, Note::Contested { address: address.unwrap_or_default() });
+            cx.note(Note::Contested { address: address.unwrap_or_default() });
         }
-        self.identity_changed();
+        false
     }
 }

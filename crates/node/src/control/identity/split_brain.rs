@@ -6,7 +6,9 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use crate::control::{Control, ControlEffect, due, emit};
+use crate::control::context::{Context, PATIENCE, due};
+use crate::control::topology::Topology;
+use crate::control::{ControlEffect, Note};
 use crate::{Address, ClusterId, ControlBody};
 
 /// How often a cluster is asked at most.
@@ -15,55 +17,62 @@ const ASK: Duration = Duration::from_millis(250);
 const WRITES_END: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
-pub(in crate::control) struct Straying {
+pub(in crate::control) struct SplitBrain {
     /// When a cluster was last asked whether it knows this node.
     asked: Option<Duration>,
     /// The cluster that it belongs to, if it founded another; and when it found out, until the
     /// shell has been told.
     found: Option<(ClusterId, Option<Duration>)>,
+    foreign_messages: u64,
+    last_warning: Option<Duration>,
 }
 
-impl Straying {
-    pub(in crate::control) fn has_strayed(&self) -> bool {
+impl SplitBrain {
+    pub(in crate::control) fn is_detected(&self) -> bool {
         self.found.is_some()
     }
-}
 
-impl Control {
+    /// The number of messages received from other clusters.
+    pub(in crate::control) fn foreign_messages(&self) -> u64 {
+        self.foreign_messages
+    }
+
     /// A member of another cluster speaks to this node, which may belong to that one if it founded
     /// its own alone.
-    pub(in crate::control) fn heard_of_another(
+    pub(in crate::control) fn foreign_message(
         &mut self,
+        topo: Topology<'_>,
         theirs: ClusterId,
         reply_to: Address,
         body: &ControlBody,
-        out: &mut impl Extend<ControlEffect>,
+        has_seeds: bool,
+        cx: &mut Context,
     ) {
-        let is_alone = self.held().is_some_and(|held| match held.members() {
+        self.foreign_messages += 1;
+        if due(&mut self.last_warning, topo.now, PATIENCE) {
+            cx.note(Note::ForeignCluster { address: Address::clone(&reply_to), theirs });
+        }
+        let is_alone = topo.held().is_some_and(|held| match held.members() {
             [] => true,
-            [member] => member.id == self.me,
+            [member] => member.id == topo.me,
             _ => false,
         });
-        if !self.founding.has_seeds()
+        if !has_seeds
             && is_alone
-            && !self.straying.has_strayed()
-            && self.belongs_to(theirs, reply_to, body, out)
+            && !self.is_detected()
+            && self.belongs_to(topo, theirs, reply_to, body, cx)
         {
-            self.straying.found = Some((theirs, Some(self.now.elapsed)));
-            self.view_is_stale = true;
+            self.found = Some((theirs, Some(topo.now)));
+            cx.invalidate_view();
         }
     }
 
     /// Once writes have ended, the shell looks whether there were any.
-    pub(in crate::control) fn tell_of_straying(
-        &mut self,
-        now: Duration,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        if let Some((cluster, since)) = &mut self.straying.found
+    pub(in crate::control) fn settle(&mut self, now: Duration, cx: &mut Context) {
+        if let Some((cluster, since)) = &mut self.found
             && since.take_if(|since| now >= *since + WRITES_END).is_some()
         {
-            emit(out, ControlEffect::Strayed { cluster: *cluster });
+            cx.emit(ControlEffect::Strayed { cluster: *cluster });
         }
     }
 
@@ -72,36 +81,40 @@ impl Control {
     /// does.
     pub(in crate::control) fn belongs_to(
         &mut self,
+        topo: Topology<'_>,
         theirs: ClusterId,
         reply_to: Address,
         body: &ControlBody,
-        out: &mut impl Extend<ControlEffect>,
+        cx: &mut Context,
     ) -> bool {
         if let ControlBody::Located { name, address } = body {
-            let is_seed = name.is_empty() && self.cluster.is_none();
-            return (is_seed || *name == self.meta.name) && *address == self.peer;
+            let is_seed = name.is_empty() && cx.cluster().is_none();
+            return (is_seed || *name == topo.own().name)
+                && *address == *topo.members.own_address();
         }
-        if due(&mut self.straying.asked, self.now.elapsed, ASK) {
-            let body = ControlBody::Locate { name: Arc::clone(&self.meta.name) };
-            self.send_as(Some(theirs), reply_to, body, out);
+        if due(&mut self.asked, topo.now, ASK) {
+            let body = ControlBody::Locate { name: Arc::clone(&topo.own().name) };
+            cx.send_as(Some(theirs), reply_to, body);
         }
         false
     }
+}
 
-    /// Tells where a member was last reached; or, without its name, that a seed is there.
-    pub(in crate::control) fn locate(
-        &self,
-        name: &Arc<str>,
-        reply_to: Address,
-        out: &mut impl Extend<ControlEffect>,
-    ) {
-        let members = self.held().map(|held| held.members()).unwrap_or_default();
-        let member = members.iter().find(|member| member.name == *name);
-        let found = member.and_then(|member| Some((Arc::clone(name), self.address_of(member.id)?)));
-        let is_seed = self.founding.has_seed(&reply_to);
-        let seed = || is_seed.then(|| (Arc::default(), Address::clone(&reply_to)));
-        if let Some((name, address)) = found.or_else(seed) {
-            self.send(reply_to, ControlBody::Located { name, address }, out);
-        }
+/// Tells where a member was last reached; or, without its name, that a seed is there.
+pub(in crate::control) fn locate(
+    topo: Topology<'_>,
+    name: &Arc<str>,
+    reply_to: Address,
+    is_seed: bool,
+    cx: &mut Context,
+) {
+    let members = topo.held().map(|held| held.members()).unwrap_or_default();
+    let member = members.iter().find(|member| member.name == *name);
+    let found =
+        member.and_then(|member| Some((Arc::clone(name), topo.members.address_of(member.id)?)));
+
+    let seed = || is_seed.then(|| (Arc::default(), Address::clone(&reply_to)));
+    if let Some((name, address)) = found.or_else(seed) {
+        cx.send(reply_to, ControlBody::Located { name, address });
     }
 }

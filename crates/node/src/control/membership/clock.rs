@@ -17,9 +17,10 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use crate::cluster::fitness::{Bar, ClockFault, Fitness, MAX_DRIFT};
-use crate::control::{Control, ControlEffect, EVENT_KINDS, Note, STATES, note};
-use crate::{NodeId, Now, RepairProgress};
+use super::Membership;
+use crate::control::Note;
+use crate::control::context::Context;
+use crate::{Bar, ClockFault, Fitness, Layout, MAX_DRIFT, NodeId, Now};
 
 /// From this offset on a node coordinates no writes.
 const BOUND_MS: i64 = MAX_DRIFT.as_millis() as i64 / 2;
@@ -41,6 +42,8 @@ pub(in crate::control) struct PeerClocks {
     fault: Option<ClockFault>,
     /// See [`Fitness::wall_at_zero_ms`].
     wall_at_zero_ms: Option<i64>,
+    /// See [`Fitness::is_clock_judged`].
+    is_judged: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -123,112 +126,46 @@ impl PeerClocks {
         }
         self.fault
     }
-}
 
-impl Control {
-    pub(in crate::control) fn judge_clock(
+    /// Re-evaluates the clock; logs and announces a change.
+    pub(in crate::control) fn settle(
         &mut self,
-        now: Now,
-        out: &mut impl Extend<ControlEffect>,
+        members: &mut Membership,
+        layout: Option<&Layout>,
+        cx: &mut Context,
     ) {
-        let before = (self.clocks.wall_at_zero_ms, self.is_clock_judged);
-        let fault = self.clocks.judge(now);
-        self.is_clock_judged = self.knows_its_clock(now);
-        self.view_is_stale |= (self.clocks.wall_at_zero_ms, self.is_clock_judged) != before;
-        if fault == self.clock_fault {
+        let (before, previous) = ((self.wall_at_zero_ms, self.is_judged), self.fault);
+        let fault = self.judge(cx.now());
+        self.is_judged = self.is_verifiable(layout, cx.now());
+        if (self.wall_at_zero_ms, self.is_judged) != before {
+            cx.invalidate_view();
+        }
+        if fault == previous {
             return;
         }
         match fault {
-            Some(fault) if self.clock_fault.is_none() => note(out, Note::ClockOff(fault)),
-            None => note(out, Note::ClockMended),
+            Some(fault) if previous.is_none() => cx.note(Note::ClockOff(fault)),
+            None => cx.note(Note::ClockMended),
             Some(_) => {}
         }
-        self.clock_fault = fault;
-        self.meta.clock_wrong = fault.is_some();
-        self.tell_meta();
+        members.update(cx, |own| own.clock_wrong = fault.is_some());
     }
 
     /// Whether this node's clock can be judged, or nobody could say whether it is wrong.
-    pub(in crate::control) fn knows_its_clock(&self, now: Now) -> bool {
-        let has_judges = self.layout().is_some_and(|layout| layout.members().len() > LEAST_PEERS);
-        !has_judges || self.clocks.can_judge(now)
+    pub(in crate::control) fn is_verifiable(&self, layout: Option<&Layout>, now: Now) -> bool {
+        let has_judges = layout.is_some_and(|layout| layout.members().len() > LEAST_PEERS);
+        !has_judges || self.can_judge(now)
     }
 
-    /// Why this process does not speak for its node.
-    pub(in crate::control) fn identity_bar(&self) -> Option<Bar> {
-        let taken = self.namesake().map(|_| Bar::NameTaken);
-        let strayed = self.straying.has_strayed().then_some(Bar::Strayed);
-        self.tenure.bar().or(taken).or(strayed)
-    }
-
-    /// What this node must hold back from.
-    pub(in crate::control) fn fitness(&self) -> Fitness {
-        let lost = self.losses.are_untold().then_some(Bar::Losses);
+    /// The node's fitness, given the reason (if any) why it must not serve.
+    pub(in crate::control) fn fitness(&self, bar: Option<Bar>) -> Fitness {
         Fitness {
-            bar: self.identity_bar().or(lost),
-            clock: self.clock_fault,
-            wall_at_zero_ms: self.clocks.wall_at_zero_ms,
-            is_clock_judged: self.is_clock_judged,
+            bar,
+            clock: self.fault,
+            wall_at_zero_ms: self.wall_at_zero_ms,
+            is_clock_judged: self.is_judged,
         }
     }
-
-    /// What a shell may want to show.
-    #[must_use]
-    pub fn figures(&self) -> Figures {
-        let queues = || self.hints.values().flatten();
-        Figures {
-            clock_refusals: self.clock_refusals,
-            clock_drifts: self.clock_drifts,
-            clock_offset_ms: self.clocks.offset_ms(self.now),
-            in_doubt: self.meta.in_doubt.is_some(),
-            pulled: self.meta.pulled,
-            to_pull: self.meta.to_pull,
-            hints: queues().map(|queue| queue.count).sum(),
-            hint_bytes: queues().map(|queue| queue.bytes).sum(),
-            owed_hints: queues().map(|queue| queue.owed).sum(),
-            dropped_hints: self.hints_dropped,
-            repair: self.repairs_progress(),
-            members: self.states(),
-            events: self.events.counts(),
-            isolated: self.gossip.is_isolated(),
-            foreign_messages: self.foreign_messages,
-        }
-    }
-}
-
-/// What a control part counts and measures.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
-    /// Writes that this node did not coordinate because of its clock.
-    pub clock_refusals: u64,
-    /// Writes of others that it refused as a replica because their timestamps lay too far ahead.
-    pub clock_drifts: u64,
-    /// How far its clock is ahead of its peers' median; none if too few were heard.
-    pub clock_offset_ms: Option<i64>,
-    /// It may have lost acknowledged writes.
-    pub in_doubt: bool,
-    /// Of how many partitions it has pulled them, while it is in doubt.
-    pub pulled: u32,
-    /// And of how many it must.
-    pub to_pull: u32,
-    /// How many hints it keeps for absent nodes.
-    pub hints: u64,
-    /// The size of these hints.
-    pub hint_bytes: u64,
-    /// How many of them stand in for a replica.
-    pub owed_hints: u64,
-    /// How many it has refused or dropped since it started.
-    pub dropped_hints: u64,
-    /// What it has compared with other replicas, and fetched.
-    pub repair: RepairProgress,
-    /// How many members there are in each of [`STATES`], this node included.
-    pub members: [u64; STATES.len()],
-    /// What has become of them since the start, by [kind](EVENT_KINDS).
-    pub events: [u64; EVENT_KINDS.len()],
-    /// It hears nobody, and takes all others for unreachable.
-    pub isolated: bool,
-    /// Messages of other clusters, which it does not listen to.
-    pub foreign_messages: u64,
 }
 
 #[cfg(test)]

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use kvorum_gossip::{Codec, MAX_VALUE_BYTES, Reader, Record};
 use kvorum_vclock::Timestamp;
 
-use crate::control::identity::incarnation::Process;
 use crate::control::{Load, MemberMeta};
 use crate::{ActorId, Address, ClusterVersion, DirectoryId, NodeId};
 
@@ -147,6 +146,15 @@ pub(in crate::control) fn read(id: NodeId, record: &Record<NodeId, Address>) -> 
         owes_hints: number(OWES) > 0,
         load: get(LOAD).and_then(load).unwrap_or_default(),
     }
+}
+
+/// One process of a node. The larger of two is the younger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::control) struct Process {
+    /// See [`MemberMeta::since_ms`].
+    since_ms: u64,
+    began_ms: u64,
+    pub(in crate::control) actor: ActorId,
 }
 
 /// The process that said it, and when that began; none if the record does not tell.

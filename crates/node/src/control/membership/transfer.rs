@@ -7,8 +7,8 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use crate::control::Control;
-use crate::{NodeId, PullProgress, RowVersion, ShardIndex};
+use super::Membership;
+use crate::{Layout, NodeId, PullProgress, RowVersion, ShardIndex};
 
 /// Three timeouts of a fetch: a single lost answer is not a stall.
 pub(in crate::control) const STALLED_AFTER: Duration = Duration::from_secs(30);
@@ -51,25 +51,31 @@ impl Transfer {
         }
         self.backlog != Backlog::default() && now >= self.progressed + STALLED_AFTER
     }
-}
 
-impl Control {
     /// Sets or clears this node's gossip entry.
-    pub(in crate::control) fn watch_transfer(&mut self, now: Duration) {
-        let rows = || self.layout().into_iter().flat_map(|layout| layout.to_fill(self.me));
-        let owed = self.hints.values().flatten().map(|queue| queue.owed);
+    pub(in crate::control) fn watch(
+        &mut self,
+        now: Duration,
+        members: &mut Membership,
+        layout: Option<&Layout>,
+        owed_hints: u64,
+    ) {
+        let rows = || layout.into_iter().flat_map(|layout| layout.to_fill(members.me()));
+
         let backlog = Backlog {
             partitions: rows().count(),
             newest_row: rows().map(|(_, row)| row).max(),
-            hints: if self.meta.owes_hints { owed.sum() } else { 0 },
+            hints: if members.own().owes_hints { owed_hints } else { 0 },
         };
-        if self.transfer.is_stalled(now, backlog) {
-            self.gossip.set(STALLED, vec![1]).expect("an entry keeps to the limits of gossip");
+        if self.is_stalled(now, backlog) {
+            members.gossip.set(STALLED, vec![1]).expect("an entry keeps to the limits of gossip");
         } else {
-            self.gossip.remove(STALLED);
+            members.gossip.remove(STALLED);
         }
     }
+}
 
+impl Membership {
     /// Whether a member reports that its transfer is stalled.
     pub(in crate::control) fn reports_stall(&self, id: NodeId) -> bool {
         self.gossip.member(&id).is_some_and(|member| member.record().get(STALLED).is_some())

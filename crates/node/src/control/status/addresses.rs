@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use crate::control::{Control, Problem, ProblemKind};
+use super::Inspector;
+use crate::control::{Problem, ProblemKind};
 
-impl Control {
+impl Inspector<'_> {
     /// Messages for a shared peer address reach only one of the nodes.
     pub(in crate::control) fn duplicate_peer_addresses(&self) -> Vec<Problem> {
-        let live = self.members().filter(|(member, _)| member.state().is_live());
+        let live = self.topo.members.iter().filter(|(member, _)| member.state().is_live());
         let nodes = live.map(|(member, meta)| (member.address().to_string(), &*meta.name));
         let problem = |(address, names)| {
             let message = format!(
@@ -22,7 +23,7 @@ impl Control {
 
     /// A shared client address is only a warning, because it may belong to a load balancer.
     pub(in crate::control) fn client_address_warnings(&self) -> Vec<String> {
-        let live = self.members().filter(|(member, meta)| {
+        let live = self.topo.members.iter().filter(|(member, meta)| {
             // Nodes on different machines may each serve local clients on the same loopback port.
             let is_local_only = is_loopback(&meta.client) && !is_loopback(member.address());
             member.state().is_live() && !is_local_only

@@ -1,16 +1,18 @@
 //! The problems that make a cluster unhealthy. An orderly join, decommission or change of the
 //! replication factor is not one.
 //!
-//! To add a check, add a [`ProblemKind`] and a line to [`Control::health`]. Clients treat kinds as
-//! opaque strings, so nothing else has to change.
+//! To add a check, add a [`ProblemKind`] and a line to [`Control::health`](crate::Control::health).
+//! Clients treat kinds as opaque strings, so nothing else has to change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use kvorum_gossip::State;
 use kvorum_ring::Replication;
 
+use super::Inspector;
 use crate::Layout;
-use crate::control::{Control, MemberState, MemberStatus};
+use crate::control::consensus::joining::why_centre_is_unknown;
+use crate::control::{MemberState, MemberStatus};
 
 /// The health of the cluster, as one node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,13 +97,11 @@ impl Problem {
     }
 }
 
-impl Control {
-    /// The health of the cluster, as this node sees it.
-    #[must_use]
-    pub fn health(&self) -> Health {
-        let status = self.status(self.now.elapsed);
+impl Inspector<'_> {
+    pub(in crate::control) fn health(&self) -> Health {
+        let status = self.status(self.topo.now);
         let mut problems = Vec::new();
-        if let Some(layout) = self.layout() {
+        if let Some(layout) = self.topo.layout() {
             problems.extend(status.members.iter().filter_map(|it| member_problem(layout, it)));
             problems.extend(self.stalls(layout));
             problems.extend(lost_replicas(layout));
@@ -118,30 +118,36 @@ impl Control {
         problems.extend(self.duplicate_names());
         problems.extend(self.duplicate_peer_addresses());
         if let Some(why) = self.not_ready_because().filter(|_| problems.is_empty()) {
-            let name = &*self.meta.name;
+            let name = &*self.topo.own().name;
             let message = format!("{name} serves no data: {why}");
             problems.push(Problem::new(ProblemKind::NotReady, Some(name), message));
         }
         Health {
             problems,
-            nodes_up: self.members().filter(|(member, _)| member.state() == State::Up).count(),
+            nodes_up: self
+                .topo
+                .members
+                .iter()
+                .filter(|(member, _)| member.state() == State::Up)
+                .count(),
             partitions: status.partitions,
-            moves: self.layout().map_or(0, |layout| layout.moves().count()),
+            moves: self.topo.layout().map_or(0, |layout| layout.moves().count()),
         }
     }
 
     fn waiting_nodes(&self) -> impl Iterator<Item = Problem> {
-        let live = self.members().filter(|(member, _)| member.state().is_live());
+        let live = self.topo.members.iter().filter(|(member, _)| member.state().is_live());
         live.filter_map(|(member, meta)| {
-            let why = self.why_centre_is_unknown(*member.id(), meta)?;
+            let why = why_centre_is_unknown(self.topo, *member.id(), meta)?;
             Some(Problem::new(ProblemKind::NotAdmitted, Some(&meta.name), why))
         })
     }
 
     pub(in crate::control) fn duplicate_names(&self) -> Vec<Problem> {
         let mut addresses: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        for (member, meta) in self.members() {
-            let is_removed = self.layout().is_some_and(|layout| layout.is_removed(*member.id()));
+        for (member, meta) in self.topo.members.iter() {
+            let is_removed =
+                self.topo.layout().is_some_and(|layout| layout.is_removed(*member.id()));
             if member.state().is_live() && !is_removed {
                 addresses.entry(&meta.name).or_default().push(member.address().to_string());
             }

@@ -2,14 +2,15 @@
 //!
 //! A partition moves only while its receiver and all of its current replicas work
 //! (`shard/repair/streaming.rs`), the voters can commit the result, and every member that is up has
-//! adopted the move (`identity/data_loss.rs`). Messages contain no counters, so a client that polls can print
-//! each of them once.
+//! adopted the move (`identity/data_loss.rs`). Messages contain no counters, so a client that polls
+//! can print each of them once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::health::{Problem, ProblemKind};
-use crate::control::Control;
+use super::Inspector;
+use crate::control::consensus::quorum::why_undecidable;
 use crate::control::membership::transfer::STALLED_AFTER;
+use crate::control::{Problem, ProblemKind};
 use crate::{Layout, NodeId};
 
 /// The facts about a member that can block a move.
@@ -26,19 +27,17 @@ struct Condition {
     lags_at: Option<u64>,
 }
 
-impl Control {
-    /// The reasons why the moves of `layout`, which may be a planned one, cannot finish.
-    #[must_use]
-    pub fn stalls(&self, layout: &Layout) -> Vec<Problem> {
+impl Inspector<'_> {
+    pub(in crate::control) fn stalls(&self, layout: &Layout) -> Vec<Problem> {
         let mut members = BTreeMap::new();
-        for (member, meta) in self.members() {
+        for (member, meta) in self.topo.members.iter() {
             let condition = Condition {
                 name: meta.name.to_string(),
                 is_down: !member.state().is_live(),
                 store_failed: meta.store_failed,
                 disk_full: meta.disk_low,
                 owes_hints: meta.owes_hints,
-                is_stalled: self.reports_stall(*member.id()),
+                is_stalled: self.topo.members.reports_stall(*member.id()),
                 lags_at: None,
             };
             members.insert(*member.id(), condition);
@@ -48,13 +47,14 @@ impl Control {
         }
         for placed in layout.members() {
             let unheard = || Condition {
-                is_down: !self.unheard(placed.id, self.now.elapsed).1.is_live(),
+                is_down: !self.topo.members.unheard(placed.id, self.topo.now).1.is_live(),
                 ..Condition::default()
             };
             // Commands take the name in the layout.
             members.entry(placed.id).or_insert_with(unheard).name = placed.name.to_string();
         }
-        let no_majority = self.why_undecidable().map(|(why, remedy)| format!("{why}; {remedy}"));
+        let no_majority =
+            why_undecidable(self.topo).map(|(why, remedy)| format!("{why}; {remedy}"));
         let mut stalls = blocked_moves(layout, &members, no_majority);
         stalls.extend(blocked_hints(layout, &members));
         stalls

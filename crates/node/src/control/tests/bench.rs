@@ -1,13 +1,19 @@
 //! Control parts on a bench: messages arrive at once unless their link is cut, saves succeed at
 //! once unless held.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+pub(super) use std::collections::BTreeMap;
+use std::collections::{BTreeSet, VecDeque};
+pub(super) use std::sync::Arc;
 
-pub(super) use kvorum_ring::{Partitions, Replication};
+pub(super) use kvorum_gossip::{self as gossip, State};
+pub(super) use kvorum_ring::{PartitionId, Partitions, Replication};
 pub(super) use kvorum_vclock::Timestamp;
 
 use super::super::*;
-pub(super) use crate::{CatalogChange, Plan, Report, Secret};
+pub(super) use crate::{
+    ActorId, CatalogChange, ClockFault, ClusterId, ClusterVersion, DirectoryId, HintQueue, Plan,
+    Report, Secret, ShardIndex, StoreError, View, ViewMember,
+};
 
 /// The wall clock when a bench is set up, in milliseconds.
 pub(super) const WALL: u64 = 1_000_000;

@@ -121,7 +121,7 @@ fn a_node_that_has_handed_on_all_it_held_is_a_member_until_it_is_stopped() {
     let is_member = |bench: &mut Bench| layout(bench, 1).index_of(NodeId(2)).is_some();
     assert!(is_member(&mut bench));
     let voters = |bench: &mut Bench| -> BTreeSet<NodeId> {
-        let held = bench.at(1).control.held().cloned().unwrap();
+        let held = bench.at(1).control.cluster_state().unwrap();
         held.voters.iter().map(|voter| voter.node).collect()
     };
     bench.kill(2);

@@ -7,7 +7,7 @@ use super::bench::*;
 fn peers_hear_of_a_ceiling_when_it_is_on_disk_and_it_goes_on_rising() {
     let mut bench = founded();
     let heard = |bench: &mut Bench| {
-        let mut members = bench.at(2).control.members();
+        let mut members = bench.at(2).control.members.iter();
         members.find(|(member, _)| *member.id() == NodeId(1)).unwrap().1.ceiling
     };
     for _ in 0..3 {

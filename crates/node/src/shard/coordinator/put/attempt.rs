@@ -8,7 +8,8 @@
 //!   could have been acknowledged. The version that it finds is made to last. Where it finds none,
 //!   nobody can tell whether one is still on its way, and the write stays indeterminate.
 //! - A process that alone was ever asked for the write, and has not begun it, knows that there is
-//!   none: it begins, and will not begin again when the lost request comes after all (`started_writes.rs`).
+//!   none: it begins, and will not begin again when the lost request comes after all
+//!   (`started_writes.rs`).
 
 use core::time::Duration;
 

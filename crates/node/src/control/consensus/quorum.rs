@@ -1,0 +1,74 @@
+//! Whether a majority of voters is available, and if not, why.
+
+use kvorum_gossip::State;
+use kvorum_paxos::majority;
+
+use crate::Cluster;
+use crate::control::topology::Topology;
+
+/// Why nothing can be decided now, and what to do about it; none if it can, as far as is known
+/// here.
+pub(in crate::control) fn why_undecidable(topo: Topology<'_>) -> Option<(String, &'static str)> {
+    let Some(held) = topo.held().filter(|held| held.layout.is_some()) else {
+        let why = "the cluster is not founded yet, or this node has not learned of it";
+        return Some((why.to_owned(), "try again when it is ready"));
+    };
+    why_undecidable_by(topo, held)
+}
+
+/// Before data is laid out, too, by the voters of this state.
+pub(in crate::control) fn why_undecidable_by(
+    topo: Topology<'_>,
+    held: &Cluster,
+) -> Option<(String, &'static str)> {
+    if held.version.line == 0 {
+        let why = "the node that founded this cluster has not been started with this version yet";
+        return Some((why.to_owned(), "start it; if it is lost, see `kvctl cluster recover`"));
+    }
+    let (away, forgetful) = absent_voters(topo, held);
+    let (voters, needed) = (held.voters.len(), majority(held.voters.len()));
+    if voters - away.len() - forgetful.len() >= needed {
+        return None;
+    }
+    let clause = |names: &[String], one: &str, many: &str| match names {
+        [] => None,
+        [name] => Some(format!("{name} {one}")),
+        names => Some(format!("{} {many}", names.join(" and "))),
+    };
+    let reasons = [
+        clause(&away, "is not up", "are not up"),
+        clause(&forgetful, "has lost its data directory", "have lost their data directories"),
+    ];
+    let mut reasons: Vec<String> = reasons.into_iter().flatten().collect();
+    if away.is_empty() {
+        // Even one without a place: it had one perhaps in a state that the others have lost.
+        let missing = topo.members.iter().filter(|(member, _)| {
+            !matches!(member.state(), State::Up | State::Suspect | State::Left)
+        });
+        let missing: Vec<String> = missing.map(|(_, meta)| meta.name.to_string()).collect();
+        let may_know = "is away and may know what they knew";
+        reasons.extend(clause(&missing, may_know, "are away and may know what they knew"));
+    }
+    let why = format!("{needed} of {voters} voters must agree, and {}", reasons.join(", and "));
+    Some((why, "start who is missing; if it is lost for good, see `kvctl cluster recover`"))
+}
+
+/// The names of the voters that are not up, and of those that have lost what they voted for.
+fn absent_voters(topo: Topology<'_>, held: &Cluster) -> (Vec<String>, Vec<String>) {
+    let (mut away, mut forgetful) = (Vec::new(), Vec::new());
+    for voter in &held.voters {
+        let meta = topo.members.meta_of(&voter.node).filter(|meta| meta.is_whole());
+        let is_up = match topo.members.get(&voter.node) {
+            Some(member) => matches!(member.state(), State::Up | State::Suspect),
+            None => topo.members.is_in_grace(topo.now),
+        };
+        if !is_up {
+            away.push(topo.member_name(voter.node));
+        } else if meta.is_some_and(|meta| meta.directory != voter.directory) {
+            forgetful.push(topo.member_name(voter.node));
+        }
+    }
+    away.sort();
+    forgetful.sort();
+    (away, forgetful)
+}

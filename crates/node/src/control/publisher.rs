@@ -1,0 +1,87 @@
+//! Builds the view of the cluster for the shards, and publishes it when it changes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::ControlEffect;
+use super::context::Context;
+use super::identity::Identity;
+use super::membership::clock::PeerClocks;
+use super::topology::Topology;
+use crate::{ActorId, Address, ClusterId, Layout, NodeId, View, ViewMember};
+
+/// The last published view.
+#[derive(Debug, Default)]
+pub(super) struct Publisher {
+    published: Option<Arc<View>>,
+    /// Whether the grace period for members that have not been heard from had ended.
+    is_past_grace: bool,
+}
+
+impl Publisher {
+    pub(super) fn published(&self) -> Option<&View> {
+        self.published.as_deref()
+    }
+
+    /// Hands out the view, if it differs from the one before.
+    pub(super) fn publish(
+        &mut self,
+        topo: Topology<'_>,
+        identity: &Identity,
+        clock: &PeerClocks,
+        cx: &mut Context,
+    ) {
+        let is_past = !topo.members.is_in_grace(topo.now);
+        let grace_ended = core::mem::replace(&mut self.is_past_grace, is_past) != is_past;
+        if !cx.take_view_is_stale() && !grace_ended {
+            return;
+        }
+        let view =
+            build_view(topo, cx.cluster(), identity).with_fitness(identity.fitness(topo, clock));
+        if self.published.as_deref().is_none_or(|published| !published.same_as(&view)) {
+            let view = Arc::new(view);
+            self.published = Some(Arc::clone(&view));
+            cx.emit(ControlEffect::Publish(view));
+        }
+    }
+}
+
+fn build_view(topo: Topology<'_>, cluster: Option<ClusterId>, identity: &Identity) -> View {
+    let mut members: BTreeMap<NodeId, ViewMember> = topo
+        .members
+        .iter()
+        .map(|(member, meta)| (*member.id(), topo.view_member(member, meta)))
+        .collect();
+    for (id, (peer, client)) in identity.incarnation().held() {
+        if let Some(member) = members.get_mut(&id) {
+            (member.peer, member.client) = (Address::clone(peer), Address::clone(client));
+        }
+    }
+    for placed in topo.layout().map(Layout::members).unwrap_or_default() {
+        members.entry(placed.id).or_insert_with(|| {
+            let (peer, state) = topo.members.unheard(placed.id, topo.now);
+            ViewMember {
+                name: Arc::clone(&placed.name),
+                peer: peer.unwrap_or_default(),
+                client: Address::default(),
+                actor: ActorId(0),
+                dc: Arc::clone(&placed.dc),
+                state,
+                catalog: 0,
+            }
+        });
+    }
+    let held = topo.held();
+    let waiting_for = held
+        .filter(|held| held.layout.is_none())
+        .map(|held| (topo.founders().len(), held.plan.nodes as usize));
+    View::new(
+        topo.me,
+        cluster,
+        held.and_then(|held| held.layout.clone()),
+        held.map(|held| Arc::clone(&held.catalog)).unwrap_or_default(),
+        members,
+        &topo.own().dc,
+        waiting_for,
+    )
+}

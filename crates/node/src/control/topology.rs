@@ -1,0 +1,123 @@
+//! Queries that combine membership with the agreed cluster state.
+
+use core::time::Duration;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kvorum_gossip::State;
+
+use super::agreed::AgreedState;
+use super::context::Context;
+use super::membership::{Member, Membership, candidate};
+use super::{MemberMeta, STATES};
+use crate::{Address, Candidate, Cluster, Layout, NodeId, ViewMember, Voter};
+
+/// A read-only snapshot of the cluster, at the time of the current input.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Topology<'a> {
+    pub(super) me: NodeId,
+    pub(super) now: Duration,
+    pub(super) members: &'a Membership,
+    pub(super) state: &'a AgreedState,
+}
+
+impl<'a> Topology<'a> {
+    pub(super) fn new(members: &'a Membership, state: &'a AgreedState, cx: &Context) -> Self {
+        Self { me: members.me(), now: cx.elapsed(), members, state }
+    }
+
+    /// This node's metadata.
+    pub(super) fn own(&self) -> &'a MemberMeta {
+        self.members.own()
+    }
+
+    /// The cluster state in force.
+    pub(super) fn held(&self) -> Option<&'a Arc<Cluster>> {
+        self.state.held()
+    }
+
+    pub(super) fn layout(&self) -> Option<&'a Layout> {
+        self.state.layout()
+    }
+
+    /// This node as a voter.
+    pub(super) fn own_voter(&self) -> Voter {
+        Voter { node: self.me, directory: self.own().directory }
+    }
+
+    /// The members without those that are gone for good.
+    pub(super) fn remaining(&self) -> impl Iterator<Item = (Member<'_>, &MemberMeta)> {
+        self.members.iter().filter(|(member, meta)| !self.is_gone(*member, meta))
+    }
+
+    /// Whether a member is away and nobody misses it: it has no place in the cluster, and keeps
+    /// nothing for others. Gossip remembers it for a while.
+    fn is_gone(&self, member: Member<'_>, meta: &MemberMeta) -> bool {
+        let has_place = |layout: &Layout| layout.index_of(*member.id()).is_some();
+        matches!(member.state(), State::Down | State::Left)
+            && !meta.owes_hints
+            && self.layout().is_some_and(|layout| !has_place(layout))
+    }
+
+    /// How a member is. One that is gone for good has left, whether or not it said so.
+    fn state_of(&self, member: Member<'_>, meta: &MemberMeta) -> State {
+        if self.is_gone(member, meta) { State::Left } else { member.state() }
+    }
+
+    /// A member as the shards see it.
+    pub(super) fn view_member(&self, member: Member<'_>, meta: &MemberMeta) -> ViewMember {
+        ViewMember {
+            name: Arc::clone(&meta.name),
+            peer: Address::clone(member.address()),
+            client: Address::clone(&meta.client),
+            actor: meta.actor,
+            dc: Arc::clone(&meta.dc),
+            state: self.state_of(member, meta),
+            catalog: meta.version.number,
+        }
+    }
+
+    /// How many members there are in each state.
+    pub(super) fn states(&self) -> [u64; STATES.len()] {
+        let mut counts = [0; STATES.len()];
+        for (member, meta) in self.members.iter() {
+            let state = self.state_of(member, meta);
+            let place = STATES.iter().position(|it| *it == state);
+            place.into_iter().for_each(|place| counts[place] += 1);
+        }
+        counts
+    }
+
+    /// A member's name, also of one that was not heard of since the start.
+    pub(super) fn member_name(&self, id: NodeId) -> String {
+        let placed = || self.held()?.members().iter().find(|member| member.id == id);
+        match self.members.get(&id) {
+            Some(_) => self.members.name_of(id),
+            None => placed().map_or_else(|| id.to_string(), |member| member.name.to_string()),
+        }
+    }
+
+    /// The newest protocol that all members speak, as far as is known.
+    pub(super) fn common_protocol(&self, held: &Cluster) -> u32 {
+        let all_are_known =
+            held.members().iter().all(|member| self.members.get(&member.id).is_some());
+        let staying = self.remaining().filter(|(member, _)| member.state() != State::Left);
+        let spoken = staying.map(|(_, meta)| meta.protocol);
+        if all_are_known { spoken.min().unwrap_or(0) } else { 0 }
+    }
+
+    /// The members that may get a place in the first layout: present, willing, one per name.
+    pub(super) fn founders(&self) -> Vec<Candidate> {
+        let mut names = BTreeSet::from([Arc::clone(&self.own().name)]);
+        let present = self
+            .members
+            .iter()
+            .filter(|(member, meta)| member.state() == State::Up && meta.weight > 0);
+        present
+            .filter(|(member, meta)| {
+                *member.id() == self.me || meta.is_whole() && names.insert(Arc::clone(&meta.name))
+            })
+            .map(|(member, meta)| candidate(*member.id(), meta))
+            .collect()
+    }
+}
