@@ -54,6 +54,8 @@ pub(crate) struct Disk {
     /// Whether it refuses the file of the cluster's state, and nothing else.
     pub(crate) refuses_state: bool,
     backups: BTreeMap<u32, Backup>,
+    /// The clock ceiling from which the latest process that stored hints started.
+    pub(crate) hinted_from: Option<Timestamp>,
 }
 
 /// Why a disk lacks something that its node had acknowledged.
@@ -144,6 +146,7 @@ impl Disk {
             full: 0,
             refuses_state: false,
             backups: BTreeMap::new(),
+            hinted_from: None,
         }
     }
 
@@ -292,6 +295,12 @@ impl Disk {
     pub(crate) fn newest(&mut self, key: &StoredKey) -> Option<Record> {
         let pending = self.log.pending.iter().rev().find(|append| append.key == *key);
         pending.map_or_else(|| self.store.load(key).ok().flatten(), |append| append.record.clone())
+    }
+
+    /// The keys of records that will never be durable, because the log has failed.
+    pub(crate) fn failed_writes(&self) -> impl Iterator<Item = &StoredKey> {
+        let failed = self.log.pending.iter().take_while(|_| self.log.failed);
+        failed.filter(|append| append.record.is_some()).map(|append| &append.key)
     }
 
     /// Queues a state file; whether the disk was idle, so that writing it begins now.

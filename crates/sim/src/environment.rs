@@ -16,6 +16,7 @@ use kvorum_node::{
 
 use crate::config::SimConfig;
 use crate::config::sabotage::Sabotage;
+use crate::coverage::Coverage;
 use crate::environment::clock::WallClock;
 use crate::environment::event::{Event, HostIndex, Life, Local, Queue, Sent, Way};
 use crate::environment::network::{Fate, HostSet, Network};
@@ -31,6 +32,7 @@ pub(crate) struct Environment {
     pub(crate) network: Network,
     pub(crate) trace: Trace,
     pub(crate) stats: Stats,
+    pub(crate) coverage: Coverage,
     pub(crate) watch: Watch,
     pub(crate) agreement: Agreement,
     pub(crate) disk_random: Random,
@@ -88,6 +90,7 @@ impl Environment {
             ),
             trace: Trace::new(config.traced, sink),
             stats: Stats::default(),
+            coverage: Coverage::default(),
             watch: Watch::new(config),
             agreement: Agreement::default(),
             disk_random: Random::stream(config.seed, Purpose::Disk),

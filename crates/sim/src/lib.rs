@@ -14,7 +14,7 @@
 //! | what happens in particular | [`Scenario`] |
 //! | what is done wrong on purpose | [`Sabotage`] |
 //! | the verdict | [`Violation`]; the checkers are in `kvorum-history` |
-//! | what it came to | [`Report`], [`Stats`] |
+//! | what it came to | [`Report`], [`Stats`], [`Coverage`] |
 //! | the least of a run that shows a violation | [`shrink`] |
 //!
 #![doc = include_str!("../README.md")]
@@ -22,6 +22,7 @@
 
 mod client;
 mod config;
+mod coverage;
 mod disk;
 mod environment;
 mod faults;
@@ -37,6 +38,7 @@ pub use config::retries::Retries;
 pub use config::sabotage::Sabotage;
 pub use config::scenario::Scenario;
 pub use config::{Clocks, Levels, MOST_NODES, SimConfig};
+pub use coverage::Coverage;
 pub use environment::network::{Cut, HostSet, Weather};
 pub use environment::trace::TraceSink;
 pub use faults::{Fault, FaultRates, LosableDisks, Trouble};

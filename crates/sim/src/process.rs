@@ -23,6 +23,7 @@ use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
 use crate::config::sabotage::Sabotage;
+use crate::coverage::Observer;
 use crate::disk::{Disk, Saving};
 use crate::environment::Environment;
 use crate::environment::event::{HostIndex, Local};
@@ -79,6 +80,7 @@ pub(crate) struct Process {
     timers: Vec<Option<Duration>>,
     /// How long it takes from one thread to another.
     hop: Duration,
+    observer: Observer,
 }
 
 impl Process {
@@ -172,6 +174,7 @@ impl Process {
             timers: vec![None; 1 + shards.len()],
             shards,
             hop: env.disk_random.micros(5, 200),
+            observer: Observer::new(disk.ceiling),
         };
         for shard in 0..process.shards.len() {
             env.local(settings.host, Duration::ZERO, Local::Shard { shard, input: Input::Started });
@@ -377,6 +380,7 @@ impl Process {
             merges = matches!(&input, Input::Peer { message: Message::Write { .. }, .. });
             env.trace.record(env.now, format_args!("n{}.{shard} <- {input:?}", self.host));
             let now = self.now(env);
+            self.observer.input(shard, &input, self.shards[shard].view(), disk, &mut env.coverage);
             let is_view = matches!(input, Input::View(_));
             self.shards[shard].handle(now, input, &mut effects);
             if is_view {
@@ -407,6 +411,7 @@ impl Process {
     /// What the turn appended goes to the log with whatever else is queued, unless a group is being
     /// written.
     fn end_turn(&mut self, shard: usize, disk: &mut Disk, env: &mut Environment) {
+        self.observer.end_turn();
         if disk.begin_flush() {
             let latency = env.flush_latency(disk.is_slow());
             env.local(self.host, latency, Local::LogFlushed);

@@ -23,6 +23,7 @@ use kvorum_ring::Partitions;
 use crate::SimConfig;
 use crate::client::Clients;
 use crate::config::scenario::Scenario;
+use crate::coverage::Coverage;
 use crate::disk::Disk;
 use crate::disk::store::Work;
 use crate::environment::Environment;
@@ -126,7 +127,13 @@ impl World {
 
     /// Lives through the whole run. Should it panic, the seed is told.
     #[must_use]
-    pub fn run(mut self) -> Report {
+    pub fn run(self) -> Report {
+        self.run_with_coverage().0
+    }
+
+    /// Like [`run`](Self::run), and also counts the rare situations that the run reached.
+    #[must_use]
+    pub fn run_with_coverage(mut self) -> (Report, Coverage) {
         let _replay = Replay(self.config.replay());
         self.start_all();
         if !self.config.rough_start {
@@ -142,7 +149,7 @@ impl World {
         let Environment { watch, stats, .. } = &mut self.env;
         judge(&self.config, &self.clients, watch, calm, stats, &mut self.violations);
         judge_repetition(&self.config, &self.clients, watch, stats, &mut self.violations);
-        Report {
+        let report = Report {
             config: self.config,
             stats: self.env.stats,
             virtual_time: self.env.now,
@@ -153,7 +160,8 @@ impl World {
             replicas,
             history: self.clients.into_history(),
             violations: self.violations,
-        }
+        };
+        (report, self.env.coverage)
     }
 
     /// The replicas of each key, if anybody knows.

@@ -31,6 +31,7 @@ impl Process {
     ) {
         for effect in effects.drain(..) {
             env.trace.record(env.now, format_args!("n{}.{shard} -> {effect:?}", self.host));
+            self.observer.effect(shard, &effect, disk, &mut env.coverage);
             match effect {
                 Effect::Reply { to, response } => env.reply(to, response),
                 // Hints are delivered on another lane.

@@ -9,6 +9,7 @@ use kvorum_node::control::{LayoutRequest, NodeChange};
 use kvorum_node::{Layout, StoredKey};
 
 use super::{Host, World};
+use crate::coverage::moves_in_several_centres;
 use crate::disk::Lack;
 use crate::environment::event::{Event, HostIndex};
 use crate::process::Process;
@@ -76,12 +77,17 @@ impl World {
         (0..self.hosts.len()).find(|host| format!("n{host}") == **old)
     }
 
-    /// The hosts that are given up, or may turn out to be: that was asked for, or voted for.
-    pub(super) fn given_up(&self) -> BTreeSet<HostIndex> {
+    /// The hosts that some running node knows to be removed.
+    pub(super) fn removed(&self) -> BTreeSet<HostIndex> {
         let views = self.hosts.iter().filter_map(|host| host.process.as_ref().map(Process::view));
+        let removed = views.flat_map(|view| &view.layout).flat_map(|layout| layout.removed());
+        removed.map(|node| self.env.host_of(*node)).collect()
+    }
+
+    /// The hosts whose removal was requested or voted for, and so may yet be decided.
+    pub(super) fn maybe_removed(&self) -> BTreeSet<HostIndex> {
         let votes = self.hosts.iter().filter_map(|host| host.disk.accepted());
-        let layouts = views.map(|view| &view.layout).chain(votes.map(|state| &state.layout));
-        let removed = layouts.flatten().flat_map(|layout| layout.removed());
+        let removed = votes.flat_map(|state| &state.layout).flat_map(|layout| layout.removed());
         let asked =
             self.env.agreement.giving_up.values().filter(|(_, until)| self.env.now < *until);
         removed.map(|node| self.env.host_of(*node)).chain(asked.map(|(host, _)| *host)).collect()
@@ -139,6 +145,8 @@ impl World {
             let Some((before, after)) = before.layout.as_ref().zip(after.layout.as_ref()) else {
                 continue;
             };
+            self.env.coverage.moves_in_several_centres +=
+                u64::from(moves_in_several_centres(before));
             let thinned = thinned(before, after);
             self.violations
                 .extend(thinned.map(|partition| Violation::Thinned { partition, version }));

@@ -1,6 +1,8 @@
 //! Trouble, carried out: processes die and start again, connections break, disks and clocks
 //! misbehave. What happens when was drawn by `faults`.
 
+use std::collections::BTreeSet;
+
 use super::{Host, World};
 use crate::config::scenario::Scenario;
 use crate::disk::Lack;
@@ -107,11 +109,21 @@ impl World {
 
     /// Whether, with this one, not more disks than may lack something at a time. What a node holds
     /// that an operator has given up is lost, too, until others have taken its places.
-    pub(super) fn can_spare(&self, host: HostIndex, lack: Lack) -> bool {
-        let given_up = self.given_up();
+    pub(super) fn can_spare(&mut self, host: HostIndex, lack: Lack) -> bool {
+        let mut removed = self.removed();
+        if !self.is_tolerable(host, lack, &removed) {
+            return false;
+        }
+        removed.extend(self.maybe_removed());
+        let is_tolerable = self.is_tolerable(host, lack, &removed);
+        self.env.coverage.losses_skipped_for_pending_removal += u64::from(!is_tolerable);
+        is_tolerable
+    }
+
+    fn is_tolerable(&self, host: HostIndex, lack: Lack, removed: &BTreeSet<HostIndex>) -> bool {
         let lacks = |other: HostIndex| match self.hosts[other].disk.lack() {
             _ if other == host => Some(lack),
-            None if given_up.contains(&other) => Some(Lack::Lost),
+            None if removed.contains(&other) => Some(Lack::Lost),
             lack => lack,
         };
         let lacking = (0..self.hosts.len()).filter_map(lacks);

@@ -2,10 +2,18 @@
 
 use core::ops::Range;
 
-use kvorum_sim::{Report, Sabotage, Scenario, SimConfig, Stats, run};
+use kvorum_sim::{Coverage, Report, Sabotage, Scenario, SimConfig, Stats, World, run};
 
 pub(crate) fn assert_clean(report: &Report) {
     assert!(report.violations.is_empty(), "{}", report.complaint());
+}
+
+/// Asserts that a pinned run is clean, and that it still reaches the situation that `count` selects.
+pub(crate) fn assert_reaches(config: SimConfig, count: fn(Coverage) -> u64) {
+    let (report, coverage) = World::new(config, None).run_with_coverage();
+    assert_clean(&report);
+    let seed = report.config.seed;
+    assert!(count(coverage) > 0, "seed {seed} misses its scenario; pin another: {coverage:?}");
 }
 
 /// Plays a scenario with these seeds, in which nothing may be found. Gives what happened in all.

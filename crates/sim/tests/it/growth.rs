@@ -5,7 +5,7 @@ use kvorum_node::Consistency;
 use kvorum_quorum::Level;
 use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, run};
 
-use crate::common::{assert_clean, clean_runs, is_found_out, lie};
+use crate::common::{assert_clean, assert_reaches, clean_runs, is_found_out, lie};
 
 fn config(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).with_scenario(Scenario::Growth)
@@ -21,32 +21,34 @@ fn partitions_move_and_no_write_is_lost() {
 /// ceilings.
 #[test]
 fn hints_of_processes_that_end_early_are_delivered() {
-    assert_clean(&run(config(40_000_105)));
+    assert_reaches(config(40_000_105), |it| it.hints_under_reused_ceiling);
 }
 
 /// In this run a node reads from itself what its log, which has failed, has never stored.
 #[test]
 fn a_node_whose_log_has_failed_refuses_itself_what_is_not_durable() {
-    assert_clean(&run(config(60_000_387)));
+    assert_reaches(config(60_000_387), |it| it.reads_of_failed_writes);
 }
 
 /// In this run a node is yet to compare partitions with others when it loses its places in them.
 #[test]
 fn a_node_fetches_nothing_of_a_partition_that_it_has_handed_on() {
-    assert_clean(&run(config(98_000_384)));
+    assert_reaches(config(98_000_384), |it| it.partitions_lost_during_repair);
 }
 
 /// In this run a node is given up by a vote that is finished much later. Meanwhile the other
 /// replica must keep its disk.
 #[test]
 fn a_node_that_may_have_been_given_up_counts_as_a_lost_disk() {
-    assert_clean(&run(config(110_400_084)));
+    assert_reaches(config(110_400_084), |it| it.losses_skipped_for_pending_removal);
 }
 
 /// In this run nodes of both data centres come and go at the same time.
 #[test]
 fn a_write_to_each_data_centre_leaves_none_out_while_partitions_move() {
-    assert_clean(&run(SimConfig { keys: 23, clients: 14, ..config(97_000_336) }));
+    let config = SimConfig { keys: 23, clients: 14, ..config(97_000_336) };
+    assert_eq!(config.levels.write, Level::EachQuorum);
+    assert_reaches(config, |it| it.moves_in_several_centres);
 }
 
 /// In this run the only replica of a data centre is declared lost while it runs behind a cut.

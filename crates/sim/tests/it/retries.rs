@@ -4,7 +4,7 @@
 use kvorum_node::Mode;
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_clean, is_found_out, lie};
+use crate::common::{assert_clean, assert_reaches, is_found_out, lie};
 
 fn retried(mode: Mode) -> impl Fn(SimConfig) -> SimConfig {
     move |config| SimConfig {
@@ -38,7 +38,7 @@ fn writers_behind_a_read_that_ends_a_check_wait_for_the_next() {
     // Found once: a writer went on beside another read of the stored record, and the node panicked.
     let config =
         SimConfig::from_seed(94).with_mode(Mode::Causal).with_scenario(Scenario::RetriedWrites);
-    assert_clean(&run(config));
+    assert_reaches(config, |it| it.chained_loads);
 }
 
 /// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.

@@ -1,0 +1,144 @@
+//! Counts rare situations, so that a test with a pinned seed can assert that its run still reaches
+//! the one it was written for. Observing draws no random numbers and changes no trace.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kvorum_node::{
+    Effect, HINTS_KEYSPACE, Input, Layout, Message, Op, Operation, Request, StoredKey, View,
+};
+use kvorum_ring::PartitionId;
+use kvorum_vclock::Timestamp;
+
+use crate::disk::Disk;
+
+/// How often a run reached each of some rare situations; see [`World::run_with_coverage`].
+///
+/// [`World::run_with_coverage`]: crate::World::run_with_coverage
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Coverage {
+    /// Processes that stored hints after starting from the same clock ceiling as an earlier
+    /// process of their node that also stored hints.
+    pub hints_under_reused_ceiling: u64,
+    /// Reads coordinated by a replica whose log had failed before a write of the key was durable.
+    pub reads_of_failed_writes: u64,
+    /// Partitions that a node lost while its repair request for them was unanswered.
+    pub partitions_lost_during_repair: u64,
+    /// Data losses that were not injected because a node's removal was proposed but undecided.
+    pub losses_skipped_for_pending_removal: u64,
+    /// Layouts in which one partition had to move in more than one data centre.
+    pub moves_in_several_centres: u64,
+    /// Loads of a key that started in response to the completion of another load of that key.
+    pub chained_loads: u64,
+}
+
+/// The state that one process needs to recognise those situations.
+#[derive(Default)]
+pub(crate) struct Observer {
+    /// The clock ceiling at the start of the process, until it stores its first hint.
+    ceiling: Option<Timestamp>,
+    /// The latest repair request for each partition, by shard, until it is answered.
+    repairs: BTreeMap<PartitionId, (usize, Op)>,
+    /// The keys being loaded, by shard and operation.
+    loads: BTreeMap<(usize, Op), StoredKey>,
+    /// The key whose load is the current input.
+    loaded: Option<StoredKey>,
+}
+
+impl Observer {
+    pub(crate) fn new(ceiling: Timestamp) -> Self {
+        Self { ceiling: Some(ceiling), ..Self::default() }
+    }
+
+    /// Observes an input before a shard with this view handles it.
+    pub(crate) fn input(
+        &mut self,
+        shard: usize,
+        input: &Input,
+        view: &View,
+        disk: &Disk,
+        coverage: &mut Coverage,
+    ) {
+        self.loaded = None;
+        match input {
+            Input::Client { request, .. }
+            | Input::Peer { message: Message::Forward { request, .. }, .. } => {
+                coverage.reads_of_failed_writes += u64::from(reads_failed(request, view, disk));
+            }
+            Input::Peer { message, .. } if !message.is_request() => {
+                self.repairs.retain(|_, request| *request != (shard, message.op()));
+            }
+            Input::View(new) => self.repairs.retain(|partition, (owner, _)| {
+                let is_lost = *owner == shard && !is_replica(new, *partition);
+                coverage.partitions_lost_during_repair += u64::from(is_lost);
+                !is_lost
+            }),
+            Input::Loaded { op, .. } => self.loaded = self.loads.remove(&(shard, *op)),
+            _ => {}
+        }
+    }
+
+    /// Ends the effects of the current input.
+    pub(crate) fn end_turn(&mut self) {
+        self.loaded = None;
+    }
+
+    /// Observes an effect of a shard.
+    pub(crate) fn effect(
+        &mut self,
+        shard: usize,
+        effect: &Effect,
+        disk: &mut Disk,
+        coverage: &mut Coverage,
+    ) {
+        match effect {
+            Effect::Append { key, .. } if key.keyspace() == HINTS_KEYSPACE => {
+                if let Some(ceiling) = self.ceiling.take() {
+                    let is_reused = disk.hinted_from.replace(ceiling) == Some(ceiling);
+                    coverage.hints_under_reused_ceiling += u64::from(is_reused);
+                }
+            }
+            Effect::Send { message, .. } => {
+                let partition = match message {
+                    Message::Compare { partition, .. } => Some(*partition),
+                    Message::Fetch { range, .. } | Message::Scan { range, fetches: true, .. } => {
+                        range.place().map(|(_, partition)| partition)
+                    }
+                    _ => None,
+                };
+                self.repairs.extend(partition.map(|it| (it, (shard, message.op()))));
+            }
+            Effect::Load { op, key, .. } => {
+                coverage.chained_loads += u64::from(self.loaded.as_ref() == Some(key));
+                self.loads.insert((shard, *op), key.clone());
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Whether some partition has to gain or lose replicas in more than one data centre.
+pub(crate) fn moves_in_several_centres(layout: &Layout) -> bool {
+    layout.partitions().iter().any(|partition| {
+        let holders: BTreeSet<u16> = layout.holders(partition).into_iter().collect();
+        let wanted: BTreeSet<u16> = layout.wanted(partition).iter().copied().collect();
+        let moving = holders.symmetric_difference(&wanted);
+        let centres: BTreeSet<&str> =
+            moving.map(|node| &*layout.members()[usize::from(*node)].dc).collect();
+        centres.len() > 1
+    })
+}
+
+fn is_replica(view: &View, partition: PartitionId) -> bool {
+    view.layout.is_some() && view.replicas(partition).any(|replica| replica.id == view.me)
+}
+
+fn reads_failed(request: &Request, view: &View, disk: &Disk) -> bool {
+    let Operation::Get { key, .. } = &request.operation else { return false };
+    disk.failed_writes().any(|failed| {
+        let partition = failed.partition();
+        *failed == StoredKey::new(request.keyspace, partition, key)
+            && is_replica(view, partition)
+            && !view.is_silent(partition)
+    })
+}
