@@ -1,6 +1,8 @@
 //! `floors compare`: Kvorum and what it is held against by turns, in one run. Other work on the
 //! machine, and its clock, change from minute to minute; a ratio within a round hardly does.
 
+pub(crate) mod report;
+
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
@@ -8,7 +10,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::args::{CompareArgs, Engine, Load, Target, Trial, Workload};
 use crate::cluster::{Cluster, NODES};
-use crate::compare_report::Comparison;
+use crate::compare::report::Comparison;
 use crate::kvbench::Kvbench;
 use crate::redis::{self, Redis};
 use crate::report::{Report, write};

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::args::GrowArgs;
-use crate::compare_report::median;
+use crate::compare::report::median;
 use crate::under_load::UnderLoad;
 
 /// How many times that of before the 99th percentile may be while partitions move.

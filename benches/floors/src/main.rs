@@ -4,17 +4,13 @@
 mod args;
 mod cluster;
 mod compare;
-mod compare_report;
 mod cpu;
 mod drive;
-mod echo;
 mod frames;
 mod grow;
 mod kvbench;
-mod links;
 mod processes;
 mod processors;
-mod quorum;
 mod redis;
 mod report;
 mod run;
@@ -22,7 +18,6 @@ mod scale;
 mod serve;
 mod soak;
 mod under_load;
-mod waiters;
 
 use std::process::ExitCode;
 

@@ -8,7 +8,7 @@ use anyhow::Result;
 use crate::args::{Load, ScaleArgs, Workload};
 use crate::cluster::{Cluster, NODES};
 use crate::compare::program;
-use crate::compare_report::median;
+use crate::compare::report::median;
 use crate::kvbench::Kvbench;
 use crate::report::Report;
 

@@ -1,6 +1,11 @@
 //! `floors serve`: one server process, until it is stopped. What it does is in `echo.rs` and
 //! `quorum.rs`.
 
+mod echo;
+mod links;
+mod quorum;
+mod waiters;
+
 use std::io;
 
 use anyhow::{Context, Result, bail};
@@ -9,7 +14,6 @@ use tokio::net::TcpListener;
 use tokio::runtime::{Builder, LocalOptions};
 
 use crate::args::ServeArgs;
-use crate::{echo, quorum};
 
 /// How much is read at once.
 pub(crate) const RECEIVE_BYTES: usize = 64 * 1024;

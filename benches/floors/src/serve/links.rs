@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::frames::{self, NUMBER};
 use crate::serve::RECEIVE_BYTES;
-use crate::waiters::Waiters;
+use crate::serve::waiters::Waiters;
 
 /// How long a peer may take to listen.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -11,9 +11,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::frames;
-use crate::links::{Link, acknowledge};
 use crate::serve::RECEIVE_BYTES;
-use crate::waiters::Waiters;
+use crate::serve::links::{Link, acknowledge};
+use crate::serve::waiters::Waiters;
 
 /// The ways to the peers, and who waits for them.
 #[derive(Debug)]
