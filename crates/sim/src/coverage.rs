@@ -30,6 +30,8 @@ pub struct Coverage {
     pub moves_in_several_centres: u64,
     /// Loads of a key that started in response to the completion of another load of that key.
     pub chained_loads: u64,
+    /// Expired values that the compaction filter replaced with tombstones.
+    pub expired_values_compacted: u64,
 }
 
 /// The state that one process needs to recognise those situations.

@@ -19,6 +19,7 @@ use crate::config::sabotage::Sabotage;
 use crate::environment::event::HostIndex;
 use crate::random::Random;
 
+mod expiry;
 pub(crate) mod store;
 
 use store::{Death, Store};

@@ -81,6 +81,8 @@ pub(crate) struct Process {
     /// How long it takes from one thread to another.
     hop: Duration,
     observer: Observer,
+    /// The wall clock at the start of the process, as last verified against its peers.
+    verified_epoch_ms: Option<i64>,
 }
 
 impl Process {
@@ -175,6 +177,7 @@ impl Process {
             shards,
             hop: env.disk_random.micros(5, 200),
             observer: Observer::new(disk.ceiling),
+            verified_epoch_ms: None,
         };
         for shard in 0..process.shards.len() {
             env.local(settings.host, Duration::ZERO, Local::Shard { shard, input: Input::Started });

@@ -211,10 +211,11 @@ impl World {
     fn hear_engines(&mut self) {
         let mut found = Vec::new();
         for (node, Host { disk, .. }) in self.hosts.iter_mut().enumerate() {
-            let Work { flushes, compactions, torn_bytes } = disk.store.done();
+            let Work { flushes, compactions, torn_bytes, expired_values } = disk.store.done();
             self.env.stats.flushes += flushes;
             self.env.stats.compactions += compactions;
             self.env.stats.torn_bytes += torn_bytes;
+            self.env.coverage.expired_values_compacted += expired_values;
             found.extend(
                 disk.store
                     .surprises()

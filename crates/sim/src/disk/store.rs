@@ -11,6 +11,7 @@ use kvorum_lsm::{Batch, Db, Durability, Error, Metrics, Options, Runner, Ticket}
 use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey, row_weight};
 use kvorum_ring::PartitionId;
 
+use super::expiry::ExpiryClock;
 use crate::config::SimConfig;
 use crate::config::sabotage::Sabotage;
 use crate::environment::event::HostIndex;
@@ -38,6 +39,7 @@ pub(crate) struct Work {
     pub(crate) flushes: u64,
     pub(crate) compactions: u64,
     pub(crate) torn_bytes: u64,
+    pub(crate) expired_values: u64,
 }
 
 pub(crate) struct Store {
@@ -46,6 +48,7 @@ pub(crate) struct Store {
     syncs_late: bool,
     random: Random,
     medium: SimDisk,
+    pub(crate) clock: ExpiryClock,
     /// There is one while a process runs.
     db: Option<Db>,
     is_full: bool,
@@ -68,6 +71,7 @@ impl Store {
             syncs_late: config.syncs_late,
             medium: SimDisk::new(random.next()),
             random,
+            clock: ExpiryClock::default(),
             db: None,
             is_full: false,
             fails_soon: false,
@@ -86,6 +90,7 @@ impl Store {
     /// damaged.
     pub(crate) fn open(&mut self) -> Result<(), StoreError> {
         assert!(self.db.is_none(), "a process opens its store once");
+        self.clock.set(0);
         // Without the power goes what was not synced, which its node would have to be told.
         if self.random.permille(INTERRUPTED_OPENS) && !self.syncs_late {
             self.crash_soon();
@@ -98,7 +103,12 @@ impl Store {
     }
 
     fn start(&self) -> Result<Db, Error> {
-        Db::open_on(self.medium.clone(), DATABASE, self.options.clone(), Runner::Manual)
+        Db::at(DATABASE)
+            .disk(self.medium.clone())
+            .options(self.options.clone())
+            .runner(Runner::Manual)
+            .compaction_filter(self.clock.filter())
+            .open()
     }
 
     /// Writes batches as one group, as durably as that.
@@ -243,6 +253,7 @@ impl Store {
         self.work.flushes += metrics.flushes;
         self.work.compactions += metrics.compactions;
         self.work.torn_bytes += metrics.torn_bytes;
+        self.work.expired_values += metrics.replaced;
     }
 }
 

@@ -1,7 +1,7 @@
 //! The threads of a process's storage engine: the one that writes its log, and the one that works
 //! in the background.
 
-use kvorum_node::{Input, StoreError};
+use kvorum_node::{Fitness, Input, StoreError};
 
 use super::Process;
 use crate::disk::Disk;
@@ -11,6 +11,7 @@ use crate::environment::event::Local;
 impl Process {
     /// The group under way is durable, or never will be.
     pub(super) fn log_flushed(&mut self, disk: &mut Disk, env: &mut Environment) {
+        self.set_expiry_clock(disk, env);
         match disk.end_flush(env.now) {
             Ok(durable) => {
                 for (shard, seq) in durable {
@@ -25,11 +26,25 @@ impl Process {
     /// The engine does a piece of background work, and the next one later.
     pub(super) fn engine_works(&mut self, disk: &mut Disk, env: &mut Environment) {
         self.engine_is_due = false;
+        self.set_expiry_clock(disk, env);
         match disk.work() {
             Ok(true) => self.let_engine_work(disk, env),
             Ok(false) => {}
             Err(error) => self.fail(&error, disk, env),
         }
+    }
+
+    /// As on a real node, expiry follows the wall clock only while that agrees with the peers.
+    pub(super) fn verify_clock(&mut self, fitness: Fitness) {
+        if fitness.clock.is_none() && fitness.is_clock_judged {
+            self.verified_epoch_ms = fitness.wall_at_zero_ms.or(self.verified_epoch_ms);
+        }
+    }
+
+    fn set_expiry_clock(&self, disk: &Disk, env: &Environment) {
+        let elapsed_ms = self.now(env).elapsed.as_millis() as u64;
+        let unix_ms = self.verified_epoch_ms.map(|epoch| elapsed_ms.saturating_add_signed(epoch));
+        disk.store.clock.set(unix_ms.unwrap_or(0));
     }
 
     /// The engine takes in no more; all shards are told, for they share its log.

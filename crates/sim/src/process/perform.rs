@@ -174,6 +174,7 @@ impl Process {
                 ControlEffect::SaveCeiling(ceiling) => self.save(File::Ceiling(ceiling), disk, env),
                 ControlEffect::Publish(view) => {
                     env.watch.given_up.published(&view);
+                    self.verify_clock(view.fitness());
                     let view = match env.sabotage {
                         Some(Sabotage::DoubtIgnored) => all_sound(&view, |id| id == view.me),
                         Some(Sabotage::DoubtHidden) => all_sound(&view, |id| id != view.me),

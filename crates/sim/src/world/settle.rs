@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use kvorum_history::convergence::Divergence;
 use kvorum_history::{Operation, Outcome, Version, convergence};
-use kvorum_node::{Consistency, HINTS_KEYSPACE, Record, StoredKey};
+use kvorum_node::{Consistency, HINTS_KEYSPACE, MAX_DRIFT, Record, StoredKey};
 use kvorum_quorum::Level;
 
 use super::heal::DONE_WITHIN;
 use super::{Host, World};
 use crate::client::knows;
 use crate::disk::store::Death;
+use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::HostIndex;
 use crate::process::Process;
 use crate::verdict::Violation;
@@ -175,7 +176,11 @@ impl World {
     pub(super) fn divergences(&mut self) -> Vec<Divergence<Arc<str>, HostIndex>> {
         // What a copy remembers of replaced versions depends on when it last pruned; what it tells
         // a reader does not.
-        let told = |record: Record| record.versions().collect::<Vec<_>>();
+        // Nor does it matter whether a copy's compaction has removed a long-expired value yet.
+        let expired_by = exact_unix_ms(self.env.now) - MAX_DRIFT.as_millis() as u64;
+        let told = |record: Record| {
+            record.without_expired(expired_by).unwrap_or(record).versions().collect::<Vec<_>>()
+        };
         convergence::divergences(
             self.copies().into_iter().map(|(key, host, held)| (key, host, held.map(told))),
         )

@@ -5,6 +5,7 @@ mod causality;
 mod common;
 mod consistency;
 mod doubt;
+mod expiry;
 mod growth;
 mod handoff;
 mod mistakes;
