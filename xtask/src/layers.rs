@@ -76,10 +76,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-bulk", &["kvorum-client", "kvorum-dump"]),
     ("kvorum-autoscale", &["kvorum-client"]),
     // The programs.
-    (
-        "kvnode",
-        &["kvorum-server", "kvorum-cli", "kvorum-devcluster", "kvorum-ring", "kvorum-textfile"],
-    ),
+    ("kvnode", &["kvorum-server", "kvorum-cli", "kvorum-devcluster"]),
     ("kvctl", &["kvorum-autoscale", "kvorum-bulk", "kvorum-cli", "kvorum-client", "kvorum-dump"]),
     ("kvbench", &["kvorum-cli", "kvorum-client", "kvorum-history", "kvorum-loadgen"]),
     ("kvorum-tests", &["kvorum-client", "kvorum-wire"]),
