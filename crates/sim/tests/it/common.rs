@@ -8,7 +8,7 @@ pub(crate) fn assert_clean(report: &Report) {
     assert!(report.violations.is_empty(), "{}", report.complaint());
 }
 
-/// Asserts that a pinned run is clean, and that it still reaches the situation that `count` selects.
+/// Asserts that a pinned run is clean and still reaches the situation that `count` selects.
 pub(crate) fn assert_reaches(config: SimConfig, count: fn(Coverage) -> u64) {
     let (report, coverage) = World::new(config, None).run_with_coverage();
     assert_clean(&report);
