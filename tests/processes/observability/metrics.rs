@@ -179,7 +179,7 @@ fn family_of(series: &str) -> String {
 #[test]
 fn the_page_for_operators_names_every_metric_and_no_other() {
     let page =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/operating.md"))
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/monitoring.md"))
             .unwrap();
     let (_, section) = page.split_once("\n## Metrics\n").unwrap();
     let section = section.split("\n## ").next().unwrap();
