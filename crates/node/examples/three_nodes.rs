@@ -1,8 +1,9 @@
-//! Three nodes in one process: what a shell does, with maps for disks and a queue for the network.
+//! Three nodes in one process: a minimal I/O layer, with maps for disks and a queue for the
+//! network.
 //!
-//! It also tells what a request costs beyond disks and networks, in instructions:
-//! `valgrind --tool=callgrind target/release/examples/three_nodes put 20000`, and again with 40000.
-//! With `alone` behind it, nodes do not compare what they hold.
+//! It also measures the cost of a request in instructions, excluding disk and network I/O: run
+//! `valgrind --tool=callgrind target/release/examples/three_nodes put 20000`, then again with
+//! 40000, and take the difference. Append `alone` to disable anti-entropy.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -21,7 +22,7 @@ struct Node {
 struct Cluster {
     nodes: Vec<Node>,
     now: Now,
-    /// What happens next, and at which node.
+    /// Pending inputs, each with the index of its node.
     inputs: VecDeque<(usize, Input)>,
     replies: Vec<Response>,
 }
@@ -38,11 +39,11 @@ fn main() {
             "put" => put(key),
             "get" if number < 64 => put(key),
             "get" => Operation::Get { key, level: None, consistency: None },
-            _ => panic!("say put or get, and how many"),
+            _ => panic!("usage: three_nodes put|get [COUNT] [alone]"),
         };
         cluster.ask(operation);
     }
-    println!("{count} answers, the last: {:?}", cluster.replies.last());
+    println!("{count} responses, the last: {:?}", cluster.replies.last());
 }
 
 fn put(key: bytes::Bytes) -> Operation {
@@ -67,7 +68,7 @@ impl Cluster {
         Cluster { nodes, now, inputs, replies: Vec::new() }
     }
 
-    /// A client asks the first node; all that follows happens at once.
+    /// Sends a request to the first node and processes all resulting inputs, without delays.
     fn ask(&mut self, operation: Operation) {
         self.now.elapsed += Duration::from_micros(100);
         let from = ClientRef { session: 1, request: 0 };
@@ -131,7 +132,7 @@ impl Node {
             let name = format!("n{}", at + 1).into();
             LayoutMember { id: id(at), name, dc: "dc1".into(), rack: "r".into(), weight: 1 }
         });
-        let partitions = Partitions::new(1).expect("one is a number of partitions");
+        let partitions = Partitions::new(1).expect("1 is a valid partition count");
         let (members, rows) = (members.collect(), vec![vec![0, 1, 2]]);
         let layout = Layout::from_parts(
             1,
@@ -150,7 +151,7 @@ impl Node {
             state: State::Up,
             catalog: 0,
         };
-        let layout = Some(Arc::new(layout.expect("the layout is whole")));
+        let layout = Some(Arc::new(layout.expect("the layout is valid")));
         let members: BTreeMap<_, _> = (0..3).map(|at| (id(at), member(at))).collect();
         let me = id(number - 1);
         let catalog = Arc::new(Catalog::found(Secret([7; 32])));

@@ -1,5 +1,5 @@
-//! The cluster: all that its nodes have agreed on, as one value at one version. It is immutable; a
-//! change is a new version. How one is decided is in `control/consensus/proposer.rs`.
+//! The cluster state: everything that the nodes have agreed on, as one immutable, versioned value.
+//! A change produces a new version, which `control/consensus/proposer.rs` gets decided.
 
 pub(crate) mod catalog;
 pub(crate) mod fitness;
@@ -22,32 +22,33 @@ use crate::{
     LayoutError, LayoutMember, NodeId, RowVersion, Secret,
 };
 
-/// How many of the last changes a cluster remembers.
+/// Number of recent change ids kept for deduplication.
 const REMEMBERED: usize = 256;
-/// How far version numbers leap when a cluster is recovered: above all that may have been decided
-/// and is known to nobody who is left.
+/// Minimum jump of the version number on recovery, to skip any versions that were decided but are
+/// unknown to the surviving nodes.
 const LEAP: u64 = 1_000_000;
-/// How far the numbers of keyspaces leap then, at least; and up to twice as far, so that two
-/// recoveries that know nothing of each other do not give the same ones.
+/// Minimum jump of keyspace ids on recovery. The actual jump is random, up to twice this, so that
+/// two independent recoveries do not assign the same ids.
 const KEYSPACE_LEAP: u32 = 1 << 13;
 
-/// Names one state of a cluster. Versions are ordered; the higher one holds.
+/// Identifies one cluster state. Versions are ordered, and the higher one wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterVersion {
-    /// How often the cluster was recovered after most of its voters were lost.
+    /// Number of times the cluster was recovered after losing a majority of its voters.
     pub recoveries: u32,
-    /// Drawn by that recovery, so that two of them are told apart. 1 before the first; 0 for what a
-    /// founder decided alone, as versions did that knew no voters.
+    /// The recovery epoch: a random number drawn by the last recovery, to distinguish concurrent
+    /// recoveries. It is 1 before any recovery, and 0 for states that the initial member decided
+    /// alone, in builds that predate voters.
     pub line: u64,
-    /// Rises by one with every change.
+    /// Increases by one with every change.
     pub number: u64,
 }
 
 impl ClusterVersion {
-    /// Of a cluster that is founded.
+    /// The version of a newly bootstrapped cluster.
     pub const FIRST: Self = Self { recoveries: 0, line: 1, number: 1 };
 
-    /// The one that is decided next.
+    /// The version that is decided next.
     #[must_use]
     pub fn next(self) -> Self {
         Self { number: self.number + 1, ..self }
@@ -60,54 +61,54 @@ impl fmt::Display for ClusterVersion {
     }
 }
 
-/// A change that somebody asked for: the node that proposes it, and its number there.
+/// Identifies a requested change by its proposing node and a number local to that node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ChangeId {
-    /// The node.
+    /// The proposing node.
     pub node: NodeId,
-    /// No other change of that node has it.
+    /// Unique among that node's changes.
     pub ticket: u64,
 }
 
-/// What the first layout will be like, as the founders were told.
+/// Parameters of the first layout, from the configuration of the initial members.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// How many nodes must be present before data is laid out.
+    /// Number of nodes that must be present before the first layout is computed.
     pub nodes: u32,
-    /// How many partitions the key space has.
+    /// Number of partitions.
     pub partitions: Partitions,
-    /// How many replicas each data centre keeps.
+    /// The replication factor of each data centre.
     pub replication: Replication,
-    /// The largest key and value together, in bytes.
+    /// Maximum entry size (key plus value), in bytes.
     pub pair_bytes: u32,
 }
 
-/// One state of a cluster.
+/// One version of the cluster state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cluster {
-    /// Which cluster it is.
+    /// The cluster's id.
     pub id: ClusterId,
-    /// Which of its states.
+    /// The version of this state.
     pub version: ClusterVersion,
-    /// The version of the peer protocol in use. Every member speaks it.
+    /// The peer protocol version in use. Every member supports it.
     pub protocol: u32,
-    /// Who decides about the next version, in ascending order.
+    /// The nodes that vote on the next version, in ascending order.
     pub voters: Vec<Voter>,
-    /// What the first layout will be like.
+    /// Parameters of the first layout.
     pub plan: Plan,
-    /// Where data lies, once enough nodes were present.
+    /// The placement of replicas; `None` until enough nodes have been present.
     pub layout: Option<Arc<Layout>>,
     /// The keyspaces, and the secret that the members share.
     pub catalog: Arc<Catalog>,
-    /// The last changes that operators or nodes asked for, oldest first.
+    /// Ids of the most recent changes requested by operators or nodes, oldest first.
     pub changes: Vec<ChangeId>,
 }
 
 impl Cluster {
-    /// The first state of a cluster. Data is laid out at once if there are enough founders.
+    /// Creates the first state of a cluster. It has a layout if there are enough initial members.
     ///
     /// # Errors
-    /// When no layout can be made from them as planned.
+    /// Fails if the planned layout cannot be built from these members.
     pub fn found(
         id: ClusterId,
         secret: Secret,
@@ -143,7 +144,7 @@ impl Cluster {
         Ok(Arc::new(layout.with_pair_bytes(*pair_bytes)?))
     }
 
-    /// The same at the next version.
+    /// An unchanged copy at the next version.
     fn next(&self) -> Self {
         self.at(self.version.next())
     }
@@ -153,17 +154,17 @@ impl Cluster {
         Self { version, catalog, ..self.clone() }
     }
 
-    /// The next version, with the data laid out over the nodes that are present.
+    /// The next version, with the first layout computed over the `present` nodes.
     ///
     /// # Errors
-    /// When no layout can be made from them as planned.
+    /// Fails if the planned layout cannot be built from these nodes.
     pub fn laid_out(&self, present: &[Candidate]) -> Result<Self, LayoutError> {
         let layout = Some(self.first_layout(present)?);
         Ok(Self { layout, voters: self.better_voters(present, present.len()), ..self.next() })
     }
 
-    /// The next version, with voters exchanged that are gone and others added where there are too
-    /// few; none if they are as they should be. `present` are the nodes that can vote.
+    /// The next version, with missing voters replaced and more added if there are too few; `None`
+    /// if no change is needed. `present` lists the nodes that can vote.
     #[must_use]
     pub fn with_present_voters(&self, present: &[Candidate]) -> Option<Self> {
         let members = self.members().iter().filter(|member| member.weight > 0).count().max(1);
@@ -181,11 +182,11 @@ impl Cluster {
         Self { protocol, ..self.next() }
     }
 
-    /// The next version, in which the keyspaces are changed; the same one if there is nothing to
-    /// change. With it the keyspace that the change is about.
+    /// Applies a keyspace change. Returns the next version, or the current one if the change is a
+    /// no-op, and the affected keyspace.
     ///
     /// # Errors
-    /// When the change cannot be made.
+    /// Fails if the change is invalid, or if the layout cannot satisfy the keyspace's settings.
     pub fn changed(
         &self,
         id: ChangeId,
@@ -212,8 +213,8 @@ impl Cluster {
         self
     }
 
-    /// The next version, from which on a node may lack writes that it had acknowledged before. The
-    /// ticket is that of its process.
+    /// The next version, which records that `id.node` may have lost acknowledged writes.
+    /// `id.ticket` identifies that node's process.
     #[must_use]
     pub fn with_lost(&self, id: ChangeId) -> Self {
         let next = self.next().remembering(id);
@@ -222,7 +223,8 @@ impl Cluster {
         Self { layout, ..next }
     }
 
-    /// The next version, in which a node has these partitions again; none if they have changed.
+    /// The next version, which records that `node` has resynced these partitions; `None` if that
+    /// changes nothing, because their replica sets have changed since.
     #[must_use]
     pub fn with_filled(
         &self,
@@ -235,10 +237,10 @@ impl Cluster {
         (layout != **before).then(|| Self { layout: Some(Arc::new(layout)), ..next })
     }
 
-    /// The next version, in which others are to hold data; the same one if nothing changes.
+    /// Applies a layout change. Returns the next version, or the current one if it is a no-op.
     ///
     /// # Errors
-    /// When the change cannot be made.
+    /// Fails if the change is invalid, or conflicts with a keyspace's settings.
     pub fn rearranged(&self, id: ChangeId, change: &LayoutChange) -> Result<Self, LayoutError> {
         self.with_layout(id, |layout, version| layout.changed(change, version))
     }
@@ -264,8 +266,9 @@ impl Cluster {
         Ok(Self { layout: Some(Arc::new(layout)), ..next }.remembering(id))
     }
 
-    /// What goes on when most of the voters are lost for good: a node decides alone, on what it
-    /// knows. `line` is drawn at random; `secret` is used if none is known.
+    /// Recovers from the permanent loss of a majority of voters: `survivor` becomes the only voter
+    /// and continues from the state it knows. `line` is the new, random recovery epoch. `secret` is
+    /// used if the state has none.
     #[must_use]
     pub fn recovered(&self, line: u64, secret: Secret, survivor: Voter) -> Self {
         let leap = KEYSPACE_LEAP + (line % u64::from(KEYSPACE_LEAP)) as u32;
@@ -273,19 +276,20 @@ impl Cluster {
         Self { catalog, ..self.clone() }.renewed(line, survivor)
     }
 
-    /// The same if nothing can be lost, since all members are there and tell what they know.
+    /// Like [`Self::recovered`], for when no decision can have been lost because all members are up
+    /// and have reported their versions.
     #[must_use]
     pub fn renewed(&self, line: u64, survivor: Voter) -> Self {
         let ClusterVersion { recoveries, number, .. } = self.version;
         let number = number + LEAP + line % LEAP;
         let version = ClusterVersion { recoveries: recoveries.saturating_add(1), line, number };
-        // What was decided in vain, and is known to nobody here, may have changed rows.
+        // A lost decision that no surviving node knows of may have changed replica sets.
         let renewed = |layout: &Arc<Layout>| Arc::new(layout.renewed(RowVersion(number)));
         let layout = self.layout.as_ref().map(renewed);
         Self { voters: vec![survivor], layout, ..self.clone() }.at(version)
     }
 
-    /// What a founder decided alone becomes the first state that voters decide about.
+    /// Converts a state that the initial member decided alone into the first state with voters.
     #[must_use]
     pub fn agreed(&self, founder: Voter) -> Self {
         let version = ClusterVersion { line: 1, ..self.version.next() };
@@ -298,7 +302,7 @@ impl Cluster {
         self.layout.as_deref().map(Layout::members).unwrap_or_default()
     }
 
-    /// Whether a node that runs on this directory has a vote.
+    /// Whether `node`, running on this data directory, is a voter.
     #[must_use]
     pub fn has_voter(&self, node: NodeId, directory: DirectoryId) -> bool {
         self.voters.contains(&Voter { node, directory })

@@ -5,7 +5,7 @@
 //! from earlier rows of this table:
 //!
 //! | module | owns |
-//! |---|---|
+//! | module | owns |
 //! | `context` | the time, random numbers and requested effects |
 //! | `membership` | gossip, member metadata and addresses, clock offsets |
 //! | `agreed`, `topology` | the decided cluster state, and queries that join it with membership |
@@ -63,7 +63,7 @@ pub use status::health::{Health, Problem, ProblemKind};
 pub use status::voters::{ClusterMember, ClusterStatus};
 pub use status::{MemberState, MemberStatus, Status};
 
-/// The control half of a node, see the module's documentation.
+/// The control plane of a node: membership, consensus and identity, as a state machine without I/O.
 #[derive(Debug)]
 pub struct Control {
     cx: Context,
@@ -77,11 +77,11 @@ pub struct Control {
 }
 
 impl Control {
-    /// A control part; the first view comes out at once.
+    /// Creates the control plane. The first view is added to `out` immediately.
     ///
     /// # Panics
-    /// If the settings of gossip do not hold their limits, or the address of this node takes more
-    /// than [`MAX_ADDRESS_BYTES`](kvorum_gossip::MAX_ADDRESS_BYTES): the shell checks both.
+    /// If the gossip settings are out of range, or this node's address is longer than
+    /// [`MAX_ADDRESS_BYTES`](kvorum_gossip::MAX_ADDRESS_BYTES). The I/O layer must check both.
     pub fn new(config: ControlConfig, now: Now, out: &mut impl Extend<ControlEffect>) -> Self {
         let identity = Identity::new(&config, now.elapsed);
         let consensus = Consensus::new(&config);
@@ -96,7 +96,7 @@ impl Control {
         let setup = Setup {
             id: me,
             address: peer,
-            // Refutations raise the incarnation within one boot; the next boot begins above them.
+            // Refutations raise the incarnation within one boot; the next boot starts above them.
             incarnation: identity.incarnation().number(),
             seeds: config.seeds,
             known: saved.known.into_iter().collect(),
@@ -121,7 +121,7 @@ impl Control {
         control
     }
 
-    /// Takes one input; what is to be done about it is added to `out`.
+    /// Handles one input, and adds the resulting effects to `out`.
     pub fn handle(&mut self, now: Now, input: ControlInput, out: &mut impl Extend<ControlEffect>) {
         self.cx.set_now(now);
         let Self { cx, members, identity, consensus, .. } = self;
@@ -193,14 +193,14 @@ impl Control {
     #[must_use]
     pub fn next_timeout(&self) -> Option<Duration> {
         if self.identity.incarnation().is_fenced() {
-            return None; // It has nothing to say any more.
+            return None; // A fenced process sends no more messages.
         }
-        // All else is looked at in every round of gossip.
+        // All other timers are checked on each gossip round.
         let pause = self.consensus.next_timeout(self.cx.elapsed());
         self.members.gossip().next_timeout().into_iter().chain(pause).min()
     }
 
-    /// Gossips, and does what falls due with time.
+    /// Runs a gossip round and any other work that is due.
     pub fn handle_timeout(&mut self, now: Now, out: &mut impl Extend<ControlEffect>) {
         self.cx.set_now(now);
         self.query_peers();
@@ -213,8 +213,8 @@ impl Control {
         self.settle(out);
     }
 
-    /// Asks for a change of the layout, as [`ControlInput::ChangeNodes`] does,
-    /// with options. The outcome is a [`ControlEffect::Changed`] with this ticket.
+    /// Requests a layout change, like [`ControlInput::ChangeNodes`] but with options. The outcome
+    /// is a [`ControlEffect::Changed`] with this ticket.
     pub fn change_layout(
         &mut self,
         now: Now,
@@ -228,11 +228,12 @@ impl Control {
         self.settle(out);
     }
 
-    /// Most of the voters are lost: this node goes on from what it knows, and decides alone.
-    /// `secret` is used if the cluster's is not known.
+    /// Recovers from the loss of a majority of voters: this node becomes the only voter and
+    /// continues from the state it knows. `secret` is used if the cluster's secret is unknown.
     ///
     /// # Errors
-    /// If that is not needed, or would cost something and is not forced; for people.
+    /// Returns a message for the operator if recovery is unnecessary, should run on another node,
+    /// or may lose changes and is not forced.
     pub fn recover(
         &mut self,
         now: Now,
@@ -280,7 +281,7 @@ impl Control {
         self.identity.duplicate_name_mut().restore_duplicate_of(member);
     }
 
-    /// This node is going away for good: tells the others, so that it is not taken for failed.
+    /// Announces that this node is leaving permanently, so that peers do not treat it as failed.
     pub fn leave(&mut self, now: Now, out: &mut impl Extend<ControlEffect>) {
         self.cx.set_now(now);
         self.gossip(Input::Leave);
@@ -340,7 +341,7 @@ impl Control {
             ControlBody::Vote { version, answer } => {
                 consensus.voted(from, version, answer, members, identity, cx);
             }
-            // The rest is for members alone: the cluster's secret, for example.
+            // The remaining messages are for members only: they can reveal the cluster's secret.
             _ if cluster.is_none() => {}
             ControlBody::Recall { actor } => {
                 let remembered = identity.incarnation().recall(from, actor, topo);

@@ -1,5 +1,4 @@
-//! The identifiers everything else is keyed by. They are random 64-bit numbers drawn by the shell;
-//! nothing here draws any.
+//! Identifiers. The I/O layer generates the 64-bit ids at random; this module generates none.
 
 use core::fmt;
 
@@ -24,20 +23,20 @@ macro_rules! identifier {
 }
 
 identifier! {
-    /// A member of the cluster, for as long as its data directory lives.
+    /// Identifies a cluster member for the lifetime of its data directory.
     NodeId
 }
 identifier! {
-    /// A cluster; drawn by its founder. Messages of another cluster are refused.
+    /// Identifies a cluster. Generated at bootstrap; messages from other clusters are rejected.
     ClusterId
 }
 identifier! {
-    /// A data directory; a restart keeps it. A node that lost its own comes back with another.
+    /// Identifies a data directory. It survives restarts, and changes if the directory is lost.
     DirectoryId
 }
 identifier! {
-    /// Who mints dots: one *tenure* of a node, drawn anew at every process start, so that no two
-    /// processes ever share one (the prefix rule of dotted version vectors needs that).
+    /// Identifies the issuer of dots: one incarnation of a node. It is generated at every process
+    /// start, so no two processes share one, as the prefix rule of dotted version vectors requires.
     ActorId
 }
 
@@ -47,7 +46,8 @@ impl kvorum_ring::NodeKey for NodeId {
     }
 }
 
-/// Eight bytes, the same for equal ids: gossip orders watchers by them.
+/// A fixed eight-byte encoding. Equal ids must encode equally, because gossip orders watchers by
+/// it.
 impl kvorum_gossip::Codec for NodeId {
     fn encode(&self, out: &mut Vec<u8>) {
         self.0.to_be_bytes().encode(out);
@@ -62,7 +62,7 @@ impl kvorum_gossip::Codec for NodeId {
     }
 }
 
-/// A keyspace, never reused after it is dropped.
+/// Identifies a keyspace. Ids are never reused after a keyspace is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyspaceId(pub u32);
 
@@ -70,27 +70,28 @@ pub struct KeyspaceId(pub u32);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardIndex(pub u16);
 
-/// One shard of one node: where peer messages come from and go to.
+/// One shard of one node: the source or destination of a peer message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerShard {
     /// The node.
     pub node: NodeId,
-    /// Its shard. Requests carry the sender's; the receiver chooses its own by the key.
+    /// The shard. Requests carry the sender's shard; the receiver picks its own by the key.
     pub shard: ShardIndex,
 }
 
-/// The version of a partition's row: the number of the cluster's state in which it changed last.
-/// Nodes that speak of a partition name it, so no answer counts that was given under another one.
+/// The version of a partition's replica set: the number of the cluster state in which it last
+/// changed. Messages about a partition carry it, so that responses given under another version do
+/// not count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RowVersion(pub u64);
 
-/// Where a layout change stands.
+/// Whether the cluster is rebalancing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Phase {
-    /// No change is under way.
+    /// No layout change is in progress.
     #[default]
     Stable,
-    /// Partitions are on their way from one node to another.
+    /// Partitions are moving between nodes.
     Moving,
 }
 

@@ -1,9 +1,9 @@
 //! One node of a Kvorum cluster, composed of pure state machines; it does no I/O.
 //!
-//! A node is a [`Control`] part (membership, layout, the clock's ceiling) and K data [`Shard`]s.
-//! Both are handed inputs (messages, completed I/O, time) and hand back effects; the shell
-//! (`kvorum-server`, or the simulation) performs them. So a whole cluster runs inside one test, in
-//! virtual time, from one seed.
+//! A node consists of a [`Control`] plane (membership, consensus, identity) and K data [`Shard`]s.
+//! Both take inputs (messages, completed I/O, time) and return effects, which an I/O layer
+//! (`kvorum-server`, or the simulation) executes. A whole cluster can therefore run inside one
+//! test, in virtual time, from one seed.
 //!
 //! Start at [`Shard::handle`] for the path of a request and at [`Control::handle`] for everything
 //! else.
@@ -65,5 +65,5 @@ pub use shard::{
     partition_of_message, partition_of_request,
 };
 
-/// Where a node is reached: `host:port`.
+/// A node's network address, as `host:port`.
 pub type Address = Arc<str>;

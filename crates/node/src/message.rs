@@ -1,5 +1,5 @@
-//! What nodes say to each other. The shell turns these into protobuf frames; the simulation passes
-//! them as they are.
+//! Messages between nodes. The server encodes them as protobuf frames; the simulation passes them
+//! unencoded.
 
 use bytes::Bytes;
 use kvorum_gossip as gossip;
@@ -16,188 +16,190 @@ use crate::{
     StoredKey,
 };
 
-/// A message between data shards. `op` names the sender's operation; the answer repeats it.
+/// A message between data shards. `op` identifies the sender's operation, and the response echoes
+/// it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Message {
-    /// Merge this record and say so when it is durable.
+    /// Asks the receiver to merge a record, and to respond once it is durable.
     Write {
         /// The coordinator's operation.
         op: Op,
-        /// The key it is stored under.
+        /// The key to write.
         key: StoredKey,
-        /// What it is merged with.
+        /// The record to merge.
         record: Record,
-        /// The timestamp that was minted for this write, which must not be too far ahead of the
-        /// receiver's clock; none when the record only repeats what was written before.
+        /// The timestamp issued for this write, which must not be too far ahead of the receiver's
+        /// clock; `None` if the record only repeats an earlier write.
         minted: Option<Timestamp>,
-        /// The replica in whose place the receiver keeps it, as a hint; none when the receiver is a
-        /// replica itself.
+        /// If the receiver is a fallback node: the replica for which it stores the record as a
+        /// hint.
         stand_in_for: Option<NodeId>,
-        /// Replicas in the receiver's data centre, to which it hands the write on.
+        /// Replicas in the receiver's data centre to which it forwards the write.
         relay: Vec<NodeId>,
     },
-    /// A [`Message::Write`] that another replica handed on: the coordinator gets the answer.
+    /// A [`Message::Write`] forwarded by another replica. The response goes to the coordinator.
     Relayed {
-        /// Who coordinates the write.
+        /// The coordinator of the write.
         coordinator: PeerShard,
         /// The coordinator's operation.
         op: Op,
-        /// The key it is stored under.
+        /// The key to write.
         key: StoredKey,
-        /// What it is merged with.
+        /// The record to merge.
         record: Record,
-        /// As in the write.
+        /// As in [`Message::Write`].
         minted: Option<Timestamp>,
     },
-    /// The record, or a newer one, is durable here.
+    /// Acknowledges that the record, or a newer one, is durable on the sender.
     WriteReply {
         /// The coordinator's operation.
         op: Op,
-        /// The newest dot this replica holds for the key. When it exceeds the record's own, the
-        /// write has changed nothing here, and the coordinator mints again above it. (The timestamp
-        /// alone would not tell a version of another actor with an equal timestamp, which wins just
-        /// the same.)
+        /// The newest dot that the replica holds for the key. If it exceeds the record's dot, the
+        /// write had no effect there, and the coordinator retries above it. (The timestamp alone
+        /// would miss a winning version of another actor with an equal timestamp.)
         newest: Dot<ActorId>,
     },
-    /// What do you hold?
+    /// Requests a replica's record of a key.
     Read {
         /// The coordinator's operation.
         op: Op,
-        /// The key that is read.
+        /// The key to read.
         key: StoredKey,
-        /// What the asker holds itself: a replica that holds just that answers
+        /// The digest of the requester's own record. A replica with the same record responds with
         /// [`Message::ReadSame`].
         known: Option<Digest>,
-        /// The replica in whose place the receiver is asked, which then tells what it owes to any
-        /// of the key's replicas; none when it is a replica itself.
+        /// If the receiver is a fallback node: the replica that it substitutes for. It then
+        /// responds from the counted hints that it holds for any of the key's replicas.
         stand_in_for: Option<NodeId>,
     },
-    /// This replica durably holds what the asker holds.
+    /// The replica's durable record equals the requester's.
     ReadSame {
         /// The coordinator's operation.
         op: Op,
     },
-    /// What this replica durably holds.
+    /// The replica's durable record.
     ReadReply {
         /// The coordinator's operation.
         op: Op,
-        /// Tombstones and expired cells included: the coordinator judges after merging.
+        /// Includes tombstones and expired cells, which the coordinator filters after merging.
         record: Option<Record>,
     },
-    /// Which hints of a key do you keep, for whichever of its replicas?
+    /// Requests the receiver's hints for a key, for any of the key's replicas.
     ReadHints {
-        /// The asker's operation.
+        /// The requester's operation.
         op: Op,
-        /// The key that is asked about.
+        /// The key to look up.
         key: StoredKey,
     },
-    /// The hints that this node durably keeps.
+    /// The sender's durable hints for the key.
     HintsReply {
-        /// The asker's operation.
+        /// The requester's operation.
         op: Op,
-        /// None if there are none.
+        /// Empty if there are none.
         hints: Vec<KeptHint>,
     },
-    /// What do you hold in this range?
+    /// Requests a page of the records in a range.
     Scan {
         /// The coordinator's operation.
         op: Op,
-        /// Within one partition.
+        /// The range, which lies within one partition.
         range: KeyRange,
         /// The page ends when its keys and records reach this many bytes.
         limit_bytes: u32,
-        /// Whether the asker fetches all that there is, and wants a digest of it. A replica that
-        /// may lack something itself answers that, and no other scan.
+        /// Whether the requester is streaming the whole range, and wants a digest of each page. A
+        /// recovering replica serves only scans of this kind.
         fetches: bool,
     },
-    /// A page of what this replica durably holds.
+    /// A page of the replica's durable records.
     ScanReply {
         /// The coordinator's operation.
         op: Op,
-        /// In key order.
+        /// The entries, in key order.
         rows: Rows,
-        /// Whether the range goes on behind the last row.
+        /// Whether the range continues after the last entry.
         more: bool,
-        /// Of the rows, for who fetches.
+        /// The digest of the entries, if the requester is streaming.
         digest: Option<Digest>,
     },
-    /// Do we hold the same?
+    /// Asks the receiver to compare parts of its Merkle trees with the requester's.
     Compare {
-        /// The asker's operation.
+        /// The requester's operation.
         op: Op,
-        /// The partition that is compared.
+        /// The partition to compare.
         partition: PartitionId,
-        /// Parts of it, by keyspace.
+        /// The parts to compare, by keyspace.
         questions: Vec<Question<KeyspaceId>>,
     },
-    /// The answers to as many of the questions as this replica answers at once.
+    /// The answers to as many of the questions as the replica handles in one response.
     CompareReply {
-        /// The asker's operation.
+        /// The requester's operation.
         op: Op,
         /// In the order of the questions.
         answers: Vec<Answer>,
     },
-    /// Send me what I lack in this range.
+    /// Requests the records in a range that the requester is missing.
     Fetch {
-        /// The asker's operation.
+        /// The requester's operation.
         op: Op,
-        /// Within one partition.
+        /// The range, which lies within one partition.
         range: KeyRange,
-        /// Only keys that belong to one of these.
+        /// Restricts the request to keys in these parts of the Merkle tree.
         parts: Vec<Part>,
-        /// What the asker holds of them.
+        /// A listing of the requester's records in those parts.
         held: Listing,
-        /// The answer ends when its keys and records reach this many bytes.
+        /// The response ends when its keys and records reach this many bytes.
         limit_bytes: u32,
     },
-    /// What the asker lacks, as far as this replica has looked.
+    /// The records that the requester is missing, up to the key that the replica has reached.
     FetchReply {
-        /// The asker's operation.
+        /// The requester's operation.
         op: Op,
-        /// In key order.
+        /// The entries, in key order.
         rows: Rows,
-        /// The last key that was looked at; none when all were.
+        /// The last key examined; `None` if the whole range was.
         up_to: Option<StoredKey>,
-        /// Of the rows.
+        /// The digest of the entries.
         digest: Digest,
-        /// Of the keyspace's tree: who has the same now holds all that this replica does.
+        /// The hash of the keyspace's Merkle tree. A requester with the same hash is now in sync.
         sum: Option<u64>,
     },
-    /// Coordinate this for a node that holds no replica. Forwarded once, never again.
+    /// Asks the receiver to coordinate a request for a node that is not a replica. A request is
+    /// forwarded at most once.
     Forward {
         /// The forwarder's operation.
         op: Op,
-        /// The client's request; its timeout is what was left of it.
+        /// The client's request, with its remaining timeout.
         request: Request,
     },
     /// The outcome of a forwarded request.
     ForwardReply {
         /// The forwarder's operation.
         op: Op,
-        /// What to tell the client.
+        /// The response for the client.
         response: Response,
     },
-    /// A request that this node did not do.
+    /// The sender rejected a request without executing it.
     Refused {
-        /// The sender's operation.
+        /// The requester's operation.
         op: Op,
-        /// What the client is told, if nobody else can do it.
+        /// The failure to return to the client if no other node can serve the request.
         failure: Failure,
     },
-    /// Nothing was done: the partition's row has changed, and the sender does not know it yet. That
-    /// is no vote. Who learns of the change asks again.
+    /// The request was not executed, because the requester's replica set version is out of date.
+    /// This does not count towards a quorum. The requester retries once it has learned of the
+    /// change.
     RowChanged {
-        /// The sender's operation.
+        /// The requester's operation.
         op: Op,
     },
 }
 
-/// 128 bits that tell records, or pages of them, apart.
+/// A 128-bit digest of a record or a page of records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Digest(pub [u8; 16]);
 
 impl Digest {
-    /// Of byte strings, with their lengths.
+    /// Hashes byte strings together with their lengths.
     pub(crate) fn of<'a>(parts: impl Iterator<Item = &'a [u8]>) -> Self {
         let mut hasher = blake3::Hasher::new();
         for part in parts {
@@ -209,7 +211,7 @@ impl Digest {
         Self(digest)
     }
 
-    /// Of the rows of a page.
+    /// The digest of a page of entries.
     #[must_use]
     pub fn of_rows(rows: &Rows) -> Self {
         Self::of(
@@ -222,20 +224,20 @@ impl Digest {
 /// Stored keys with their records, in key order.
 pub type Rows = Vec<(StoredKey, Record)>;
 
-/// What a message competes with on its way: each lane is a connection of its own, so that a page of
-/// a scan never delays a write, nor a write a heartbeat.
+/// The class of peer connection that carries a message. Each class has its own connection, so that
+/// a scan page never delays a write, and a write never delays a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
     /// Membership and layout.
     Control,
     /// Reads and writes.
     Requests,
-    /// Scans, and what replicas lack.
+    /// Scans, anti-entropy and streaming.
     Bulk,
 }
 
 impl Message {
-    /// The lane it travels on.
+    /// The class of connection that carries this message.
     #[must_use]
     pub fn lane(&self) -> Lane {
         match self {
@@ -249,7 +251,7 @@ impl Message {
         }
     }
 
-    /// The operation it asks for or answers.
+    /// The operation that this message requests or responds to.
     #[must_use]
     pub fn op(&self) -> Op {
         match self {
@@ -274,8 +276,7 @@ impl Message {
         }
     }
 
-    /// Whether it asks for something: its `op` is then the sender's, and losing it fails that
-    /// operation there.
+    /// Whether this is a request. Its `op` is then the sender's, and fails if the message is lost.
     #[must_use]
     pub fn is_request(&self) -> bool {
         use Message::{Compare, Fetch, Forward, Read, ReadHints, Scan, Write};
@@ -291,7 +292,8 @@ impl Message {
         )
     }
 
-    /// The same without hold of the message that it came with, if it may be kept for a while.
+    /// Detaches the message from its receive buffer, if it is of a kind that may be kept for a
+    /// while.
     pub(crate) fn detached(mut self) -> Self {
         match &mut self {
             Self::Write { key, record, .. } | Self::Relayed { key, record, .. } => {
@@ -303,7 +305,7 @@ impl Message {
         self
     }
 
-    /// The bytes it holds on to while it waits to be sent, for the bounds of queues.
+    /// The approximate memory held while the message is queued, in bytes. Used to bound queues.
     #[must_use]
     pub fn weight(&self) -> usize {
         const FRAME: usize = 48;
@@ -353,12 +355,12 @@ impl Message {
     }
 }
 
-/// The bytes of an answer.
+/// The approximate size of an answer, in bytes.
 pub(crate) fn answer_weight(answer: &Answer) -> usize {
     if let Answer::Checks(checks) = answer { 2 + 2 * checks.len() } else { 2 }
 }
 
-/// The bytes of a question.
+/// The approximate size of a question, in bytes.
 pub(crate) fn question_weight(question: &Question<KeyspaceId>) -> usize {
     const NAME: usize = 8;
     match &question.mine {
@@ -367,97 +369,99 @@ pub(crate) fn question_weight(question: &Question<KeyspaceId>) -> usize {
     }
 }
 
-/// What one row counts against the byte limit of a page.
+/// The bytes that one entry counts against a page's size limit.
 #[must_use]
 pub fn row_weight(key: &StoredKey, record: &Record) -> usize {
     key.as_bytes().len() + record.as_bytes().len() + 16
 }
 
-/// A message between control parts.
+/// A message between the control planes of two nodes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ControlMessage {
-    /// The sender's cluster; none while it still asks to be let in.
+    /// The sender's cluster; `None` until it has joined one.
     pub cluster: Option<ClusterId>,
     /// The sender.
     pub from: NodeId,
-    /// Where it can be answered.
+    /// The address for responses.
     pub reply_to: Address,
-    /// Its wall clock when it said this, in milliseconds since the Unix epoch.
+    /// The sender's wall clock at the time of sending, in milliseconds since the Unix epoch.
     pub clock_ms: u64,
-    /// What it says.
+    /// The content.
     pub body: ControlBody,
 }
 
 /// The content of a [`ControlMessage`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum ControlBody {
-    /// Membership.
+    /// A gossip message.
     Gossip(gossip::Message<NodeId, Address>),
-    /// To a seed, from a node that belongs to no cluster: who are you? You are to found one.
+    /// Sent to a seed by a node without a cluster. Marks the seed as an initial member, and asks it
+    /// to identify itself.
     Greet {
         /// The address by which the sender knows the receiver.
         at: Address,
     },
-    /// That is me.
+    /// The response to [`ControlBody::Greet`].
     Greeted {
-        /// As it was asked.
+        /// The address from the greeting.
         at: Address,
         /// The sender.
         founder: Candidate,
-        /// Those who are to found the cluster with it.
+        /// The sender's seeds, which are initial members too.
         seeds: Vec<Address>,
     },
-    /// Where was the member of this name reached last? Who asks may be it, without its directory.
+    /// Requests the last known address of the member with this name. The requester may be that
+    /// member, after losing its data directory.
     Locate {
-        /// Its name.
+        /// The member's name.
         name: Arc<str>,
     },
-    /// There.
+    /// The response to [`ControlBody::Locate`].
     Located {
-        /// As it was asked; empty if only a seed is known there.
+        /// The requested name; empty if the address is known only as a seed.
         name: Arc<str>,
-        /// The address for peers.
+        /// The peer address.
         address: Address,
     },
-    /// Send me the state of the cluster if its version exceeds mine.
+    /// Requests the cluster state if it is newer than the requester's.
     FetchCluster {
-        /// Mine.
+        /// The requester's version.
         have: ClusterVersion,
     },
-    /// The state of the cluster.
+    /// A decided cluster state.
     Cluster(Arc<Cluster>),
-    /// Vote for the state with this version.
+    /// A Paxos prepare or accept request.
     AskVote {
-        /// Of the state.
+        /// The version being decided.
         version: ClusterVersion,
-        /// Whose votes count. Who runs on another one has none.
+        /// The voter's data directory. A node running on a different one does not vote.
         directory: DirectoryId,
-        /// What is asked.
+        /// The request.
         request: VoteRequest,
     },
-    /// The answer.
+    /// The response to [`ControlBody::AskVote`].
     Vote {
-        /// Of the state.
+        /// The version being decided.
         version: ClusterVersion,
-        /// What is answered.
+        /// The voter's response.
         answer: VoteAnswer,
     },
-    /// What do you remember of the processes of my node before this one?
+    /// Requests the receiver's record of the earlier processes of the sender's node.
     Recall {
-        /// This one's tenure.
+        /// The actor id of the requesting process.
         actor: ActorId,
     },
-    /// That is what I remember.
+    /// The response to [`ControlBody::Recall`].
     Recalled(Remembered),
 }
 
-/// What a voter is asked.
+/// A Paxos request to a voter.
 pub type VoteRequest = kvorum_paxos::Request<Ballot<ActorId>, Arc<Cluster>>;
-/// What it answers.
+/// A voter's response.
 pub type VoteAnswer = kvorum_paxos::Answer<Ballot<ActorId>, Arc<Cluster>>;
 
 impl ControlBody {
-    /// Whether nodes say it to each other that belong to no cluster.
+    /// Whether this message is exchanged between nodes that have no cluster yet.
     pub(crate) fn is_about_founding(&self) -> bool {
         matches!(
             self,

@@ -1,19 +1,19 @@
-//! Time, as the shell tells it.
+//! The current time, as supplied by the I/O layer.
 
 use core::time::Duration;
 
-/// The moment of one input.
+/// The time of one input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// Monotonic time since the machine's own epoch: for deadlines and intervals.
+    /// Monotonic time since an arbitrary origin, for deadlines and intervals.
     pub elapsed: Duration,
     /// The wall clock, in milliseconds since the Unix epoch: for dots and expiry. It may jump.
     pub unix_ms: u64,
 }
 
 impl Now {
-    /// What the wall clock would have shown when the monotonic time was 0, in milliseconds: it
-    /// changes only when the wall clock is set, or runs at another speed.
+    /// The wall clock minus the monotonic clock, in milliseconds. It changes only when the wall
+    /// clock is set or drifts.
     pub(crate) fn wall_at_zero_ms(self) -> i64 {
         let signed = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
         signed(self.unix_ms)

@@ -1,20 +1,20 @@
 //! Operations in flight, by slot and generation: a completion that arrives after its operation has
 //! ended finds the slot's generation changed and is ignored.
 
-/// Names one operation of one shard.
+/// Identifies one operation of one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Op {
-    /// Where it stands.
+    /// The operation's index in the slab.
     pub slot: u32,
-    /// How many operations stood there before.
+    /// Distinguishes the operation from earlier ones in the same slot.
     pub generation: u32,
 }
 
 impl Op {
-    /// Before an operation has its name.
+    /// A placeholder for an operation that has no id yet.
     pub(crate) const UNNAMED: Self = Self { slot: u32::MAX, generation: 0 };
 
-    /// Both parts in one word, as it travels.
+    /// Packs the slot and generation into one word for the wire.
     #[must_use]
     pub fn to_bits(self) -> u64 {
         u64::from(self.slot) << 32 | u64::from(self.generation)
@@ -27,7 +27,7 @@ impl Op {
     }
 }
 
-/// A slab whose keys tell a reused slot from the old one.
+/// A slab with generational keys, which distinguish the occupants of a reused slot.
 #[derive(Debug)]
 pub(crate) struct Slab<T> {
     slots: Vec<Slot<T>>,
@@ -41,8 +41,8 @@ struct Slot<T> {
 }
 
 impl<T> Slab<T> {
-    /// `first_generation` differs from process to process (the shell draws it), so that an answer
-    /// meant for an earlier process of this node does not fit an operation of this one.
+    /// The I/O layer picks `first_generation` at random for each process, so that a response meant
+    /// for an earlier process of this node does not match an operation of this one.
     pub(crate) fn new(first_generation: u32) -> Self {
         Self { slots: vec![Slot { generation: first_generation, content: None }], free: vec![0] }
     }
@@ -84,7 +84,7 @@ impl<T> Slab<T> {
         Some(content)
     }
 
-    /// Gives an operation a new name, so that whatever still answers the old one is ignored.
+    /// Gives an operation a new id, so that late responses to the old one are ignored.
     pub(crate) fn rename(&mut self, op: Op) -> Op {
         let place = &mut self.slots[op.slot as usize];
         assert!(

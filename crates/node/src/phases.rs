@@ -1,37 +1,37 @@
-//! How long the parts of requests take: for operators who want to know where the time goes. Each
-//! shard counts for itself, and the shell adds what only it sees.
+//! Latency histograms for the phases of a request. Each shard keeps its own, and the I/O layer adds
+//! the phases that only it can see.
 
 use core::time::Duration;
 
-/// A part of a request's way.
+/// A phase in the handling of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RequestPhase {
-    /// A request waits to be begun.
+    /// Queueing before the request starts.
     Begin,
-    /// A read, from its begin to the answer.
+    /// A read, from its start to the response.
     Read,
-    /// A write, from its begin to the answer.
+    /// A write, from its start to the response.
     Write,
-    /// What is appended waits for the shard's batch before it.
+    /// An append waits for the shard's previous batch.
     LogBatch,
-    /// Its own batch waits until the log thread takes it.
+    /// The append's batch waits for the log thread.
     LogQueue,
-    /// It is written to the log.
+    /// The batch is written to the write-ahead log.
     LogWrite,
-    /// The disk has it.
+    /// The write-ahead log is synced to disk.
     LogSync,
-    /// The shard hears of that.
+    /// The completion travels back to the shard.
     LogReport,
-    /// This node's own replica of a write it coordinates, from sending it to being durable.
+    /// The coordinator's write to its own replica, from submission until it is durable.
     OwnWrite,
-    /// Another replica's answer to a write, with both ways.
+    /// The round trip of a write to another replica.
     PeerWrite,
-    /// Another replica's answer to a read, with both ways.
+    /// The round trip of a read from another replica.
     PeerRead,
 }
 
 impl RequestPhase {
-    /// All of them, in the order in which a write meets them.
+    /// All phases, in the order in which a write passes through them, followed by those of reads.
     pub const ALL: [Self; 11] = [
         Self::Begin,
         Self::LogBatch,
@@ -46,7 +46,7 @@ impl RequestPhase {
         Self::Read,
     ];
 
-    /// As operators see it.
+    /// The phase's name in metrics and reports.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -65,21 +65,21 @@ impl RequestPhase {
     }
 }
 
-/// How many times are told apart: each bucket reaches twice as far as the one before.
+/// Number of histogram buckets. Each upper bound is twice the previous one.
 const BUCKETS: usize = 24;
-/// How far the first one reaches.
+/// Upper bound of the first bucket.
 const FIRST: Duration = Duration::from_micros(4);
 
-/// How long something took, each time.
+/// A latency histogram with exponential buckets.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Spread {
-    /// How often it took so long; the last bucket takes all that is longer.
+    /// Samples per bucket. The last bucket is unbounded.
     counts: [u64; BUCKETS],
     total: Duration,
 }
 
 impl Spread {
-    /// Notes one time.
+    /// Records one sample.
     pub fn add(&mut self, took: Duration) {
         let reached = took.as_nanos().div_ceil(FIRST.as_nanos()).max(1);
         let bucket = reached.next_power_of_two().trailing_zeros() as usize;
@@ -87,7 +87,7 @@ impl Spread {
         self.total = self.total.saturating_add(took);
     }
 
-    /// Adds what another has noted.
+    /// Adds the samples of another histogram.
     pub fn merge(&mut self, other: &Self) {
         for (count, more) in self.counts.iter_mut().zip(&other.counts) {
             *count += more;
@@ -95,19 +95,19 @@ impl Spread {
         self.total = self.total.saturating_add(other.total);
     }
 
-    /// All times together.
+    /// The sum of all samples.
     #[must_use]
     pub fn total(&self) -> Duration {
         self.total
     }
 
-    /// How many were noted.
+    /// The number of samples.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
 
-    /// For each bucket how far it reaches, and how many times lie in it. The last one has no end.
+    /// The upper bound and sample count of each bucket. The last bound is [`Duration::MAX`].
     pub fn buckets(&self) -> impl Iterator<Item = (Duration, u64)> + '_ {
         let reach = |bucket: usize| {
             if bucket + 1 == BUCKETS { Duration::MAX } else { FIRST * (1 << bucket) }
@@ -115,8 +115,8 @@ impl Spread {
         self.counts.iter().enumerate().map(move |(bucket, count)| (reach(bucket), *count))
     }
 
-    /// The end of the bucket in which this part of the times lies, from 0 to 1; zero if there are
-    /// none.
+    /// The upper bound of the bucket that contains the quantile `part`, from 0 to 1; zero if there
+    /// are no samples.
     #[must_use]
     pub fn quantile(&self, part: f64) -> Duration {
         let wanted = (self.count() as f64 * part).ceil().max(1.0) as u64;
@@ -129,24 +129,24 @@ impl Spread {
     }
 }
 
-/// The times of all phases.
+/// One latency histogram per phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Phases([Spread; RequestPhase::ALL.len()]);
 
 impl Phases {
-    /// Notes how long one took.
+    /// Records the duration of a phase.
     pub fn add(&mut self, phase: RequestPhase, took: Duration) {
         self.0[phase as usize].add(took);
     }
 
-    /// Adds what another has noted.
+    /// Adds the samples of another set of histograms.
     pub fn merge(&mut self, other: &Self) {
         for (spread, more) in self.0.iter_mut().zip(&other.0) {
             spread.merge(more);
         }
     }
 
-    /// How long one took.
+    /// The histogram of a phase.
     #[must_use]
     pub fn of(&self, phase: RequestPhase) -> &Spread {
         &self.0[phase as usize]

@@ -1,4 +1,4 @@
-//! What a client may ask of a node, and what it is told.
+//! Client requests and their responses.
 
 use core::fmt;
 use core::time::Duration;
@@ -10,27 +10,27 @@ use kvorum_vclock::Dot;
 
 use crate::{ActorId, KeyspaceId, NodeId, Outline, Record};
 
-/// One request, decoded and its keyspace looked up, but its limits not yet checked.
+/// A decoded request with its keyspace resolved. Its limits have not been checked yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Request {
     /// The keyspace.
     pub keyspace: KeyspaceId,
     /// How long the client waits, from the moment the request is handled.
     pub timeout: Duration,
-    /// What to do.
+    /// The operation to execute.
     pub operation: Operation,
 }
 
-/// Whose answers count.
+/// Whether a request uses a sloppy or a strict quorum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Consistency {
-    /// Where too few replicas can be reached, stand-ins may take writes for them and keep hints,
-    /// and tell what they hold hints for. Always available, and outside of what R + W > N promises
+    /// If too few replicas are reachable, fallback nodes may accept writes as hints, and serve
+    /// reads from those hints. This favours availability, and gives up the guarantee of R + W > N
     /// (Dynamo, section 4.6).
     #[default]
     Sloppy,
-    /// Only replicas count, and a read is answered once as many of them as a write needs durably
-    /// hold what it returns.
+    /// Only replicas count, and a read responds only once its result is durable on as many replicas
+    /// as a write requires.
     Strict,
 }
 
@@ -43,40 +43,40 @@ impl fmt::Display for Consistency {
     }
 }
 
-/// A write that its client may ask for more than once.
+/// One attempt at a write that the client may retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Attempt {
-    /// Names the write over all its attempts; drawn at random by the client.
+    /// Identifies the write across all its attempts. The client picks it at random.
     pub id: u64,
-    /// How long ago the first attempt began, in milliseconds; none if this is the first, or if
-    /// those before it certainly came to nothing.
+    /// Milliseconds since the first attempt started; `None` if this is the first attempt, or if all
+    /// earlier ones were definitely not applied.
     pub retried_after_ms: Option<u64>,
-    /// The process that all attempts so far went to, if it was one, by its
-    /// [`actor`](crate::ShardConfig::actor): should it not have begun the write, nobody has.
+    /// The [`actor`](crate::ShardConfig::actor) of the process that received all earlier attempts,
+    /// if there was only one. If that process never started the write, no node did.
     pub first_asked: Option<ActorId>,
 }
 
-/// A write that may be repeated, through whichever nodes: with the same value, the same end and
-/// this it is the same version.
+/// Makes a write idempotent across nodes: writes with the same value, expiry time and `Copied`
+/// produce the same version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Copied {
-    /// Tells equal values of a key apart.
+    /// Distinguishes equal values of a key.
     pub number: u32,
-    /// When it was first written, in milliseconds since the Unix epoch, by the client's clock. A
-    /// later one replaces an earlier one.
+    /// The time of the first write by the client's clock, in milliseconds since the Unix epoch. A
+    /// later copy replaces an earlier one.
     pub at_ms: u64,
 }
 
-/// The operations.
+/// An operation that a client can request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Operation {
     /// Read a key.
     Get {
         /// The key.
         key: Bytes,
-        /// R; the keyspace's own when none is given.
+        /// The consistency level (R); `None` uses the keyspace's default.
         level: Option<Level>,
-        /// The keyspace's own when none is given.
+        /// Sloppy or strict quorum; `None` uses the keyspace's default.
         consistency: Option<Consistency>,
     },
     /// Write a key.
@@ -85,36 +85,36 @@ pub enum Operation {
         key: Bytes,
         /// The value.
         value: Bytes,
-        /// How long the value lives, in milliseconds; as long as the keyspace says when none is
-        /// given, for ever when 0.
+        /// The TTL in milliseconds. `None` uses the keyspace's default, and 0 means no expiry.
         ttl_ms: Option<u64>,
-        /// When the value ends, in milliseconds since the Unix epoch, whatever lifetime is given.
+        /// The absolute expiry time, in milliseconds since the Unix epoch. Overrides the TTL.
         expires_at_ms: Option<u64>,
-        /// W; the keyspace's own when none is given.
+        /// The consistency level (W); `None` uses the keyspace's default.
         level: Option<Level>,
-        /// The keyspace's own when none is given.
+        /// Sloppy or strict quorum; `None` uses the keyspace's default.
         consistency: Option<Consistency>,
-        /// Which attempt this is, if there may be several.
+        /// Identifies the attempt, if the client may retry.
         attempt: Option<Attempt>,
-        /// Of the read it rests on, see [`context`](crate::data::context); empty for a blind write.
+        /// The causal [`context`](crate::data::context) from an earlier read; empty for a blind
+        /// write.
         context: Bytes,
-        /// In a `causal` keyspace: the value stands there once, however often it is written.
+        /// In a `causal` keyspace, makes repeated writes of this value produce a single sibling.
         copy: Option<Copied>,
     },
     /// Delete a key: writes a tombstone.
     Delete {
         /// The key.
         key: Bytes,
-        /// W; the keyspace's own when none is given.
+        /// The consistency level (W); `None` uses the keyspace's default.
         level: Option<Level>,
-        /// The keyspace's own when none is given.
+        /// Sloppy or strict quorum; `None` uses the keyspace's default.
         consistency: Option<Consistency>,
-        /// Which attempt this is, if there may be several.
+        /// Identifies the attempt, if the client may retry.
         attempt: Option<Attempt>,
-        /// Of the read it rests on; in a `causal` keyspace it must be given.
+        /// The causal context from an earlier read. Required in a `causal` keyspace.
         context: Bytes,
     },
-    /// Tell what each replica of a key holds, and which hints wait for it; for people.
+    /// Report each replica's record of a key and the hints pending for it, for diagnosis.
     Why {
         /// The key.
         key: Bytes,
@@ -128,28 +128,28 @@ pub enum Operation {
 pub struct Scan {
     /// The partition whose keys are read.
     pub partition: PartitionId,
-    /// Only keys that begin with this.
+    /// Only keys that start with this prefix.
     pub prefix: Bytes,
     /// Only keys after this one.
     pub after: Option<Bytes>,
     /// The page ends when its keys and values reach this many bytes.
     pub limit_bytes: u32,
-    /// The page ends after this many keys; unlimited when none is given.
+    /// The page ends after this many keys; unlimited if `None`.
     pub limit_rows: Option<u32>,
-    /// Leave values out of the answer.
+    /// Omit values from the response.
     pub keys_only: bool,
-    /// R; the keyspace's own when none is given.
+    /// The consistency level (R); `None` uses the keyspace's default.
     pub level: Option<Level>,
 }
 
 impl Operation {
-    /// Whether it changes anything.
+    /// Whether the operation is a put or a delete.
     #[must_use]
     pub fn is_write(&self) -> bool {
         matches!(self, Self::Put { .. } | Self::Delete { .. })
     }
 
-    /// Which attempt at a write it is, if there may be several.
+    /// The attempt, if this is a write that the client may retry.
     pub(crate) fn attempt(&self) -> Option<Attempt> {
         match self {
             Self::Put { attempt, .. } | Self::Delete { attempt, .. } => *attempt,
@@ -157,7 +157,7 @@ impl Operation {
         }
     }
 
-    /// How many replicas are asked for, to be changed; none where that is no question.
+    /// Mutable access to the consistency level; `None` for operations that have none.
     pub(crate) fn level_mut(&mut self) -> Option<&mut Option<Level>> {
         match self {
             Self::Get { level, .. } | Self::Put { level, .. } | Self::Delete { level, .. } => {
@@ -168,7 +168,7 @@ impl Operation {
         }
     }
 
-    /// Which attempt at a write it is, to be changed.
+    /// Mutable access to the attempt.
     pub(crate) fn attempt_mut(&mut self) -> Option<&mut Attempt> {
         match self {
             Self::Put { attempt, .. } | Self::Delete { attempt, .. } => attempt.as_mut(),
@@ -176,7 +176,7 @@ impl Operation {
         }
     }
 
-    /// The key it is about, unless it is a scan.
+    /// The operation's key; `None` for a scan.
     #[must_use]
     pub fn key(&self) -> Option<&Bytes> {
         match self {
@@ -189,130 +189,129 @@ impl Operation {
     }
 }
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Response {
-    /// To a get. An absent key is an answer, not an error.
+    /// The result of a get. An absent key is not an error.
     Value {
-        /// What is there, if any of it is live: tombstones and what has expired are for the reader
-        /// to leave out.
+        /// The record, if any of its versions is live. The caller must filter out tombstones and
+        /// expired versions.
         record: Option<Record>,
-        /// What the reader has now seen, see [`context`](crate::data::context).
+        /// The causal [`context`](crate::data::context) of this read.
         context: Bytes,
-        /// The wall clock by which expiry is judged, in milliseconds since the Unix epoch.
+        /// The wall-clock time at which expiry is evaluated, in milliseconds since the Unix epoch.
         as_of_ms: u64,
-        /// Who said so.
+        /// The quorum that served the read.
         replicas: Replicas,
     },
-    /// To a put or delete: stored durably at the wanted replicas.
+    /// The result of a put or delete: the write is durable on the required number of replicas.
     Written {
         /// The version that was written.
         dot: Dot<ActorId>,
-        /// When its value ends, in milliseconds since the Unix epoch.
+        /// The value's expiry time, in milliseconds since the Unix epoch.
         expires_at_ms: Option<u64>,
-        /// Who stored it.
+        /// The quorum that stored the write.
         replicas: Replicas,
     },
-    /// To a scan.
+    /// The result of a scan.
     Page {
         /// The partition whose keys are read.
         partition: PartitionId,
-        /// The records of which anything is live, in key order.
+        /// The records that have a live version, in key order.
         rows: Vec<(Bytes, Record)>,
-        /// The wall clock by which expiry is judged, in milliseconds since the Unix epoch.
+        /// The wall-clock time at which expiry is evaluated, in milliseconds since the Unix epoch.
         as_of_ms: u64,
-        /// The key to go on after; none when the partition has been read to its end.
+        /// The key after which to continue; `None` at the end of the partition.
         next: Option<Bytes>,
-        /// Who said so.
+        /// The quorum that served the page.
         replicas: Replicas,
     },
-    /// To a why.
+    /// The result of [`Operation::Why`].
     Why(Explanation),
-    /// It was not done, or nobody knows whether it was.
+    /// The request failed, or its outcome is indeterminate.
     Failed(Failure),
 }
 
-/// What is known of one key in the whole cluster.
+/// The state of one key across the cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Explanation {
-    /// Of each replica, in the order of preference.
+    /// The state of each replica, in order of preference.
     pub replicas: Vec<Holding>,
-    /// The members that did not tell which hints they keep: they are away, refused, or did not
-    /// answer in time. There may be more hints at these.
+    /// The members that did not report their hints, because they are down, rejected the request or
+    /// timed out. They may hold further hints.
     pub silent: Vec<NodeId>,
-    /// How many more members were not asked: one request asks 64 at most, those first that are
-    /// likely to keep hints.
+    /// The number of members that were not asked. A request asks at most 64, starting with those
+    /// most likely to hold hints.
     pub unasked: usize,
 }
 
-/// What one replica durably holds of a key, and what it has yet to get.
+/// One replica's durable record of a key, and the hints pending for it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Holding {
     /// The replica.
     pub node: NodeId,
-    /// Its record, if it has any, or why it did not tell.
+    /// The replica's record, if it has one, or the reason why it could not be read.
     pub held: Result<Option<Record>, String>,
-    /// The hints that members keep for it, and who does.
+    /// The hints pending for the replica, each with the member that stores it.
     pub hints: Vec<(NodeId, KeptHint)>,
 }
 
-/// A hint of one key that a member durably keeps.
+/// A durable hint for one key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct KeptHint {
-    /// The replica that it is for.
+    /// The replica that the hint is for.
     pub target: NodeId,
-    /// Whether its holder stands in for the replica in a write that counted it. Such hints are
-    /// never dropped.
+    /// Whether the hint counted towards a write's W. Such hints are never dropped.
     pub owed: bool,
-    /// The versions in it, as in a record.
+    /// The versions in the hint.
     pub versions: Vec<Outline>,
 }
 
-/// How a quorum came about.
+/// How a request's quorum was reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Replicas {
-    /// How many answers the level asked for.
+    /// The number of responses that the consistency level required.
     pub wanted: u8,
-    /// How many came before the reply.
+    /// The number of responses received before the reply.
     pub answered: u8,
-    /// How many of those held the version in the answer.
+    /// How many of those held the returned version.
     pub agreed: u8,
-    /// Whether a stand-in was among them.
+    /// Whether a fallback node was part of the quorum.
     pub sloppy: bool,
 }
 
-/// Why a request failed: whose fault it is, and whether anything may have changed.
+/// Why a request failed, and whether it may have been applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Failure {
-    /// What the client may conclude.
+    /// The category, which determines whether a retry is safe.
     pub kind: FailureKind,
-    /// For a person: what failed, on what, what to do.
+    /// A human-readable description of the failure and its remedy.
     pub message: String,
 }
 
-/// The three truths (refused or not applied, perhaps applied, damaged) in the detail that clients
-/// act upon.
+/// The kinds of failure that clients handle differently. Each means that the request was not
+/// applied, that it may have been applied, or that data is corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailureKind {
-    /// The request breaks a limit or a rule; sending it again will not help. Nothing changed.
+    /// The request violates a limit or a rule, so a retry will not help. Nothing changed.
     Invalid,
-    /// Certainly not applied: it may be sent again, here or elsewhere.
+    /// Definitely not applied. The request can be retried on any node.
     Rejected,
-    /// This node has more work than it takes on. Certainly not applied.
+    /// This node is overloaded. Definitely not applied.
     Overloaded,
     /// A write that may or may not take effect.
     Indeterminate,
-    /// A read that too few replicas answered in time. Nothing changed.
+    /// Too few replicas responded to a read in time. Nothing changed.
     TimedOut,
-    /// A replica found its stored data damaged.
+    /// A replica found its stored data corrupt.
     DataLoss,
-    /// The state of the key, or the mode of its keyspace, does not allow it. Nothing changed.
+    /// The key's state or the keyspace's mode does not allow the request. Nothing changed.
     Precondition,
 }
 
 impl Failure {
-    /// Composes a failure.
+    /// Creates a failure.
     pub fn new(kind: FailureKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }

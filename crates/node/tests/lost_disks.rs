@@ -1,6 +1,6 @@
-//! An exhaustive small model of what happens when disks are lost: one write, then a read that
-//! begins after it was acknowledged, and everything else in any order. The rows are those of the
-//! product. With its rules no read misses the write; without any one of them some do.
+//! An exhaustive small model of disk loss: one write, a read that starts after the write is
+//! acknowledged, and all other events in every order. Replica sets come from the real `Layout`.
+//! With all protocol rules, no read misses the write; without any one of them, some read does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,49 +8,50 @@ use kvorum_node::{Layout, LayoutMember, NodeId, RowVersion};
 use kvorum_ring::{PartitionId, Partitions, Replication};
 
 const ONLY: PartitionId = PartitionId(0);
-/// How many disks may be lost, one after the other or together.
+/// Maximum number of disk losses, sequential or concurrent.
 const LOSSES: u8 = 3;
 
-/// A rule that is left out.
+/// The protocol rule that is disabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Without {
     Nothing,
-    /// Whoever coordinates begins to count anew when it learns that the row has changed.
+    /// A coordinator restarts its count when it learns that the replica set has changed.
     CountingAnew,
-    /// A replica takes a write only under the row that it knows itself.
+    /// A replica accepts a write only under the replica set version that it knows.
     TheSameRow,
-    /// A replica that may lack something answers no reads.
+    /// A recovering replica serves no reads.
     Silence,
-    /// It fetches from those, too, that may lack something.
+    /// A recovering replica also streams from other recovering replicas.
     SilentSources,
-    /// It fetches from all others.
+    /// A recovering replica streams from all other replicas.
     AllSources,
-    /// Who is asked tells what it holds when all that it was given is durable.
+    /// A source responds only once all writes that it has received are durable.
     Durability,
-    /// It begins anew when another one has lost something.
+    /// A resync restarts when another replica loses data.
     BeginningAnew,
 }
 
-/// Replicas are bits.
+/// A set of replicas, one bit each.
 type Set = u8;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct State {
-    /// The row as it was agreed on last, and whom it names as silent.
+    /// The latest agreed replica set version, and its recovering replicas.
     since: u8,
     silent: Set,
-    /// Which version each replica knows, and who coordinates the write.
+    /// The version known to each replica, and to the write's coordinator.
     known: [u8; 3],
     coordinator: u8,
-    /// Who holds the write durably, who is about to, and whose answer to that is awaited.
+    /// The replicas that have the write durably, that are storing it, and whose acknowledgement is
+    /// awaited.
     holds: Set,
     storing: Set,
     awaited: Set,
     votes: Set,
     is_acknowledged: bool,
-    /// Who has lost its disk, and the others do not know yet.
+    /// The replicas that have lost their disk, before the cluster has recorded it.
     untold: Set,
-    /// From whom each has fetched.
+    /// The sources that each replica has streamed from.
     sources: [Set; 3],
     losses: u8,
 }
@@ -75,12 +76,12 @@ impl Model {
         let members = (0..replicas).map(member).collect();
         let replication = Replication::PerCentre(replicas);
         let partitions = Partitions::new(1).expect("one partition is enough");
-        let layout = Layout::found(partitions, &replication, members).expect("nodes hold it");
+        let layout = Layout::found(partitions, &replication, members).expect("the layout is valid");
         let layouts = BTreeMap::from([((0, 0), layout)]);
         Self { replicas: replicas.into(), write, read, without, layouts }
     }
 
-    /// The row after a change, by the product.
+    /// The replica set after a change, as computed by `Layout`.
     fn changed(&mut self, state: &State, change: impl Fn(&Layout) -> Layout) -> (u8, Set) {
         let layout = change(&self.layouts[&(state.since, state.silent)]);
         let row = layout.row(ONLY);
@@ -90,13 +91,13 @@ impl Model {
         key
     }
 
-    /// The node that stands at a place of the row.
+    /// The node at a position in the replica set.
     fn node(&self, place: usize) -> NodeId {
         let layout = &self.layouts[&(0, 0)];
         layout.members()[usize::from(layout.table().replicas(ONLY)[place])].id
     }
 
-    /// All that can happen next.
+    /// All successor states.
     fn next(&mut self, state: &State) -> Vec<State> {
         let mut next = Vec::new();
         self.write_goes_on(state, &mut next);
@@ -109,7 +110,7 @@ impl Model {
                 after.known[place] += 1;
                 next.push(after);
             }
-            // A copy must be left: of W, W - 1 may be lost at a time.
+            // One copy must survive: at most W - 1 replicas may be lost at a time.
             let lacking = state.silent | state.untold | me;
             let is_left = match state.is_acknowledged {
                 true => state.holds & !me != 0,
@@ -131,7 +132,7 @@ impl Model {
         next
     }
 
-    /// The write is sent, stored, answered, and acknowledged.
+    /// The write's transitions: sent, stored, confirmed and acknowledged.
     fn write_goes_on(&self, state: &State, next: &mut Vec<State>) {
         let State { votes, awaited, storing, holds, .. } = *state;
         if votes.count_ones() >= self.write {
@@ -166,7 +167,7 @@ impl Model {
         }
     }
 
-    /// A replica that may lack something fetches from another one.
+    /// A recovering replica streams from another replica.
     fn fetches(&self, state: &State, place: usize, next: &mut Vec<State>) {
         let me = 1 << place;
         let is_current =
@@ -188,7 +189,7 @@ impl Model {
         }
     }
 
-    /// The cluster agrees that a replica may lack something, or that it is whole again.
+    /// The cluster records that a replica has lost data, or that it has resynced.
     fn is_agreed_on(&mut self, state: &State, place: usize, next: &mut Vec<State>) {
         let (me, node, all) = (1 << place, self.node(place), (1 << self.replicas) - 1);
         if state.untold & me != 0 {
@@ -216,7 +217,7 @@ impl Model {
         }
     }
 
-    /// Whether enough replicas answer a read, and none of them holds the write.
+    /// Whether a read quorum exists in which no replica holds the write.
     fn is_stale(&self, state: &State) -> bool {
         let silent = if self.without == Without::Silence { 0 } else { state.silent };
         let answers: Set = ((1 << self.replicas) - 1) & !silent & !state.untold;
@@ -234,12 +235,12 @@ impl Model {
             let next = self.next(&state);
             left.extend(next.into_iter().filter(|state| seen.insert(*state)));
         }
-        assert!(seen.len() > 1000, "{} states are not many", seen.len());
+        assert!(seen.len() > 1000, "only {} states were explored", seen.len());
         None
     }
 }
 
-/// How many replicas, and how many of them write and read.
+/// The (N, (W, R)) combinations to check.
 const LEVELS: [(u8, (u32, u32)); 2] = [(3, (2, 2)), (3, (3, 1))];
 
 #[test]
@@ -263,6 +264,6 @@ fn without_any_of_the_rules_some_read_does() {
     ] {
         let is_needed =
             |(replicas, levels)| Model::new(replicas, levels, without).stale_read().is_some();
-        assert!(LEVELS.into_iter().any(is_needed), "nothing shows that {without:?} is needed");
+        assert!(LEVELS.into_iter().any(is_needed), "disabling {without:?} causes no stale read");
     }
 }

@@ -1,6 +1,6 @@
-//! A partition moves from one node to another while one write is under way, and a read begins when
-//! that is acknowledged: every order of events, with the rows that the product makes. Each rule is
-//! needed: left out, some order lets the read miss the write.
+//! An exhaustive small model of a partition move, with one concurrent write and a read that starts
+//! after the write is acknowledged. Replica sets come from the real `Layout`. Each protocol rule is
+//! necessary: without it, some order of events lets the read miss the write.
 
 use std::collections::BTreeSet;
 
@@ -8,45 +8,46 @@ use kvorum_node::{Layout, LayoutChange, LayoutMember, NodeId, RowVersion};
 use kvorum_ring::{PartitionId, Partitions, Replication};
 
 const ONLY: PartitionId = PartitionId(0);
-/// The nodes 0 to 2 hold the partition, and node 3 takes the place of node 2.
+/// Nodes 0 to 2 hold the partition, and node 3 replaces node 2.
 const NODES: u64 = 4;
 
-/// Some of the nodes, a bit for each.
+/// A set of nodes, one bit each.
 type Nodes = u8;
 
-/// What is left out.
+/// The protocol rule that is disabled.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Without {
     Nothing,
-    /// A replica answers whoever asks, whatever row that goes by.
+    /// A replica responds only under the replica set version that it knows.
     TheSameRow,
-    /// While it moves, reads ask only those that held it before.
+    /// During the move, reads need a quorum of both the old and the new replica set.
     ReadsOfBoth,
-    /// And writes.
+    /// During the move, writes need a quorum of both the old and the new replica set.
     WritesOfBoth,
-    /// The newcomer fetches from one of them.
+    /// The pending replica streams from all current replicas.
     AllSources,
-    /// What is fetched from need not be durable.
+    /// A source responds only once all writes that it has received are durable.
     Durability,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct State {
-    /// How far the move is: 0 before, 1 while, 2 after it.
+    /// The stage of the move: 0 before, 1 during, 2 after.
     step: u8,
-    /// And how far each node knows it to be.
+    /// The stage known to each node.
     known: [u8; NODES as usize],
-    /// Who holds the write durably, and who is storing it.
+    /// The nodes that have the write durably, and those that are storing it.
     holds: Nodes,
     storing: Nodes,
-    /// By which step its coordinator goes; who has confirmed it, and whom it waits for.
+    /// The stage known to the write's coordinator, and its received and awaited acknowledgements.
     coordinator: u8,
     votes: Nodes,
     awaited: Nodes,
     is_acknowledged: bool,
-    /// From whom the newcomer has fetched.
+    /// The sources that the pending replica has streamed from.
     sources: Nodes,
-    /// By which step a read goes, if one has begun, and who has answered it without the write.
+    /// The stage known to the read, if it has started, and the nodes that responded without the
+    /// write.
     read: Option<u8>,
     answers: Nodes,
 }
@@ -55,11 +56,11 @@ struct Model {
     write: u32,
     read: u32,
     without: Without,
-    /// Of each step, the sets of nodes in which a level must be met.
+    /// For each stage, the sets of nodes in which a consistency level must be met.
     rows: Vec<Vec<Nodes>>,
 }
 
-/// The places of a row as they are, and as they will be.
+/// The old and the new replica set.
 fn sets(layout: &Layout) -> Vec<Nodes> {
     let (replicas, row) = (layout.table().replicas(ONLY), layout.row(ONLY));
     let of = |is_left_out: kvorum_quorum::ReplicaSet| {
@@ -82,9 +83,9 @@ impl Model {
         let partitions = Partitions::new(1).expect("one partition is enough");
         let members = (0..3).map(member).collect();
         let before = Layout::found(partitions, &Replication::PerCentre(3), members)
-            .expect("three nodes found a layout");
+            .expect("the layout is valid");
         let change = LayoutChange::Replace { old: NodeId(2), is_lost: false, new: member(3) };
-        let moving = before.changed(&change, RowVersion(1)).expect("a node may come");
+        let moving = before.changed(&change, RowVersion(1)).expect("the replacement is valid");
         let filled = moving.to_fill(NodeId(3)).collect();
         let after = moving.with_filled(NodeId(3), &filled, RowVersion(2));
         let rows = [before, moving, after].iter().map(sets).collect();
@@ -98,7 +99,7 @@ impl Model {
         sets.iter().all(|set| (set & nodes).count_ones() >= need)
     }
 
-    /// All that can happen next.
+    /// All successor states.
     fn next(&self, state: &State) -> Vec<State> {
         let mut next = Vec::new();
         let before = self.rows[0][0];
@@ -226,6 +227,6 @@ fn each_rule_is_needed() {
         Without::Durability,
     ] {
         let found = Model::new((2, 2), without).stale_read();
-        assert!(found.is_some(), "{without:?} is not missed");
+        assert!(found.is_some(), "disabling {without:?} causes no stale read");
     }
 }

@@ -1,4 +1,4 @@
-//! Any bytes as a context.
+//! Fuzzes the causal context decoder.
 
 #![no_main]
 

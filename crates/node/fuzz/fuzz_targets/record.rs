@@ -1,4 +1,4 @@
-//! Any bytes as a record.
+//! Fuzzes the record decoder.
 
 #![no_main]
 

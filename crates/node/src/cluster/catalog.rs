@@ -1,5 +1,5 @@
-//! The catalog: the keyspaces of the cluster and the secret its nodes share. It is a part of what
-//! they agree on (`cluster.rs`); here is what a change of it means.
+//! The catalog: the cluster's keyspaces and shared secret, and the rules for changing them. It is
+//! part of the agreed state (`cluster.rs`).
 
 mod settings;
 #[cfg(test)]
@@ -15,22 +15,22 @@ use crate::{Consistency, KeyspaceId};
 
 /// The keyspace that exists from the start.
 pub const DEFAULT_KEYSPACE: KeyspaceId = KeyspaceId(1);
-/// Its name.
+/// The name of the default keyspace.
 pub const DEFAULT_KEYSPACE_NAME: &str = "default";
-/// The longest name of a keyspace, in bytes.
+/// Maximum length of a keyspace name, in bytes.
 pub const KEYSPACE_NAME_BYTES: usize = 64;
-/// How many numbers a cluster can give to its keyspaces in all its life.
+/// Limit on the keyspace ids that a cluster can assign over its lifetime.
 const MAX_KEYSPACE_ID: u32 = 1 << 20;
-/// How many keyspaces there may be at a time.
+/// Maximum number of keyspaces at any one time.
 pub const MAX_KEYSPACES: usize = 1000;
 
-/// What becomes of concurrent versions of a key. A keyspace keeps its mode for ever.
+/// How concurrent versions of a key are resolved. A keyspace's mode cannot be changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Mode {
     /// The last writer wins, by (hybrid timestamp, actor).
     #[default]
     Lww,
-    /// They are kept as siblings until a write that has seen them replaces them.
+    /// Concurrent versions are kept as siblings until a write that has seen them replaces them.
     Causal,
 }
 
@@ -60,33 +60,32 @@ impl FromStr for Mode {
 pub struct Keyspace {
     /// Carried in stored keys, contexts and messages; never used again for another keyspace.
     pub id: KeyspaceId,
-    /// What clients call it.
+    /// The name that clients use.
     pub name: Arc<str>,
-    /// What becomes of concurrent versions.
+    /// How concurrent versions are resolved.
     pub mode: Mode,
-    /// Its settings, which may change.
+    /// The settings, which can be altered.
     pub settings: Settings,
 }
 
 /// The part of a keyspace that may be altered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Settings {
-    /// R of requests that name none; a majority when absent.
+    /// Default consistency level of reads (R); a quorum if `None`.
     pub read: Option<Level>,
-    /// W of requests that name none; a majority when absent.
+    /// Default consistency level of writes (W); a quorum if `None`.
     pub write: Option<Level>,
-    /// The least R a request may use; 0 is as good as 1.
+    /// Minimum R that a request may use; 0 is equivalent to 1.
     pub min_read: u8,
-    /// The least W a request may use; 0 is as good as 1.
+    /// Minimum W that a request may use; 0 is equivalent to 1.
     pub min_write: u8,
-    /// How long values live that name no lifetime, in milliseconds; for ever when absent.
+    /// Default TTL, in milliseconds. If `None`, values do not expire by default.
     pub ttl_ms: Option<u64>,
-    /// Whose answers count for requests that do not say.
+    /// Whether requests use a sloppy or a strict quorum by default.
     pub consistency: Consistency,
 }
 
-/// What the members of a cluster share, so that a context which one of them has signed is known to
-/// the others.
+/// The key shared by all members, so that each can verify causal contexts signed by the others.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Secret(pub [u8; 32]);
 
@@ -101,71 +100,71 @@ impl fmt::Debug for Secret {
 pub struct Catalog {
     version: u64,
     secret: Option<Secret>,
-    /// Ids below it have been given away.
+    /// All lower ids have been assigned.
     next_id: u32,
     /// In ascending order of their ids.
     keyspaces: Vec<Keyspace>,
-    /// Their places in the order of their names: every request names one, and there may be many.
+    /// Indices into `keyspaces`, sorted by name, because every request looks up a name.
     by_name: Vec<u16>,
 }
 
-/// A change that an operator asks for.
+/// A keyspace change requested by an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CatalogChange {
-    /// A new keyspace. If one of that name, mode and settings exists, nothing changes.
+    /// Creates a keyspace. A no-op if one with the same name, mode and settings exists.
     Create {
-        /// Its name.
+        /// The keyspace's name.
         name: Arc<str>,
-        /// Its mode.
+        /// How it resolves concurrent versions.
         mode: Mode,
-        /// Its settings.
+        /// Its initial settings.
         settings: Settings,
     },
-    /// Other settings. Each that is given replaces the one there is.
+    /// Changes some of a keyspace's settings.
     Alter {
-        /// Of which keyspace.
+        /// The keyspace's name.
         name: Arc<str>,
-        /// What to change.
+        /// The settings to replace.
         alteration: Alteration,
     },
     /// Removes a keyspace with its data.
     Drop {
-        /// Its name. Another may have it later.
+        /// The keyspace's name, which can be reused later.
         name: Arc<str>,
     },
 }
 
-/// The settings to replace; `None` leaves one as it is.
+/// The settings to replace; `None` leaves a setting unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Alteration {
-    /// The new R of requests that name none.
+    /// The new default consistency level of reads.
     pub read: Option<Option<Level>>,
-    /// The new W of requests that name none.
+    /// The new default consistency level of writes.
     pub write: Option<Option<Level>>,
-    /// The new least R.
+    /// The new minimum R.
     pub min_read: Option<u8>,
-    /// The new least W.
+    /// The new minimum W.
     pub min_write: Option<u8>,
-    /// The new lifetime of values that name none.
+    /// The new default TTL, in milliseconds.
     pub ttl_ms: Option<Option<u64>>,
-    /// Whose answers count for requests that do not say.
+    /// The new default quorum type: sloppy or strict.
     pub consistency: Option<Consistency>,
 }
 
-/// Why a change is refused, or received parts are no catalog. Nothing has changed.
+/// A rejected change, or received parts that do not form a valid catalog. Nothing has changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CatalogError {
     /// There is no such mode.
     #[error("there is no mode `{name}`; use lww or causal")]
     UnknownMode {
-        /// What was given.
+        /// The unrecognised name.
         name: String,
     },
-    /// The name does not fit.
+    /// The keyspace name is invalid.
     #[error(
-        "`{name}` is no name for a keyspace: it has 1 to {KEYSPACE_NAME_BYTES} letters, digits, \
-         `-`, `_` or `.`, a letter or digit first"
+        "invalid keyspace name `{name}`: use 1 to {KEYSPACE_NAME_BYTES} letters, digits, `-`, `_` \
+         or `.`, starting with a letter or digit"
     )]
     BadName {
         /// The name.
@@ -173,8 +172,7 @@ pub enum CatalogError {
     },
     /// Another keyspace has the name.
     #[error(
-        "the keyspace `{name}` exists already, with other settings; see `kvctl keyspace show \
-         {name}`"
+        "keyspace `{name}` already exists with different settings; see `kvctl keyspace show {name}`"
     )]
     Exists {
         /// The name.
@@ -186,29 +184,31 @@ pub enum CatalogError {
         /// The name.
         name: String,
     },
-    /// The default keyspace stays.
+    /// The default keyspace cannot be dropped.
     #[error("the keyspace `{DEFAULT_KEYSPACE_NAME}` cannot be dropped")]
     Permanent,
-    /// There are as many as there may be.
+    /// The limit of [`MAX_KEYSPACES`] has been reached.
     #[error("there are {MAX_KEYSPACES} keyspaces already; drop one first")]
     TooMany,
-    /// All ids have been given away.
+    /// All keyspace ids have been assigned.
     #[error("no keyspace ids are left")]
     IdsExhausted,
-    /// A lifetime of nothing.
-    #[error("a lifetime is at least one millisecond; leave it out for values that live for ever")]
+    /// The TTL is zero.
+    #[error("the TTL must be at least 1 ms; omit it for values that never expire")]
     NoLifetime,
-    /// A minimum that no request can reach.
-    #[error("min_{kind} {minimum} is more than the {replicas} replicas there are; ask for less")]
+    /// The minimum R or W exceeds the number of replicas.
+    #[error(
+        "min_{kind} {minimum} exceeds the number of replicas ({replicas}); choose a lower minimum"
+    )]
     MinimumTooHigh {
         /// `r` or `w`.
         kind: &'static str,
         /// The minimum.
         minimum: u8,
-        /// How many replicas a partition has.
+        /// The number of replicas of a partition.
         replicas: usize,
     },
-    /// A default level that the replicas cannot meet.
+    /// The replicas cannot meet the default consistency level.
     #[error("the default {kind} cannot be met: {why}; choose a lower one")]
     LevelUnmet {
         /// `r` or `w`.
@@ -216,7 +216,7 @@ pub enum CatalogError {
         /// Why it cannot be met.
         why: String,
     },
-    /// Requests that name no level would be refused.
+    /// The default consistency level is below the minimum, so requests using it would be rejected.
     #[error(
         "the default {kind} `{level}` is {answers} of {replicas} replicas, below min_{kind} \
          {minimum}: choose a higher level, or a lower minimum"
@@ -224,19 +224,19 @@ pub enum CatalogError {
     DefaultTooLow {
         /// `r` or `w`.
         kind: &'static str,
-        /// The default.
+        /// The default consistency level.
         level: Level,
-        /// How many replicas must answer at that level.
+        /// The number of responses that the level requires.
         answers: usize,
-        /// How many there are.
+        /// The number of replicas.
         replicas: usize,
         /// The minimum.
         minimum: u8,
     },
-    /// Parts that do not fit together.
-    #[error("the keyspaces do not fit together: {what}")]
+    /// Stored or received parts are inconsistent.
+    #[error("invalid keyspace catalog: {what}")]
     Unfit {
-        /// What is wrong.
+        /// The inconsistency.
         what: &'static str,
     },
 }
@@ -260,19 +260,19 @@ impl Default for Catalog {
 }
 
 impl Catalog {
-    /// The first catalog of a cluster that is being founded.
+    /// The first catalog of a newly bootstrapped cluster.
     #[must_use]
     pub fn found(secret: Secret) -> Self {
         Self { version: 1, secret: Some(secret), ..Self::default() }
     }
 
-    /// The same as a part of that version of the cluster.
+    /// A copy that belongs to the given cluster version.
     pub(crate) fn at(&self, version: u64) -> Self {
         Self { version, ..self.clone() }
     }
 
-    /// What is known of it when most of the voters are lost. Numbers below the leap may have been
-    /// given away by them.
+    /// The catalog after recovery from the loss of a majority of voters. Skips `leap` ids, which
+    /// the lost voters may have assigned.
     pub(crate) fn recovered(&self, leap: u32, secret: Secret) -> Self {
         Self {
             secret: self.secret.or(Some(secret)),
@@ -281,10 +281,10 @@ impl Catalog {
         }
     }
 
-    /// Puts a catalog together from received or stored parts.
+    /// Builds a catalog from received or stored parts.
     ///
     /// # Errors
-    /// When they do not fit together.
+    /// Fails if the parts are inconsistent.
     pub fn from_parts(
         version: u64,
         secret: Option<Secret>,
@@ -296,41 +296,41 @@ impl Catalog {
             return Err(CatalogError::TooMany);
         }
         if next_id > MAX_KEYSPACE_ID {
-            return unfit("more numbers were given away than there are");
+            return unfit("the next keyspace id is out of range");
         }
         if !keyspaces.is_sorted_by(|a, b| a.id < b.id) {
-            return unfit("their ids do not ascend");
+            return unfit("keyspace ids are not in ascending order");
         }
         if keyspaces.last().is_some_and(|last| last.id.0 >= next_id) {
-            return unfit("an id was not given away yet");
+            return unfit("a keyspace has an id that was never assigned");
         }
         let by_name = in_order_of_names(&keyspaces);
         let names = by_name.iter().map(|place| &*keyspaces[usize::from(*place)].name);
         if !names.is_sorted_by(|a, b| a < b) {
-            return unfit("two have one name");
+            return unfit("two keyspaces have the same name");
         }
         if !keyspaces.first().is_some_and(|first| {
             first.id == DEFAULT_KEYSPACE && *first.name == *DEFAULT_KEYSPACE_NAME
         }) {
-            return unfit("the default one is missing");
+            return unfit("the default keyspace is missing");
         }
         keyspaces.iter().try_for_each(|keyspace| check_name(&keyspace.name))?;
         Ok(Self { version, secret, next_id, keyspaces, by_name })
     }
 
-    /// The version of the cluster that it is a part of; 0 before that is known.
+    /// The cluster version that this catalog belongs to; 0 until that is known.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// What the members share; none before the cluster's own catalog is known.
+    /// The shared secret; `None` until the cluster's catalog is known.
     #[must_use]
     pub fn secret(&self) -> Option<&Secret> {
         self.secret.as_ref()
     }
 
-    /// Ids below it have been given away: one that no keyspace has belongs to a dropped one.
+    /// The next id to assign. An unused lower id belongs to a dropped keyspace.
     #[must_use]
     pub fn next_id(&self) -> u32 {
         self.next_id
@@ -356,11 +356,11 @@ impl Catalog {
         Some(&self.keyspaces[found])
     }
 
-    /// The catalog after a change, at the next version, with the keyspace it was about; the same
-    /// one if there is nothing to change.
+    /// Applies a change. Returns the catalog at the next version, or the current one if the change
+    /// is a no-op, and the affected keyspace.
     ///
     /// # Errors
-    /// When the change cannot be made.
+    /// Fails if the change is invalid.
     pub fn changed(&self, change: &CatalogChange) -> Result<(Self, Keyspace), CatalogError> {
         let mut next = self.at(self.version + 1);
         match change {
@@ -444,7 +444,7 @@ fn check_name(name: &str) -> Result<(), CatalogError> {
     if fits { Ok(()) } else { Err(CatalogError::BadName { name: shown(name) }) }
 }
 
-/// A name in a message: what was given may be far longer than a name.
+/// Truncates a name for an error message, since the input may be arbitrarily long.
 fn shown(name: &str) -> String {
     let cut: String = name.chars().take(KEYSPACE_NAME_BYTES + 1).collect();
     if cut.len() < name.len() { format!("{cut}...") } else { cut }

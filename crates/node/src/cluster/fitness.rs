@@ -1,48 +1,48 @@
-//! What a node holds back from, and why: a process that may not speak for its node serves nothing,
-//! one whose clock is wrong coordinates no writes. The control part decides; a shard reads it in
-//! its view.
+//! Restrictions on a node: a fenced process serves no requests, and a node with a wrong clock
+//! coordinates no writes. The control plane sets them, and shards read them from their view.
 
 use core::fmt;
 use core::time::Duration;
 
-/// How far the timestamp of a fresh write may lie ahead of a replica's wall clock. A node whose own
-/// clock is off by more than half of it coordinates no writes, see [`ClockFault`].
+/// How far the timestamp of a new write may be ahead of a replica's wall clock. A node whose own
+/// clock is off by more than half of this coordinates no writes; see [`ClockFault`].
 pub const MAX_DRIFT: Duration = Duration::from_secs(30);
 
-/// What this node must hold back from.
+/// The restrictions that currently apply to this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Fitness {
-    /// It serves nothing at all.
+    /// If set, the node is fenced and does not serve requests.
     pub bar: Option<Bar>,
-    /// It coordinates no writes.
+    /// If set, the node coordinates no writes.
     pub clock: Option<ClockFault>,
-    /// Its wall clock as it was when nothing was found wrong with it, less the monotonic time then,
-    /// in milliseconds. A clock that was set far ahead since mints nothing before it is judged
-    /// anew.
+    /// The wall clock minus the monotonic clock when the wall clock was last considered correct, in
+    /// milliseconds. If it has jumped far ahead since, the node issues no timestamps until the
+    /// clock has been checked again.
     pub wall_at_zero_ms: Option<i64>,
-    /// Whether that was compared with the others' clocks, or nobody could say that it is wrong.
+    /// Whether that reading was checked against peers' clocks, as opposed to assumed correct.
     pub is_clock_judged: bool,
 }
 
-/// Why a process serves nothing although it has the layout.
+/// Why a process is fenced: it has the layout, but does not serve requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bar {
-    /// It has not heard yet what its peers remember of its node.
+    /// The process is waiting for its peers to report the last incarnation they know of this node.
     ComparingNotes,
-    /// Peers remember a later life of its node; should that be alive, it is given time to say so.
+    /// Peers know a later incarnation of this node, which is given time to respond if it is alive.
     Claiming,
-    /// Another process, which was started earlier, is this node.
+    /// This process is a duplicate: an older one is running with the same node id.
     Twin,
-    /// Its name belongs to a member that is not down, or that it has seen alive.
+    /// The node's name belongs to a member that is not down, or that this node has seen alive.
     NameTaken,
-    /// It may have lost acknowledged writes, and the cluster has not agreed on that yet.
+    /// The node may have lost acknowledged writes, and the cluster has not recorded that yet.
     Losses,
-    /// It founded a cluster alone, and is a member of another. What was stored can still be read.
+    /// Split brain: the node bootstrapped a cluster alone although it is a member of another. It
+    /// still serves reads.
     Strayed,
 }
 
 impl Bar {
-    /// Whether requests are refused that only read.
+    /// Whether reads are rejected as well as writes.
     #[must_use]
     pub(crate) fn refuses_reads(self) -> bool {
         self != Self::Strayed
@@ -52,28 +52,26 @@ impl Bar {
 impl fmt::Display for Bar {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::ComparingNotes => {
-                "comparing notes with its peers: what do they remember of this node?"
-            }
+            Self::ComparingNotes => "checking with peers for earlier incarnations of this node",
             Self::Claiming => {
-                "peers remember a later life of this node; waiting whether that is alive"
+                "peers know a later incarnation of this node; waiting to see whether it is still \
+                 running"
             }
             Self::Twin => {
-                "another process that was started earlier runs with this node's identity: is this \
-                 a copy of its data directory? stop one of the two"
+                "an older process is running with this node's identity, possibly on a copy of the \
+                 same data directory; stop one of the two"
             }
             Self::NameTaken => {
-                "its name belongs to another member; give this node another --name. It replaces \
-                 that member only if it is started with an empty data directory while the member \
-                 is down"
+                "this node's name belongs to another member; choose a different --name. To replace \
+                 that member, start this node with an empty data directory while the member is down"
             }
             Self::Losses => {
-                "it may have lost acknowledged writes, and the cluster's voters have not taken \
-                 note of that yet; are most of them up?"
+                "this node may have lost acknowledged writes and is waiting for the voters to \
+                 record that; check that a majority of voters is up"
             }
             Self::Strayed => {
-                "it founded a cluster of its own while the one that it belongs to was out of \
-                 reach, and takes no more writes; see its log"
+                "split brain: this node bootstrapped a second cluster while its own was \
+                 unreachable, and rejects writes; see its log"
             }
         })
     }
@@ -82,21 +80,21 @@ impl fmt::Display for Bar {
 /// Why a node coordinates no writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockFault {
-    /// Its wall clock is so far ahead of the median of its peers' clocks; behind it, if negative.
+    /// The wall clock differs too much from the median of the peers' clocks.
     Off {
-        /// In milliseconds, as it was when that was last told.
+        /// The last reported offset in milliseconds: positive if ahead, negative if behind.
         by_ms: i64,
     },
 }
 
 impl ClockFault {
-    /// For a person: whose clock, what is wrong with it, what to do.
+    /// Describes the fault of node `name` and its remedy for an operator.
     #[must_use]
     pub fn account(self, name: &str) -> String {
         let seconds = |ms: i64| format!("{:.1} s", ms.unsigned_abs() as f64 / 1000.0);
         match self {
             Self::Off { by_ms } => format!(
-                "{name}'s clock is {} {} its peers' median and it coordinates no writes; mend its \
+                "{name}'s clock is {} {} its peers' median and it coordinates no writes; fix its \
                  clock (NTP), or write through another node",
                 seconds(by_ms),
                 if by_ms < 0 { "behind" } else { "ahead of" },

@@ -1,6 +1,6 @@
-//! The layout: which nodes hold which partition, as agreed by the whole cluster and known to every
-//! node. How one follows on another, when nodes come and go, is in `layout/change.rs` and
-//! `layout/draft.rs`; `layout/safety.rs` decides whether a change is safe.
+//! The layout: the agreed assignment of partitions to nodes, known to every node.
+//! `layout/change.rs` and `layout/draft.rs` compute the next layout when nodes join or leave, and
+//! `layout/safety.rs` decides whether a change is safe.
 
 mod change;
 mod draft;
@@ -22,20 +22,21 @@ pub use change::{LayoutChange, Move};
 use draft::Draft;
 pub use exclusion::{Exclusion, ExclusionReason, MAX_EXCLUSIONS};
 
-/// A node's place in [`Layout::members`].
+/// An index into [`Layout::members`].
 pub type MemberIndex = u16;
 
-/// Who holds which partition, and how these replicas stand. Immutable: a change is a new one.
+/// The replica set of each partition and the state of its replicas. Immutable: a change produces a
+/// new layout.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Layout {
     epoch: u64,
     replication: Replication,
     members: Vec<LayoutMember>,
-    /// Those among them that are lost for good.
+    /// Members that were removed as permanently lost.
     removed: BTreeSet<NodeId>,
     table: Arc<PartitionTable<MemberIndex>>,
     rows: Vec<Row>,
-    /// Who is to hold each partition in the end.
+    /// The target replica set of each partition.
     wanted: Arc<Vec<Vec<MemberIndex>>>,
     pair_bytes: u32,
     exclusions: Arc<[Exclusion]>,
@@ -46,9 +47,9 @@ pub struct Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TransferRate {
-    /// Bytes that each node fetches per second; `None` uses the capacity that requests leave.
+    /// Bytes per second that each node may fetch; `None` uses the capacity left over by requests.
     pub bytes_per_second: Option<NonZeroU64>,
-    /// The cluster version that set it. It tells two commands with the same rate apart.
+    /// The cluster version that set the rate. Distinguishes two commands with the same rate.
     pub version: u64,
 }
 
@@ -60,86 +61,85 @@ impl TransferRate {
     }
 }
 
-/// How the replicas of one partition stand, as the cluster has agreed.
+/// The agreed state of one partition's replica set. Each set holds positions in the replica list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Row {
-    /// Since when it stands so, as far as answers are concerned: what a replica answered before
-    /// does not count beside what another answers after.
+    /// The version of the replica set. Responses given under different versions do not count
+    /// towards the same quorum.
     pub since: RowVersion,
-    /// The replicas, by their place in the row, that may lack acknowledged writes. They take writes
-    /// and answer no reads until they have fetched what the others hold.
+    /// Recovering replicas, which may be missing acknowledged writes. They accept writes, but serve
+    /// no reads until they have resynced from the other replicas.
     pub silent: ReplicaSet,
-    /// The last replica, if it is a newcomer: it takes writes, and gets a place for good when it
-    /// has fetched what the others hold.
+    /// The pending replica, if any, always last in the list. It accepts writes, and becomes a full
+    /// replica once it has streamed the partition from the others.
     pub joining: ReplicaSet,
-    /// The one that goes then.
+    /// The replica that leaves when the current move completes.
     pub leaving: ReplicaSet,
-    /// Who has yet to fetch that.
+    /// The replicas that must still stream the partition before the move completes.
     pub fetching: ReplicaSet,
 }
 
-/// The largest key and value together that a cluster takes unless its founder decides otherwise, in
-/// bytes.
+/// Default maximum entry size (key plus value) in bytes. It can be overridden at bootstrap.
 pub const DEFAULT_PAIR_BYTES: u32 = 10 << 10;
-/// What its founder may decide on, in bytes.
+/// Valid range of the maximum entry size, in bytes.
 pub const PAIR_BYTES_RANGE: core::ops::RangeInclusive<u32> = 1 << 10..=1 << 20;
 
-/// A node as the layout was computed from it.
+/// The attributes of a node that determine its share of the layout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LayoutMember {
-    /// The node.
+    /// The node's id.
     pub id: NodeId,
-    /// Its name: unique in the cluster.
+    /// The node's name, unique in the cluster.
     pub name: Arc<str>,
-    /// Its data centre.
+    /// The node's data centre.
     pub dc: Arc<str>,
-    /// Its rack.
+    /// The node's rack.
     pub rack: Arc<str>,
-    /// Its share relative to the others'.
+    /// The node's share of the data, relative to other members.
     pub weight: u32,
 }
 
-/// Why there is no such layout.
+/// Why a layout is invalid or a change was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LayoutError {
-    /// The partition table does not fit together, or cannot be computed.
+    /// The partition table is inconsistent or cannot be computed.
     #[error(transparent)]
     Ring(#[from] kvorum_ring::Error),
     /// The members are not sorted by id, or one appears twice.
     #[error("the members are not in strictly ascending order of their ids")]
     Unsorted,
-    /// A row names a member that does not exist.
-    #[error("a row names member {index} of {count}")]
+    /// A replica set refers to a member that does not exist.
+    #[error("a replica set refers to member {index}, but there are only {count} members")]
     UnknownMember {
-        /// The index it names.
+        /// The invalid index.
         index: MemberIndex,
-        /// How many there are.
+        /// The number of members.
         count: usize,
     },
-    /// A partition that nobody would hold.
+    /// A partition would have no replica.
     #[error(
-        "no member holds partition {partition}: do the replication factors name the members' data \
-         centres?"
+        "partition {partition} would have no replica; check that the replication factors name the \
+         members' data centres"
     )]
     NoReplica {
         /// The partition.
         partition: PartitionId,
     },
-    /// The limit of pairs lies outside [`PAIR_BYTES_RANGE`].
+    /// The maximum entry size is outside [`PAIR_BYTES_RANGE`].
     #[error(
-        "the limit of a pair is {} to {} bytes, not {pair_bytes}",
+        "the maximum entry size must be {} to {} bytes, not {pair_bytes}",
         PAIR_BYTES_RANGE.start(),
         PAIR_BYTES_RANGE.end()
     )]
     PairBytes {
-        /// What it was.
+        /// The rejected size.
         pair_bytes: u32,
     },
     /// A member's weight is too large.
-    #[error("{name} cannot have weight {weight}; the largest is {}", kvorum_ring::MAX_WEIGHT)]
+    #[error("{name} cannot have weight {weight}; the maximum is {}", kvorum_ring::MAX_WEIGHT)]
     Weight {
-        /// Its name.
+        /// The member's name.
         name: String,
         /// The weight.
         weight: u32,
@@ -151,29 +151,29 @@ pub enum LayoutError {
         name: String,
     },
     /// There is no such member.
-    #[error("{node} is no member that holds data")]
+    #[error("node {node} is not a member of the layout")]
     NoMember {
         /// The node.
         node: NodeId,
     },
-    /// What a member holds would be lost with it.
+    /// Removing the member would lose data.
     #[error(
-        "nobody but {name} has all of {partitions} partitions: start it, wait if others still \
-         fetch what they lack, or go on with what there is by `kvctl node remove --lost {name} \
-         --force`"
+        "{name} has the only complete replica of {partitions} partitions: start it, wait for any \
+         recovering replicas to resync, or accept the data loss with `kvctl node remove --lost \
+         {name} --force`"
     )]
     LastReplica {
-        /// Its name.
+        /// The member's name.
         name: String,
-        /// How many partitions nobody else holds.
+        /// The number of partitions with no other complete replica.
         partitions: usize,
     },
-    /// A keyspace asks for more replicas.
-    #[error("keyspace `{name}` does not allow it: {why}; change its settings first")]
+    /// A keyspace's settings require more replicas than the change would leave.
+    #[error("the change conflicts with keyspace `{name}`: {why}; change its settings first")]
     Keyspace {
-        /// Its name.
+        /// The keyspace's name.
         name: String,
-        /// What it asks for.
+        /// The requirement that would not be met.
         why: String,
     },
     /// The change would reduce the number or the spread of replicas, and was not forced.
@@ -182,19 +182,19 @@ pub enum LayoutError {
         /// Which replicas would be lost.
         why: String,
     },
-    /// More members than a row can name.
+    /// There are more members than a [`MemberIndex`] can address.
     #[error("a layout has at most 65535 members, not {count}")]
     TooManyMembers {
-        /// How many there were.
+        /// The number of members.
         count: usize,
     },
 }
 
 impl Layout {
-    /// Computes the first layout from the members that found the cluster.
+    /// Computes the first layout from the initial members.
     ///
     /// # Errors
-    /// When no member takes a share.
+    /// Fails if no member can hold data.
     pub fn found(
         partitions: Partitions,
         replication: &Replication,
@@ -210,10 +210,10 @@ impl Layout {
         parts.layout(1, partitions, DEFAULT_PAIR_BYTES)
     }
 
-    /// Puts a layout together from its stored or received parts.
+    /// Builds a layout from its stored or received parts.
     ///
     /// # Errors
-    /// When they do not fit together.
+    /// Fails if the parts are inconsistent.
     pub fn from_parts(
         epoch: u64,
         replication: Replication,
@@ -254,11 +254,10 @@ impl Layout {
         })
     }
 
-    /// Who is to hold each partition in the end, in the order of the partitions; and which members
-    /// are lost for good.
+    /// Sets the target replica sets, in partition order, and the members removed as lost.
     ///
     /// # Errors
-    /// When a row names a member that does not exist.
+    /// Fails if a replica set refers to a member that does not exist.
     pub fn with_plan(
         self,
         wanted: Vec<Vec<MemberIndex>>,
@@ -271,18 +270,17 @@ impl Layout {
         Ok(Self { wanted: Arc::new(wanted), removed, ..self })
     }
 
-    /// How the replicas of each partition stand, in the order of the partitions.
+    /// Sets the state of each replica set, in partition order.
     #[must_use]
     pub fn with_rows(mut self, rows: impl IntoIterator<Item = Row>) -> Self {
         self.rows.iter_mut().zip(rows).for_each(|(row, new)| *row = new);
         self
     }
 
-    /// Sets another limit of pairs for the cluster: it travels with the layout, so that every
-    /// node has the same.
+    /// Sets the maximum entry size. It is part of the layout so that all nodes use the same limit.
     ///
     /// # Errors
-    /// When the limit lies outside [`PAIR_BYTES_RANGE`].
+    /// Fails if the limit is outside [`PAIR_BYTES_RANGE`].
     pub fn with_pair_bytes(self, pair_bytes: u32) -> Result<Self, LayoutError> {
         if PAIR_BYTES_RANGE.contains(&pair_bytes) {
             Ok(Self { pair_bytes, ..self })
@@ -303,39 +301,38 @@ impl Layout {
         self.transfer_rate
     }
 
-    /// The largest key and value together, in bytes.
+    /// The maximum entry size (key plus value), in bytes.
     #[must_use]
     pub fn pair_bytes(&self) -> u32 {
         self.pair_bytes
     }
 
-    /// The largest record that a write to a `causal` keyspace may leave, all siblings together, in
-    /// bytes: two pairs, but at least 128 KiB. Merging replicas may exceed it; a message has room
-    /// for that.
+    /// The maximum record size after a write to a `causal` keyspace, including all siblings, in
+    /// bytes: twice the maximum entry size, but at least 128 KiB. Merging replicas can exceed it,
+    /// and the message size limit allows for that.
     #[must_use]
     pub fn sibling_bytes(&self) -> usize {
         (2 * self.pair_bytes as usize).max(128 << 10)
     }
 
-    /// Its version: 1 for the founding one.
+    /// The layout's epoch, which starts at 1.
     #[must_use]
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
 
-    /// How the replicas of a partition stand.
+    /// The state of a partition's replica set.
     #[must_use]
     pub fn row(&self, partition: PartitionId) -> Row {
         self.rows.get(usize::from(partition.0)).copied().unwrap_or_default()
     }
 
-    /// The partitions of a node that it may lack acknowledged writes of, with the versions of their
-    /// rows.
+    /// The partitions for which `node` is recovering, with their replica set versions.
     pub fn silent(&self, node: NodeId) -> impl Iterator<Item = (PartitionId, RowVersion)> + '_ {
         self.rows_with(node, |row| row.silent)
     }
 
-    /// The partitions in which a node has a place, and lacks nothing.
+    /// The partitions of which `node` is a full replica: neither pending nor recovering.
     pub fn whole(&self, node: NodeId) -> impl Iterator<Item = PartitionId> + '_ {
         let index = self.index_of(node);
         self.table.rows().zip(&self.rows).filter_map(move |((partition, replicas), row)| {
@@ -344,8 +341,8 @@ impl Layout {
         })
     }
 
-    /// The partitions of which a node must fetch all that others hold, with the versions of their
-    /// rows: it may lack writes of them, gets a place, or stays where another one goes.
+    /// The partitions that `node` must stream from the other replicas, with their replica set
+    /// versions. The node is recovering, is pending, or remains while another replica leaves.
     pub fn to_fill(&self, node: NodeId) -> impl Iterator<Item = (PartitionId, RowVersion)> + '_ {
         self.rows_with(node, |row| row.silent.union(row.fetching))
     }
@@ -364,7 +361,7 @@ impl Layout {
         })
     }
 
-    /// Who has a place in a partition. A newcomer takes writes, too, and has none yet.
+    /// The current replicas of a partition. Excludes a pending replica, although it accepts writes.
     #[must_use]
     pub fn holders(&self, partition: PartitionId) -> Vec<MemberIndex> {
         let joining = self.row(partition).joining;
@@ -372,13 +369,13 @@ impl Layout {
         replicas.filter(|(place, _)| !joining.contains(*place)).map(|(_, index)| *index).collect()
     }
 
-    /// Who is to hold a partition in the end.
+    /// The target replica set of a partition.
     #[must_use]
     pub fn wanted(&self, partition: PartitionId) -> &[MemberIndex] {
         self.wanted.get(usize::from(partition.0)).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether partitions are on their way from one node to another.
+    /// Whether rebalancing is in progress.
     #[must_use]
     pub fn is_moving(&self) -> bool {
         self.table.rows().any(|(partition, replicas)| {
@@ -389,20 +386,20 @@ impl Layout {
         })
     }
 
-    /// Whether an operator has said that a member is lost for good. It may still have places:
-    /// nobody waits for it there.
+    /// Whether an operator has removed `node` as permanently lost. It may still appear in replica
+    /// sets, but no replica waits for it.
     #[must_use]
     pub fn is_removed(&self, node: NodeId) -> bool {
         self.removed.contains(&node)
     }
 
-    /// The members that are lost for good.
+    /// The members that were removed as permanently lost.
     #[must_use]
     pub fn removed(&self) -> &BTreeSet<NodeId> {
         &self.removed
     }
 
-    /// How many replicas each data centre keeps.
+    /// The replication factor of each data centre.
     #[must_use]
     pub fn replication(&self) -> &Replication {
         &self.replication
@@ -414,7 +411,7 @@ impl Layout {
         &self.members
     }
 
-    /// The rows of replicas and fallbacks.
+    /// The replicas and fallback nodes of each partition.
     #[must_use]
     pub fn table(&self) -> &PartitionTable<MemberIndex> {
         &self.table
@@ -426,14 +423,14 @@ impl Layout {
         self.table.partitions()
     }
 
-    /// The place of a node among the members.
+    /// The index of a node in [`Self::members`].
     #[must_use]
     pub fn index_of(&self, id: NodeId) -> Option<MemberIndex> {
         let found = self.members.binary_search_by_key(&id, |member| member.id).ok()?;
         MemberIndex::try_from(found).ok()
     }
 
-    /// In how many partitions a node has a place.
+    /// The number of replicas that a node holds, excluding pending ones.
     #[must_use]
     pub fn share(&self, id: NodeId) -> usize {
         let Some(index) = self.index_of(id) else { return 0 };
@@ -444,7 +441,7 @@ impl Layout {
         self.table.rows().zip(&self.rows).filter(has_place).count()
     }
 
-    /// How many places a node is to have in the end.
+    /// The number of replicas that a node will hold after rebalancing.
     #[must_use]
     pub fn wanted_share(&self, id: NodeId) -> usize {
         let index = self.index_of(id);

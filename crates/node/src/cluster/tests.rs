@@ -1,4 +1,4 @@
-//! What follows on a state, and who votes on it.
+//! Tests of state transitions and voter selection.
 
 use kvorum_ring::{Partitions, Replication};
 
@@ -47,9 +47,13 @@ fn a_cluster_is_laid_out_as_planned_when_enough_are_present() {
     assert_eq!((small.version, small.layout.is_none()), (ClusterVersion::FIRST, true));
     let placed = small.laid_out(&all).unwrap();
     assert_eq!((placed.version.number, placed.members().len()), (2, 3));
-    assert_eq!(placed.catalog.version(), 2, "there is one number for all of it");
+    assert_eq!(placed.catalog.version(), 2, "the catalog shares the cluster's version number");
     assert_eq!(placed.layout.as_ref().unwrap().pair_bytes(), 4096);
-    assert_eq!(found(3, &all).members().len(), 3, "at once, if all of them found it");
+    assert_eq!(
+        found(3, &all).members().len(),
+        3,
+        "enough initial members get a layout immediately"
+    );
 }
 
 #[test]
@@ -89,8 +93,8 @@ fn a_voter_that_is_gone_is_exchanged_if_somebody_can_take_its_place() {
     assert_eq!(cluster.with_present_voters(&all), None);
     let next = cluster.with_present_voters(&all[1..]).unwrap();
     assert_eq!(names(&next), [2, 3, 4]);
-    assert_eq!(next.with_present_voters(&all[2..]), None, "nobody is left to take the place");
-    // With a new directory a node is named anew, and nobody else is.
+    assert_eq!(next.with_present_voters(&all[2..]), None, "no replacement is available");
+    // A voter with a new data directory is re-elected in preference to other nodes.
     let mut empty = all.clone();
     empty[2].directory = DirectoryId(9);
     let next = next.with_present_voters(&empty).unwrap();
@@ -116,9 +120,9 @@ fn a_recovered_cluster_is_newer_than_all_that_was_lost_and_gives_no_number_twice
     let table = |cluster: &Cluster| cluster.layout.as_ref().map(|layout| layout.table().clone());
     assert_eq!(table(&recovered), table(&known));
     let row = |cluster: &Cluster| cluster.layout.as_ref().unwrap().row(PartitionId(0)).since;
-    assert!(row(&recovered) > row(&lost), "answers of either history do not mix");
+    assert!(row(&recovered) > row(&lost), "replica set versions of the two histories differ");
     let another = known.recovered(98, SECRET, survivor);
-    assert!(recovered.version > another.version, "of two the same one wins everywhere");
+    assert!(recovered.version > another.version, "concurrent recoveries are totally ordered");
 }
 
 #[test]
@@ -131,7 +135,7 @@ fn a_cluster_that_shrinks_keeps_no_even_number_of_voters() {
         cluster = cluster.rearranged(id, &LayoutChange::Remove { node, is_forced: true }).unwrap();
         cluster = cluster.with_present_voters(&all[..left]).unwrap_or(cluster);
         assert_eq!(cluster.voters.len(), voters, "{left} nodes are left");
-        assert!(cluster.with_present_voters(&all[..left]).is_none(), "it stays so");
+        assert!(cluster.with_present_voters(&all[..left]).is_none(), "the voter set is stable");
     }
 }
 

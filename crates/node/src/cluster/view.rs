@@ -1,5 +1,5 @@
-//! The view: what a shard knows of the cluster. The control part publishes a new one whenever
-//! something changes; a shard is handed it as an input and never sees it change underneath.
+//! The view: a shard's snapshot of the cluster. The control plane publishes a new one after each
+//! change. A shard receives it as an input, so it never changes in the middle of a step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,21 +13,20 @@ use crate::{
     ActorId, Address, Catalog, ClusterId, Fitness, Keyspace, KeyspaceId, Layout, NodeId, RowVersion,
 };
 
-/// An immutable picture of the cluster.
+/// An immutable snapshot of the cluster.
 #[derive(Clone, Debug)]
 pub struct View {
     /// This node.
     pub me: NodeId,
     /// The cluster, once this node belongs to one.
     pub cluster: Option<ClusterId>,
-    /// The placement, once there is one.
+    /// The layout, once there is one.
     pub layout: Option<Arc<Layout>>,
     /// The keyspaces.
     pub catalog: Arc<Catalog>,
-    /// Every member this node knows of, those of the layout included.
+    /// All members known to this node, including those in the layout.
     pub members: BTreeMap<NodeId, ViewMember>,
-    /// Of each member of the layout, in the layout's order: its data centre's number and whether it
-    /// is usable.
+    /// The data centre and liveness of each layout member, in layout order.
     standing: Vec<Replica>,
     local_centre: u8,
     centres: usize,
@@ -35,20 +34,20 @@ pub struct View {
     fitness: Fitness,
 }
 
-/// A member, as far as requests are concerned.
+/// The member attributes that request handling needs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ViewMember {
-    /// Its name.
+    /// The member's name.
     pub name: Arc<str>,
-    /// Where peers reach it.
+    /// The address that peers connect to.
     pub peer: Address,
-    /// Where clients reach it.
+    /// The address that clients connect to.
     pub client: Address,
-    /// The tenure its dots carry, as far as is known; 0 otherwise.
+    /// The actor id of its current incarnation, as used in dots; 0 if unknown.
     pub actor: ActorId,
-    /// Its data centre.
+    /// The member's data centre.
     pub dc: Arc<str>,
-    /// Whether it is thought to be up.
+    /// The member's liveness according to gossip.
     pub state: State,
     /// The version of its catalog; 0 while it has none.
     pub catalog: u64,
@@ -61,15 +60,16 @@ pub struct Replica {
     pub id: NodeId,
     /// The number of its data centre.
     pub centre: u8,
-    /// Whether it is thought to be up; suspects are.
+    /// Whether the node is considered up. Suspect nodes count as up.
     pub up: bool,
-    /// Whether it may lack acknowledged writes; then it answers no reads.
+    /// Whether the replica is recovering: it may be missing acknowledged writes and serves no
+    /// reads.
     pub silent: bool,
-    /// Whether it is a newcomer, that has no place yet.
+    /// Whether this is a pending replica that is still streaming the partition.
     pub joins: bool,
-    /// Whether it goes as soon as others have what it holds.
+    /// Whether the replica leaves when the current move completes.
     pub leaves: bool,
-    /// Whether it is lost for good: nobody waits for it.
+    /// Whether the node was removed as permanently lost, so that no request waits for it.
     pub removed: bool,
 }
 
@@ -80,7 +80,7 @@ impl PartialEq for View {
 }
 
 impl View {
-    /// Composes a view. `waiting_for` is (present, needed) while the founding nodes are gathering.
+    /// Builds a view. `waiting_for` is the (present, required) node count during bootstrap.
     #[must_use]
     pub fn new(
         me: NodeId,
@@ -133,7 +133,7 @@ impl View {
         }
     }
 
-    /// Whether nothing in it differs, so that it need not be published again.
+    /// Whether the views are equivalent, so that publishing the new one is unnecessary.
     #[must_use]
     pub fn same_as(&self, other: &Self) -> bool {
         self.has_same_layout(other)
@@ -144,7 +144,7 @@ impl View {
             && self.fitness == other.fitness
     }
 
-    /// Whether all partitions are held as in the other view.
+    /// Whether both views have the same layout.
     pub(crate) fn has_same_layout(&self, other: &Self) -> bool {
         match (&self.layout, &other.layout) {
             (Some(a), Some(b)) => Arc::ptr_eq(a, b) || a == b,
@@ -152,32 +152,32 @@ impl View {
         }
     }
 
-    /// The same view of a node that must hold back from this.
+    /// Sets the restrictions on this node.
     #[must_use]
     pub fn with_fitness(mut self, fitness: Fitness) -> Self {
         self.fitness = fitness;
         self
     }
 
-    /// What this node must hold back from.
+    /// The restrictions on this node.
     #[must_use]
     pub fn fitness(&self) -> Fitness {
         self.fitness
     }
 
-    /// The version of a partition's row, which messages about it name.
+    /// The version of a partition's replica set, which messages about the partition carry.
     #[must_use]
     pub fn row_version(&self, partition: PartitionId) -> RowVersion {
         self.layout.as_ref().map_or(RowVersion::default(), |layout| layout.row(partition).since)
     }
 
-    /// Whether this node may lack acknowledged writes of a partition that it holds.
+    /// Whether this node is a recovering replica of the partition, and may be missing writes.
     #[must_use]
     pub fn is_silent(&self, partition: PartitionId) -> bool {
         self.replicas(partition).any(|replica| replica.id == self.me && replica.silent)
     }
 
-    /// Whether this node takes writes of a partition: it has a place, or is getting one.
+    /// Whether this node accepts writes for a partition, as a current or pending replica.
     pub(crate) fn holds(&self, partition: PartitionId) -> bool {
         self.replicas(partition).any(|replica| replica.id == self.me && !replica.removed)
     }
@@ -188,13 +188,13 @@ impl View {
         Some(self.layout.as_ref()?.partitions().of(Token::of(key)))
     }
 
-    /// The replicas of a partition in the layout's order; none without a layout or beyond its
-    /// partitions.
+    /// The replicas of a partition in layout order. Empty if there is no layout or no such
+    /// partition.
     pub fn replicas(&self, partition: PartitionId) -> impl Iterator<Item = Replica> + Clone {
         (0..self.row(partition).len()).filter_map(move |place| self.replica(partition, place))
     }
 
-    /// One of them, by its place in that order.
+    /// The replica at a position in the partition's replica set.
     pub(crate) fn replica(&self, partition: PartitionId, place: usize) -> Option<Replica> {
         let index = *self.row(partition).get(place)?;
         let row = self.layout.as_ref()?.row(partition);
@@ -210,7 +210,7 @@ impl View {
         self.layout.as_ref().map_or(&[], |layout| layout.table().replicas(partition))
     }
 
-    /// The nodes that may stand in for absent replicas of a partition, clockwise.
+    /// The fallback nodes of a partition for sloppy quorums, in ring order.
     pub(crate) fn fallbacks(
         &self,
         partition: PartitionId,
@@ -220,12 +220,12 @@ impl View {
         row.iter().map(|index| self.standing[usize::from(*index)])
     }
 
-    /// How a member of the layout stands.
+    /// The data centre and liveness of a layout member.
     pub(crate) fn standing_of(&self, id: NodeId) -> Option<Replica> {
         self.standing.iter().find(|standing| standing.id == id).copied()
     }
 
-    /// Whether a node is worth asking: not known to be down or gone. This node always is.
+    /// Whether a node is not known to be down or to have left. Always true for this node.
     pub(crate) fn is_up(&self, id: NodeId) -> bool {
         is_up(self.me, &self.members, id)
     }
@@ -236,14 +236,14 @@ impl View {
         self.local_centre
     }
 
-    /// R and W of a keyspace that names none: a majority; with several data centres a majority of
-    /// the local one.
+    /// The consistency level of keyspaces without a default: a quorum, or a local quorum if there
+    /// are several data centres.
     #[must_use]
     pub fn default_level(&self) -> Level {
         if self.centres > 1 { Level::LocalQuorum } else { Level::Quorum }
     }
 
-    /// A node's name, for messages to people.
+    /// A node's name for use in messages, or its id if the name is unknown.
     #[must_use]
     pub fn name_of(&self, id: NodeId) -> String {
         let placed = || {
@@ -276,7 +276,7 @@ impl View {
         match self.waiting_for {
             Some((present, needed)) => {
                 format!(
-                    "the cluster is still being founded: {present} of {needed} nodes are present"
+                    "the cluster is still bootstrapping: {present} of {needed} nodes are present"
                 )
             }
             None => "this node has not yet learned the cluster's layout from its seeds".to_owned(),
@@ -289,7 +289,7 @@ fn is_up(me: NodeId, members: &BTreeMap<NodeId, ViewMember>, id: NodeId) -> bool
 }
 
 impl ViewMember {
-    /// Whether requests are sent to it. A suspect is not yet given up.
+    /// Whether requests are sent to this member. Suspect members still receive them.
     #[must_use]
     pub fn is_usable(&self) -> bool {
         matches!(self.state, State::Up | State::Suspect)

@@ -1,24 +1,24 @@
-//! Who votes: few enough to be quick, and as far apart as they can be.
+//! Voter selection: few voters, for fast decisions, spread over data centres and racks.
 
 use std::collections::BTreeMap;
 
 use crate::{DirectoryId, LayoutMember, NodeId};
 
-/// A node that votes on the next version, with the directory that remembers its votes.
+/// A node that votes on the next version, with the data directory that stores its votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Voter {
     /// The node.
     pub node: NodeId,
-    /// A node that comes back with another one has forgotten what it voted for.
+    /// The data directory. A node that returns with a different one has lost its votes.
     pub directory: DirectoryId,
 }
 
-/// A node that can be given a vote, or a place.
+/// A node that is eligible to vote or to hold replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The node, and where it stands.
+    /// The node and its location.
     pub member: LayoutMember,
-    /// The directory that it runs on.
+    /// The node's data directory.
     pub directory: DirectoryId,
 }
 
@@ -28,9 +28,9 @@ impl Candidate {
     }
 }
 
-/// How many voters a cluster of so many members has. With two a majority is both, so a second one
-/// would only be one more that can fail. Five voters survive the loss of one of three or more data
-/// centres only if none has more than two; where the nodes do not allow that, three are safer.
+/// The number of voters for a cluster of this size. Two voters would both have to agree, so a
+/// second voter only adds a point of failure. Five voters survive the loss of one of three or more
+/// data centres only if none has more than two; where the nodes do not allow that, three are safer.
 fn wanted(members: usize, present: &[Candidate]) -> usize {
     let centres = per_centre(present.iter());
     let spread: usize = centres.values().map(|nodes| 2.min(*nodes)).sum();
@@ -54,9 +54,9 @@ fn is_concentrated(voters: &[Voter], present: &[Candidate]) -> bool {
     per_centre(present.iter()).len() >= 3 && voting.values().any(|count| 2 * count >= voters.len())
 }
 
-/// The voters that follow on these. A voter that is not present is exchanged if there is somebody
-/// to take its place, one at a time, and left out if there are more than enough. Voters that are
-/// concentrated in one data centre are chosen again from scratch.
+/// The next voter set. An absent voter is dropped if there are too many, and otherwise replaced,
+/// one at a time, if a candidate is available. Voters that are concentrated in one data centre are
+/// chosen again from scratch.
 pub(super) fn chosen(voters: &[Voter], present: &[Candidate], members: usize) -> Vec<Voter> {
     let is_present = |voter: &Voter| present.iter().any(|candidate| candidate.voter() == *voter);
     let wanted = wanted(members, present);
@@ -66,7 +66,7 @@ pub(super) fn chosen(voters: &[Voter], present: &[Candidate], members: usize) ->
     {
         chosen.remove(gone);
     }
-    // Of an even number half can stop the rest: one fewer decides as well.
+    // An even number of voters tolerates no more failures than one voter fewer.
     if chosen.len() > wanted && chosen.len().is_multiple_of(2) {
         let voting = |it: &&Candidate| chosen.contains(&it.voter());
         let voting: Vec<Candidate> = present.iter().filter(voting).cloned().collect();
@@ -82,7 +82,7 @@ pub(super) fn chosen(voters: &[Voter], present: &[Candidate], members: usize) ->
     if let Some(gone) = voters.iter().position(|voter| !is_present(voter)) {
         let others: Vec<Voter> =
             voters.iter().filter(|voter| **voter != voters[gone]).copied().collect();
-        // A node that has lost its directory is named anew before another one is.
+        // A voter that has lost its data directory is re-elected in preference to other nodes.
         let again = present.iter().find(|it| it.member.id == voters[gone].node);
         if let Some(next) = again.map(Candidate::voter).or_else(|| furthest(&others, present)) {
             chosen[gone] = next;

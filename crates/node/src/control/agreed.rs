@@ -1,5 +1,5 @@
-//! What the cluster has agreed on, as this node knows it. A newer state is saved before it is used,
-//! and used before gossip tells of it. Who hears of a higher version asks for it.
+//! This node's copy of the agreed cluster state. A newer state is saved before it is used, and used
+//! before it is announced by gossip. A node that sees a higher version fetches it.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -15,14 +15,14 @@ use crate::{Address, Cluster, ClusterVersion, ControlBody, Layout, NodeId};
 /// The latest decided cluster state, and a newer one while it is being saved.
 #[derive(Debug)]
 pub(super) struct AgreedState {
-    /// In force: saved, published, and told.
+    /// The state in force: saved, published and announced.
     held: Option<Arc<Cluster>>,
-    /// To be in force when the save with this number is durable.
+    /// A newer state that takes effect when the save with this number is durable.
     adopting: Option<(Arc<Cluster>, u64)>,
     last_fetch: Option<Duration>,
-    /// Since when it is in force.
+    /// When `held` took effect.
     since: Duration,
-    /// How often a state was asked for: each time of the next member that has a newer one.
+    /// Number of fetches so far, used to rotate among the members that have a newer state.
     fetches: usize,
     /// When this process learned the first layout; `None` if it started with one.
     laid_out: Option<Duration>,
@@ -43,7 +43,7 @@ impl AgreedState {
         }
     }
 
-    /// What a save that is asked for now must carry.
+    /// The state that the next save must contain.
     pub(super) fn to_save(&self) -> Option<Arc<Cluster>> {
         self.adopting.as_ref().map(|(cluster, _)| cluster).or(self.held.as_ref()).cloned()
     }
@@ -53,25 +53,25 @@ impl AgreedState {
         self.adopting.is_some()
     }
 
-    /// The newest version that is known, saved or not.
+    /// The newest known version, whether or not it has been saved.
     pub(super) fn newest(&self) -> ClusterVersion {
         let newest = self.adopting.as_ref().map(|(cluster, _)| cluster).or(self.held.as_ref());
         newest.map_or_else(ClusterVersion::default, |cluster| cluster.version)
     }
 
-    /// What is in force here.
+    /// The state in force on this node.
     pub(super) fn held(&self) -> Option<&Arc<Cluster>> {
         self.held.as_ref()
     }
 
-    /// Where data lies, once that is known.
+    /// The layout, once there is one.
     pub(super) fn layout(&self) -> Option<&Layout> {
         self.held()?.layout.as_deref()
     }
 
-    /// Whether this version of the program speaks that protocol.
+    /// Whether this build supports the peer protocol version.
     pub(super) fn speaks(&self, protocol: u32) -> bool {
-        // A founder that decided alone named none.
+        // States from builds that predate voters record no protocol.
         protocol == 0 || self.protocols.contains(&protocol)
     }
 
@@ -104,7 +104,7 @@ impl AgreedState {
     ) -> Option<Arc<Cluster>> {
         let (cluster, _) = self.adopting.take_if(|(_, saving)| *saving <= version)?;
         let before = self.held.replace(Arc::clone(&cluster));
-        // Should there be a newer one already, it is asked for at once.
+        // If an even newer state exists, fetch it immediately.
         self.last_fetch = None;
         self.since = cx.elapsed();
         cx.set_cluster(cluster.id);
@@ -128,14 +128,14 @@ impl AgreedState {
         Some(cluster)
     }
 
-    /// Asks for a newer state, if a member has one.
+    /// Fetches a newer state, if a member has one.
     pub(super) fn fetch(&mut self, members: &Membership, cx: &mut Context) {
         let have = self.newest();
         let newer = || {
             let up = members.iter().filter(|(member, _)| member.state() == State::Up);
             up.filter(|(_, meta)| meta.version > have)
         };
-        // One after the other, for the first may be the one that cannot be reached from here.
+        // Rotate, because any one member may be unreachable from here.
         let Some(turn) = self.fetches.checked_rem(newer().count()) else { return };
         let to = newer().nth(turn).map(|(member, _)| Address::clone(member.address()));
         if let Some(to) = to.filter(|_| cx.cluster().is_some())
@@ -146,7 +146,7 @@ impl AgreedState {
         }
     }
 
-    /// Asks for a newer state where there must be one.
+    /// Fetches the state from a member that is known to have a newer one.
     pub(super) fn fetch_from(&self, id: NodeId, members: &Membership, cx: &mut Context) {
         let have = self.newest();
         if let Some(to) = members.address_of(id) {
@@ -154,7 +154,7 @@ impl AgreedState {
         }
     }
 
-    /// Tells who asks, if this node knows something newer.
+    /// Sends this node's state to `to` if it is newer than `have`.
     pub(super) fn send_if_newer(&self, to: Address, have: ClusterVersion, cx: &mut Context) {
         if let Some(cluster) = self.held().filter(|cluster| cluster.version > have) {
             cx.send(to, ControlBody::Cluster(Arc::clone(cluster)));

@@ -107,7 +107,7 @@ impl Consensus {
         self.changes.push(ticket, change, timeout, cx);
     }
 
-    /// Answers a greeting from a node that has this one as a seed.
+    /// Responds to a greeting from a node that has this one as a seed.
     pub(super) fn greeted(
         &mut self,
         from: NodeId,
@@ -227,7 +227,7 @@ impl Consensus {
         }
     }
 
-    /// A save is durable: releases the votes and puts into force the state that it contains.
+    /// Handles a durable save: sends the votes and applies the state that it contains.
     pub(super) fn saved(
         &mut self,
         save: u64,
@@ -292,7 +292,7 @@ impl Consensus {
         }
     }
 
-    /// The voters to ask, if this node has something to propose now.
+    /// The voters to ask, if this node has a change to propose now.
     fn electorate(
         &mut self,
         members: &Membership,

@@ -1,12 +1,12 @@
-//! What every component of the control plane is given: the time of the current input, random
-//! numbers, and the means to request effects.
+//! The environment shared by all control plane components: the time of the current input, random
+//! numbers, and a queue of effects.
 
 use core::time::Duration;
 
 use super::{ControlEffect, Note};
 use crate::{Address, ClusterId, ControlBody, ControlMessage, NodeId, Now};
 
-/// How often a newer state is requested, and a persistent problem is logged.
+/// Interval between requests for a newer state, and between logs of a persistent problem.
 pub(super) const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The environment of the components. Effects keep the order in which they were requested.
@@ -118,7 +118,7 @@ impl Context {
         out.extend(self.effects.drain(..));
     }
 
-    /// Records that something shown in the view has changed.
+    /// Marks the published view as out of date.
     pub(super) fn invalidate_view(&mut self) {
         self.view_is_stale = true;
     }
@@ -150,7 +150,7 @@ impl Context {
     }
 }
 
-/// Whether `every` has passed since the last time this said so.
+/// Returns true, and updates `last`, if at least `every` has passed since `last`.
 pub(super) fn due(last: &mut Option<Duration>, now: Duration, every: Duration) -> bool {
     let due = last.is_none_or(|last| now.saturating_sub(last) >= every);
     if due {

@@ -24,9 +24,9 @@ use incarnation::IncarnationGuard;
 use split_brain::SplitBrain;
 
 const LATER_LIFE: &str =
-    "its data directory is an older copy: its peers remember a later life of it";
+    "its data directory is an older copy: its peers know a later incarnation of this node";
 const LATER_STATE: &str =
-    "its data directory is an older copy: its peers remember a later state of it";
+    "its data directory is an older copy: its peers know a later clock high-water mark";
 
 /// This process's claim to its node id, name, cluster and data. Owns the identity file.
 #[derive(Debug)]
@@ -83,7 +83,7 @@ impl Identity {
         &mut self.split_brain
     }
 
-    /// Why this process must not act as its node.
+    /// Why this process is fenced, if it is.
     pub(super) fn bar(&self, topo: Topology<'_>) -> Option<Bar> {
         let taken = namesake(topo).map(|_| Bar::NameTaken);
         let strayed = self.split_brain.is_detected().then_some(Bar::Strayed);
@@ -135,8 +135,8 @@ impl Identity {
         }
     }
 
-    /// The data directory is an older copy, so it may be missing both votes and writes. A new
-    /// directory id keeps this node from voting until it is made a voter again.
+    /// Marks the data directory as an older copy, which may be missing both votes and writes. A new
+    /// directory id keeps this node from voting until it is re-elected.
     fn distrust_directory(
         &mut self,
         why: &str,
@@ -202,13 +202,13 @@ impl Identity {
         self.is_saving
     }
 
-    /// The write of the identity file has ended; a failed one is retried.
+    /// Records the result of writing the identity file. A failed write is retried.
     pub(super) fn finish_save(&mut self, succeeded: bool) {
         self.is_saving = false;
         self.is_unsaved |= !succeeded;
     }
 
-    /// Raises the clock ceiling when due, but not before it has been compared with the peers'.
+    /// Raises the clock high-water mark when due, but only after peers have checked the old one.
     pub(super) fn raise_ceiling(&mut self, cx: &mut Context) {
         if !self.incarnation.is_comparing()
             && let Some(ceiling) = self.ceiling.due(cx.now())

@@ -1,4 +1,4 @@
-//! What a control part starts from, what it can be told, and what it can want. It decides nothing.
+//! The configuration, inputs and effects of the control plane. Types only, no logic.
 
 use core::ops::RangeInclusive;
 use core::time::Duration;
@@ -14,223 +14,222 @@ use crate::{
     DirectoryId, NodeId, Report, View,
 };
 
-/// How busy a node is.
+/// A node's load.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
-    /// Requests in a second, of clients and of other coordinators.
+    /// Requests per second, from clients and other coordinators.
     pub operations: u64,
-    /// How long a request waits before the node comes to it, in microseconds.
+    /// How long a request is queued before the node handles it, in microseconds.
     pub queue_us: u64,
-    /// How full its disk is.
+    /// Disk usage, in thousandths.
     pub disk_permille: u32,
-    /// How much it uses of the memory that it may.
+    /// Memory usage, in thousandths of the limit.
     pub memory_permille: u32,
-    /// How large its disk is; 0 if that is not known.
+    /// Disk capacity in bytes; 0 if unknown.
     pub disk_bytes: u64,
 }
 
-/// What a node says of itself by gossip.
+/// The metadata that a node announces by gossip.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberMeta {
-    /// Its name.
+    /// The node's name.
     pub name: Arc<str>,
-    /// Where clients reach it.
+    /// The address that clients connect to.
     pub client: Address,
-    /// Its data centre.
+    /// The node's data centre.
     pub dc: Arc<str>,
-    /// Its rack.
+    /// The node's rack.
     pub rack: Arc<str>,
-    /// The share of the data it takes, relative to the others'; 0 takes none.
+    /// The node's share of the data relative to other members; 0 for none.
     pub weight: u32,
-    /// Whether it takes that without being asked.
+    /// Whether the node joins the layout automatically.
     pub joins: bool,
-    /// The tenure its dots carry: tells which node an actor is.
+    /// The actor id of this incarnation, as used in dots. It maps actors to nodes.
     pub actor: ActorId,
-    /// When that began, by its wall clock, in milliseconds since the Unix epoch: of two processes
-    /// that are one node the younger gives way.
+    /// When this incarnation started, in Unix milliseconds, but no earlier than the clock
+    /// high-water mark on disk. Of two processes with one node id, the younger is fenced.
     pub since_ms: u64,
-    /// The same, if two of them are equal: `since_ms` is no earlier than the ceiling that was found
-    /// on disk, and a copy of the disk has the same one.
+    /// The wall clock at startup. Breaks ties in `since_ms`, which occur because a copy of the data
+    /// directory has the same high-water mark.
     pub began_ms: u64,
-    /// The durable ceiling of its clock. A later process that finds a lower one runs on an older
-    /// copy of its data.
+    /// The durable clock high-water mark. A later process that starts with a lower one runs on an
+    /// older copy of the data directory.
     pub ceiling: Timestamp,
-    /// Why it may have lost acknowledged writes, if it may.
+    /// Why the node may have lost acknowledged writes, if it is recovering.
     pub in_doubt: Option<Arc<str>>,
-    /// The version of the cluster that it knows.
+    /// The cluster version that the node has adopted.
     pub version: ClusterVersion,
-    /// The directory that it runs on, with which it votes.
+    /// The id of its data directory, to which its votes are tied.
     pub directory: DirectoryId,
-    /// The newest version of the peer protocol that it speaks.
+    /// The newest peer protocol version that the node supports.
     pub protocol: u32,
-    /// While it is in doubt: of how many partitions it has pulled what it may have lost, and of how
-    /// many it must.
+    /// Number of partitions resynced so far during recovery.
     pub pulled: u32,
-    /// See [`MemberMeta::pulled`].
+    /// Total number of partitions to resync during recovery.
     pub to_pull: u32,
-    /// The bytes its store takes.
+    /// The size of the node's store, in bytes.
     pub bytes: u64,
-    /// Its disk is almost full, so it takes no writes.
+    /// The node's disk is almost full, so it rejects writes.
     pub disk_low: bool,
-    /// Its store has failed, so it serves nothing until that is opened again.
+    /// The node's store has failed, so it serves no data until the store is reopened.
     pub store_failed: bool,
-    /// Its clock is wrong, so it coordinates no writes.
+    /// The node's clock is wrong, so it coordinates no writes.
     pub clock_wrong: bool,
-    /// It is to hold nothing any more, and still has hints that stand in for a replica.
+    /// The node is being decommissioned, but still holds hints that counted towards W.
     pub owes_hints: bool,
-    /// How busy it is.
+    /// The node's load.
     pub load: Load,
 }
 
-/// What a node keeps over restarts, apart from its data, identity and clock ceiling.
+/// The state that a node persists, apart from its data, identity and clock high-water mark.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SavedState {
-    /// What its cluster has agreed on.
+    /// The agreed cluster state.
     pub cluster: Option<Arc<Cluster>>,
-    /// What it has voted for since.
+    /// The node's votes on the next state.
     pub votes: Option<Seat>,
-    /// Where the other members were last reached.
+    /// The last known addresses of the other members.
     pub known: BTreeMap<NodeId, Address>,
 }
 
-/// What a control part starts from.
+/// The initial configuration of the control plane.
 #[derive(Clone, Debug)]
 pub struct ControlConfig {
     /// This node.
     pub me: NodeId,
-    /// How often it has been started; persisted before use.
+    /// The number of times the node has been started; persisted before use.
     pub boot: u64,
-    /// How many shards the node has.
+    /// The number of shards.
     pub shards: usize,
-    /// Where peers reach it.
+    /// The address that peers connect to.
     pub peer: Address,
-    /// What it says of itself; all that changes with time is filled in.
+    /// The metadata to announce. The control plane fills in the fields that change over time.
     pub meta: MemberMeta,
-    /// Why it may have lost acknowledged writes, as far as its shell can tell.
+    /// Why the node may have lost acknowledged writes, if the I/O layer has detected that.
     pub in_doubt: Option<Arc<str>>,
-    /// Where some members can be reached.
+    /// The addresses of some members.
     pub seeds: Vec<Address>,
-    /// What it saved before.
+    /// The state saved by the previous process.
     pub saved: SavedState,
-    /// Its data directory.
+    /// The id of the data directory.
     pub directory: DirectoryId,
-    /// The versions of the peer protocol that it speaks.
+    /// The supported peer protocol versions.
     pub protocols: RangeInclusive<u32>,
-    /// The clock ceiling it saved before.
+    /// The clock high-water mark saved by the previous process.
     pub clock_floor: Timestamp,
-    /// What it brings if it has to found a cluster; none if it only joins one.
+    /// The parameters for bootstrapping a cluster; `None` if this node can only join one.
     pub founding: Option<Founding>,
-    /// Membership.
+    /// The settings of gossip and failure detection.
     pub gossip: gossip::Config,
-    /// What it draws from.
+    /// The seed of the random number generator.
     pub seed: u64,
 }
 
-/// Everything a control part can be told.
+/// An input to the control plane.
 #[derive(Clone, Debug)]
 pub enum ControlInput {
-    /// A peer says something.
+    /// A message from a peer.
     Message(ControlMessage),
     /// A [`ControlEffect::Save`] is durable.
     Saved {
-        /// Of that effect.
+        /// The version from that effect.
         version: u64,
     },
-    /// A [`ControlEffect::Save`] or [`ControlEffect::SaveCeiling`] failed; it is tried again.
+    /// A [`ControlEffect::Save`] or [`ControlEffect::SaveCeiling`] failed, and will be retried.
     SaveFailed {
-        /// Of that [`ControlEffect::Save`]; none when it was a [`ControlEffect::SaveCeiling`].
+        /// The version from the [`ControlEffect::Save`]; `None` for a
+        /// [`ControlEffect::SaveCeiling`].
         version: Option<u64>,
-        /// What the shell said of it.
+        /// The I/O error.
         error: String,
     },
     /// A [`ControlEffect::SaveCeiling`] is durable.
     CeilingSaved(Timestamp),
-    /// What became of a [`ControlEffect::SaveIdentity`]; a failed one is tried again.
+    /// The result of a [`ControlEffect::SaveIdentity`]. A failed save is retried.
     IdentitySaved(Result<(), String>),
-    /// A shard reports.
+    /// A report from a shard.
     Reported(Report),
-    /// The bytes the store takes.
+    /// The size of the store, in bytes.
     StoreSize(u64),
-    /// How busy the node is.
+    /// The node's current load.
     Load(Load),
-    /// Whether the disk has so little room left that the shards take no writes.
+    /// Whether free disk space is so low that the shards reject writes.
     DiskLow(bool),
-    /// A control lane to this address is connected.
+    /// A control connection to this address was established.
     LaneUp(Address),
-    /// A control lane to this address is broken, or could not be connected.
+    /// A control connection to this address broke, or could not be established.
     LaneDown(Address),
-    /// An operator asks for a change of the keyspaces; answered by [`ControlEffect::Changed`].
+    /// An operator requests a keyspace change. The outcome is a [`ControlEffect::Changed`].
     ChangeCatalog {
-        /// Of the answer. No other change that this node asks for, nor its earlier and later
-        /// processes, has it.
+        /// Identifies the outcome. Must be unique among this node's changes, across restarts too.
         ticket: u64,
-        /// What to change.
+        /// The change to apply.
         change: CatalogChange,
         /// How long to try.
         timeout: Duration,
     },
-    /// An operator asks for a change of who holds data; answered in the same way.
+    /// An operator requests a layout change. The outcome is a [`ControlEffect::Changed`].
     ChangeNodes {
-        /// By which the answer is known.
+        /// Identifies the outcome, as for [`ControlInput::ChangeCatalog`].
         ticket: u64,
-        /// What to change.
+        /// The change to apply.
         change: NodeChange,
         /// How long to try.
         timeout: Duration,
     },
 }
 
-/// Everything a control part can want.
+/// An action that the control plane requests from the I/O layer.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ControlEffect {
-    /// Send a message on the control lane. It may be lost.
+    /// Send a message on the control connection. Delivery is not guaranteed.
     Send {
-        /// Whom, by address: a seed's id is not known yet.
+        /// The recipient's address. Ids cannot be used, since a seed's id is not known yet.
         to: Address,
-        /// What it is told.
+        /// The message.
         message: ControlMessage,
     },
-    /// Keep this state over restarts, instead of what was saved before.
+    /// Persist this state, replacing the previous one.
     Save {
-        /// To be reported [`ControlInput::Saved`].
+        /// The version to report in [`ControlInput::Saved`].
         version: u64,
-        /// The whole of it.
+        /// The complete state.
         state: SavedState,
     },
-    /// Keep this ceiling over restarts.
+    /// Persist this clock high-water mark.
     SaveCeiling(Timestamp),
-    /// Keep this over restarts, with the node's identity.
+    /// Persist these fields in the node's identity file.
     SaveIdentity {
-        /// The next process must be a later boot than this one.
+        /// The next process must use a higher boot number.
         boot: u64,
-        /// Why the node is in doubt, if it is.
+        /// The reason for a possible data loss that the cluster has not recorded yet.
         in_doubt: Option<Arc<str>>,
-        /// What its data directory is called.
+        /// The id of the data directory.
         directory: DirectoryId,
     },
-    /// Become this node, which is down: keep its id, a boot above that one, and that its data is
-    /// lost; then start anew.
+    /// Take over the identity of a member that is down: persist its id, a higher boot number and
+    /// the fact that its data is lost, then restart.
     TakeOver {
-        /// Whose place to take.
+        /// The member's id.
         id: NodeId,
-        /// The last boot that its peers remember.
+        /// The member's last boot number known to its peers.
         boot: u64,
     },
-    /// The node belongs to this cluster, and founded another while that was out of reach. If it has
-    /// stored nothing, forget the other one and start anew; if it has, tell the operator.
+    /// Split brain: the node bootstrapped a second cluster while its own was unreachable. If it has
+    /// stored no data, discard the second cluster and restart. Otherwise alert the operator.
     Strayed {
-        /// Where it belongs.
+        /// The cluster that the node belongs to.
         cluster: ClusterId,
     },
-    /// Hand this view to every shard.
+    /// Pass this view to every shard.
     Publish(Arc<View>),
-    /// What became of a [`ControlInput::ChangeCatalog`] or [`ControlInput::ChangeNodes`].
+    /// The outcome of a [`ControlInput::ChangeCatalog`] or [`ControlInput::ChangeNodes`].
     Changed {
-        /// Of that input.
+        /// The ticket from that input.
         ticket: u64,
-        /// What became of the change.
+        /// The result of the change.
         outcome: ChangeOutcome,
     },
-    /// Tell the operator.
+    /// Log an event for the operator.
     Note(Note),
 }

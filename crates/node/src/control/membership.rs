@@ -16,7 +16,7 @@ use super::context::Context;
 use super::{EventLog, Load, MemberChange, MemberMeta, Note};
 use crate::{Address, Candidate, ControlBody, DirectoryId, Layout, LayoutMember, NodeId};
 
-/// A member as gossip has it.
+/// A member's gossip state.
 pub(super) type Member<'a> = gossip::Member<'a, NodeId, Address>;
 
 /// The states by which members are counted.
@@ -68,7 +68,7 @@ impl Membership {
         let (me, peer, started) = (setup.id, Address::clone(&setup.address), cx.elapsed());
         let known = setup.known.iter().cloned().collect();
         let gossip = Gossip::new(config, setup, started)
-            .expect("the shell hands in settings and an address that gossip can work with");
+            .expect("the I/O layer validates the gossip settings and the peer address");
         let mut members = Self {
             me,
             peer,
@@ -121,12 +121,12 @@ impl Membership {
         self.gossip.member(id)
     }
 
-    /// All members with what they say of themselves, this node included.
+    /// All members with their metadata, including this node.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Member<'_>, &MemberMeta)> {
         self.gossip.members().filter_map(|member| Some((member, self.meta_of(member.id())?)))
     }
 
-    /// What a member says of itself.
+    /// A member's metadata.
     pub(super) fn meta_of(&self, id: &NodeId) -> Option<&MemberMeta> {
         if *id == self.me { Some(&self.own) } else { self.metas.get(id) }
     }
@@ -135,7 +135,7 @@ impl Membership {
         self.meta_of(&id).map_or_else(|| id.to_string(), |meta| meta.name.to_string())
     }
 
-    /// Where a member is reached, or was last.
+    /// A member's current or last known address.
     pub(super) fn address_of(&self, node: NodeId) -> Option<Address> {
         if node == self.me {
             return Some(Address::clone(&self.peer));
@@ -148,8 +148,7 @@ impl Membership {
         self.gossip.member(&node).is_some_and(|member| member.state().is_live())
     }
 
-    /// A member of the layout that was not heard of since the start: where it was last reached, and
-    /// how it is taken to be.
+    /// The last known address and assumed state of a layout member not heard from since startup.
     pub(super) fn unheard(&self, id: NodeId, now: Duration) -> (Option<Address>, State) {
         let address = self.known.get(&id).cloned();
         let state =
@@ -157,7 +156,7 @@ impl Membership {
         (address, state)
     }
 
-    /// Whether members that were not heard of yet are still taken to be up.
+    /// Whether members that have not been heard from are still assumed to be up.
     pub(super) fn is_in_grace(&self, now: Duration) -> bool {
         now.saturating_sub(self.started) < UNHEARD_GRACE
     }
@@ -178,25 +177,25 @@ impl Membership {
         self.gossip.raise(to);
     }
 
-    /// Members of the layout are never forgotten, however long they are down.
+    /// Pins the layout's members in gossip, so that they are never forgotten while they are down.
     pub(super) fn keep(&mut self, layout: &Layout) {
         self.gossip.keep(layout.members().iter().map(|member| member.id).collect());
     }
 
-    /// Tells the others what has changed in what this node says of itself.
+    /// Publishes this node's metadata through gossip.
     fn announce(&mut self, cx: &mut Context) {
         cx.invalidate_view();
         for (key, value) in meta::entries(&self.own) {
             match value {
                 Some(value) => drop(
-                    self.gossip.set(key, value).expect("an entry keeps to the limits of gossip"),
+                    self.gossip.set(key, value).expect("the entry is within gossip's size limits"),
                 ),
                 None => drop(self.gossip.remove(key)),
             }
         }
     }
 
-    /// The bytes that the store takes. The others are told seldom.
+    /// Updates the store size. Only significant changes are announced.
     pub(super) fn set_store_size(&mut self, bytes: u64, cx: &mut Context) {
         if meta::is_worth_telling(self.own.bytes, bytes) {
             self.own.bytes = bytes;
@@ -204,7 +203,7 @@ impl Membership {
         }
     }
 
-    /// How busy this node is. The others are told when that has changed by much.
+    /// Updates the load. Only significant changes are announced.
     pub(super) fn set_load(&mut self, load: Load, cx: &mut Context) {
         if meta::is_other_load(self.own.load, load) {
             self.own.load = load;
@@ -212,8 +211,7 @@ impl Membership {
         }
     }
 
-    /// Whether this node's disk is almost full: everybody is told, for an operator may ask any
-    /// node.
+    /// Announces whether this node's disk is almost full, so that any node can report it.
     pub(super) fn set_disk_low(&mut self, is_low: bool, cx: &mut Context) {
         if self.own.disk_low != is_low {
             self.own.disk_low = is_low;
@@ -221,7 +219,7 @@ impl Membership {
         }
     }
 
-    /// Whether this node is to go, and somebody waits for what it keeps for others.
+    /// Announces whether this node is being decommissioned while it still holds counted hints.
     pub(super) fn settle_owed_hints(
         &mut self,
         has_owed_hints: bool,
@@ -236,8 +234,7 @@ impl Membership {
         }
     }
 
-    /// Tells once what of this node's settings does not count, because it had a place before it was
-    /// started with them.
+    /// Logs, once, the settings of this node that are ignored because its layout entry differs.
     pub(super) fn compare_settings(&mut self, layout: Option<&Layout>, cx: &mut Context) {
         if self.has_compared_settings {
             return;
@@ -254,7 +251,7 @@ impl Membership {
         let differing = texts.iter().filter(|(_, placed, mine)| placed != mine);
         let mut differences: Vec<String> =
             differing.map(|(what, placed, mine)| format!("{what}: {placed}, not {mine}")).collect();
-        // One that has left takes its share again, as large as it was started with.
+        // A decommissioned node rejoins with its configured weight, so weight 0 is no conflict.
         if placed.weight != 0 && placed.weight != self.own.weight {
             differences.push(format!("weight: {}, not {}", placed.weight, self.own.weight));
         }
@@ -389,7 +386,7 @@ impl Membership {
     }
 }
 
-/// A member as it may get a place or a vote.
+/// A member as a candidate for replicas or a vote.
 pub(super) fn candidate(id: NodeId, meta: &MemberMeta) -> Candidate {
     let member = LayoutMember {
         id,
@@ -402,7 +399,7 @@ pub(super) fn candidate(id: NodeId, meta: &MemberMeta) -> Candidate {
 }
 
 impl MemberMeta {
-    /// Whether all that others must know of it has arrived.
+    /// Whether the member's essential metadata has arrived.
     pub(super) fn is_whole(&self) -> bool {
         self.directory != DirectoryId(0)
     }

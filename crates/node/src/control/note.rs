@@ -1,60 +1,60 @@
-//! What the control part tells an operator, as it happens. The words are the shell's.
+//! Events that the control plane reports to the operator. The I/O layer formats the log messages.
 
 use kvorum_gossip::State;
 
 use super::DoubtEnd;
 use crate::{Address, ClockFault, ClusterId, NodeId, StoreError};
 
-/// Events for people.
+/// An event to log for the operator.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Note {
     /// A member was seen for the first time, or again after a restart.
     MemberJoined {
-        /// Its name.
+        /// The member's name.
         name: String,
-        /// The node.
+        /// The member's id.
         id: NodeId,
     },
-    /// Failure detection changed its mind.
+    /// The failure detector changed a member's state.
     MemberChanged {
-        /// Its name.
+        /// The member's name.
         name: String,
-        /// What it was.
+        /// The previous state.
         from: State,
-        /// What it is.
+        /// The new state.
         to: State,
     },
-    /// This node was started with settings that the cluster has otherwise, and goes on with those.
+    /// This node's settings differ from its entry in the layout, which takes precedence.
     StandsOtherwise {
-        /// Each as `setting: the cluster's, not this node's`.
+        /// Each in the form `setting: layout value, not configured value`.
         differences: Vec<String>,
     },
     /// This node now belongs to a cluster.
     Joined {
-        /// The one it has joined.
+        /// The cluster's id.
         cluster: ClusterId,
     },
-    /// A layout holds from now on.
+    /// This node has adopted its first layout.
     LayoutAdopted {
-        /// Its epoch.
+        /// The layout's epoch.
         epoch: u64,
-        /// How many partitions the key space has.
+        /// The number of partitions.
         partitions: u32,
-        /// How many partitions this node holds.
+        /// The number of partitions that this node holds.
         share: usize,
     },
-    /// The keyspaces are at another version from now on.
+    /// This node has adopted a changed set of keyspaces.
     CatalogAdopted {
-        /// The one that is in force now.
+        /// The cluster version now in force.
         version: u64,
-        /// How many there are.
+        /// The number of keyspaces.
         keyspaces: usize,
     },
-    /// A node of another cluster spoke to this one; it was not listened to.
+    /// A message from a node of another cluster was ignored.
     ForeignCluster {
-        /// Where it is.
+        /// The sender's address.
         address: Address,
-        /// Its cluster.
+        /// The sender's cluster.
         theirs: ClusterId,
     },
     /// Another member has this node's name, and is alive or was seen alive.
@@ -63,38 +63,38 @@ pub enum Note {
         name: String,
         /// The other member.
         by: NodeId,
-        /// Where it is.
+        /// The other member's address.
         address: Address,
     },
-    /// Others took this node for dead or had forgotten it; it has contradicted.
+    /// Peers considered this node dead or had forgotten it, and it has refuted that.
     Refuted,
-    /// A process that was started later speaks with this node's id, or did; it was contradicted.
+    /// A younger process uses or used this node's id, and was refuted.
     Contested {
-        /// Where it is, or was.
+        /// That process's address.
         address: Address,
     },
-    /// A process that was started earlier is this node; this one says and serves nothing more.
+    /// This process is a duplicate of an older one, and has stopped gossiping and serving.
     Twin {
-        /// Where it is.
+        /// The older process's address.
         address: Address,
     },
-    /// This node may have lost acknowledged writes.
+    /// This node may have lost acknowledged writes, and is recovering.
     InDoubt {
-        /// What makes it so, for people to read.
+        /// The human-readable reason.
         why: String,
     },
-    /// That is over.
+    /// This node has finished recovering.
     DoubtEnded {
-        /// What made its answers count again.
+        /// How the recovery ended.
         how: DoubtEnd,
     },
     /// This node coordinates no writes, because of its clock.
     ClockOff(ClockFault),
-    /// It does again.
+    /// This node's clock is correct again, and it resumes coordinating writes.
     ClockMended,
     /// State could not be saved.
     SaveFailed {
-        /// What the shell said of the save.
+        /// The I/O error.
         error: String,
     },
     /// A peer's clock, or this node's, is wrong.
@@ -106,12 +106,12 @@ pub enum Note {
     },
     /// A shard's store failed; this node serves no more data.
     StoreFailed {
-        /// What the engine said.
+        /// The storage engine's error.
         error: StoreError,
     },
-    /// The layout could not be made, or one that was received is not valid.
+    /// A layout could not be computed, or a received one is invalid.
     BadLayout {
-        /// What is wrong with it.
+        /// The reason.
         error: String,
     },
 }

@@ -23,7 +23,7 @@ impl Publisher {
         self.published.as_deref()
     }
 
-    /// Hands out the view, if it differs from the one before.
+    /// Publishes the view if it differs from the previous one.
     pub(super) fn publish(
         &mut self,
         topo: Topology<'_>,

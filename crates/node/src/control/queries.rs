@@ -1,4 +1,4 @@
-//! The read-only methods of [`Control`]. Each delegates to the component that has the answer.
+//! The read-only methods of [`Control`]. Each delegates to the component that owns the state.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -16,7 +16,8 @@ use super::{
 use crate::{Agreement, Cluster, HintQueue, Layout, NodeId, RepairProgress};
 
 impl Control {
-    /// Whether this node can answer requests, if only by saying that the cluster waits for nodes.
+    /// Whether this node responds to requests, if only to report that the cluster is waiting for
+    /// nodes.
     #[must_use]
     pub fn is_serving(&self) -> bool {
         self.inspector().is_serving()
@@ -28,7 +29,7 @@ impl Control {
         self.inspector().is_ready()
     }
 
-    /// Why this node serves no data; none when it does.
+    /// Why this node serves no data; `None` if it is ready.
     #[must_use]
     pub fn not_ready_because(&self) -> Option<String> {
         self.inspector().not_ready_because()
@@ -58,13 +59,13 @@ impl Control {
         self.inspector().stalls(layout)
     }
 
-    /// What is agreed on, as this node knows it.
+    /// The agreed cluster state and its voters, as this node knows them.
     #[must_use]
     pub fn cluster_status(&self) -> ClusterStatus {
         self.inspector().cluster_status()
     }
 
-    /// What a shell may want to show.
+    /// The control plane's metrics.
     #[must_use]
     pub fn figures(&self) -> Figures {
         self.inspector().figures()
@@ -82,10 +83,10 @@ impl Control {
         self.consensus.state().held().map(|held| held.protocol).filter(|protocol| *protocol > 0)
     }
 
-    /// The layout that would follow on a change.
+    /// The layout that a change would produce, without applying it.
     ///
     /// # Errors
-    /// The same as for the change itself.
+    /// Fails for the same reasons as the change itself.
     pub fn plan(&self, change: &NodeChange) -> Result<Arc<Layout>, ChangeError> {
         self.plan_layout(&change.clone().into())
     }
@@ -93,7 +94,7 @@ impl Control {
     /// As [`Control::plan`], for a request with options.
     ///
     /// # Errors
-    /// The same as for the request itself.
+    /// Fails for the same reasons as the request itself.
     pub fn plan_layout(&self, request: &LayoutRequest) -> Result<Arc<Layout>, ChangeError> {
         plan_layout(self.topology(), request)
     }
@@ -112,34 +113,33 @@ impl Control {
         self.identity.duplicate_name().duplicate_of(self.topology())
     }
 
-    /// What has happened to the members since the start.
+    /// The membership events since startup.
     #[must_use]
     pub fn events(&self) -> &EventLog {
         self.members.events()
     }
 
-    /// How many entries of contexts this node has pruned since it started.
+    /// The number of causal context entries that this node has pruned since startup.
     #[must_use]
     pub fn pruned(&self) -> u64 {
         self.reports.pruned()
     }
 
-    /// What this node keeps for others, one entry for each, and how many hints it has refused or
-    /// dropped.
+    /// This node's hint queues, one per target node, and the number of hints rejected or dropped.
     #[must_use]
     pub fn hints(&self) -> (Vec<HintQueue>, u64) {
         self.reports.hints()
     }
 
-    /// What this node has compared with others, and since when each of its partitions has been in
-    /// step with that of each other replica. The run is the last that all shards have begun.
+    /// Anti-entropy progress, and since when each of this node's partitions has been in sync with
+    /// each other replica. The run number is the last that all shards have started.
     #[must_use]
     pub fn repairs(&self) -> (RepairProgress, Vec<Agreement>) {
         self.reports.repairs()
     }
 
-    /// Since when each partition of this node has been in step with all other replicas, in
-    /// milliseconds since the Unix epoch; none where it was not found to be.
+    /// Since when each of this node's partitions has been in sync with all other replicas, in Unix
+    /// milliseconds; `None` if it is not known to be in sync.
     #[must_use]
     pub fn in_step(&self) -> Arc<[(PartitionId, Option<u64>)]> {
         self.reports.in_step()

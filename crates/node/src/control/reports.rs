@@ -1,4 +1,4 @@
-//! What the shards report to the control part, and how it is applied.
+//! Reports from the shards to the control plane, and the state derived from them.
 //!
 //! A shard may report once per request. Reports are therefore merged rather than queued: none is
 //! dropped, and neither their memory nor the work of applying them grows with the request rate.
@@ -183,8 +183,7 @@ impl ShardReports {
         }
     }
 
-    /// What this node keeps for others, one entry for each, and how many hints it has refused or
-    /// dropped.
+    /// The hint queues, one per target node, and the number of hints rejected or dropped.
     pub(super) fn hints(&self) -> (Vec<HintQueue>, u64) {
         let mut queues: BTreeMap<NodeId, HintQueue> = BTreeMap::new();
         for queue in self.hints.values().flatten() {
@@ -201,8 +200,7 @@ impl ShardReports {
         (queues.into_values().collect(), self.hints_dropped)
     }
 
-    /// What this node has compared with others, and since when each of its partitions has been in
-    /// step with that of each other replica. The run is the last that all shards have begun.
+    /// See [`Control::repairs`](crate::Control::repairs).
     pub(super) fn repairs(&self) -> (RepairProgress, Vec<Agreement>) {
         let mut agreements: Vec<Agreement> =
             self.repairs.values().flat_map(|(_, agreements)| agreements).copied().collect();
@@ -210,8 +208,7 @@ impl ShardReports {
         (self.repairs_progress(), agreements)
     }
 
-    /// Since when each partition of this node has been in step with all other replicas, in
-    /// milliseconds since the Unix epoch; none where it was not found to be.
+    /// See [`Control::in_step`](crate::Control::in_step).
     pub(super) fn in_step(&self) -> Arc<[(PartitionId, Option<u64>)]> {
         Arc::clone(&self.in_step)
     }
@@ -231,12 +228,12 @@ impl ShardReports {
         sum
     }
 
-    /// Works that out from what the shards have told.
+    /// Recomputes since when each partition has been in sync, from the shards' reports.
     fn judge_agreements(&mut self) {
         let mut in_step: BTreeMap<PartitionId, Option<u64>> = BTreeMap::new();
         for agreement in self.repairs.values().flat_map(|(_, agreements)| agreements) {
             let since = in_step.entry(agreement.partition).or_insert(agreement.since_ms);
-            // It was not in step before the last of them agreed.
+            // A partition is in sync only since its last replica matched.
             *since = since.zip(agreement.since_ms).map(|(one, other)| one.max(other));
         }
         self.in_step = in_step.into_iter().collect();

@@ -1,4 +1,4 @@
-//! Status, readiness, health and metrics for operators. Nothing here changes state.
+//! Status, readiness, health and metrics for operators. This module is read-only.
 
 mod addresses;
 pub(super) mod figures;
@@ -24,7 +24,7 @@ use super::topology::Topology;
 use super::{Load, MemberMeta};
 use crate::{Address, Bar, ClusterId, DISK_LOW, Fitness, Layout, NodeId, Phase, StoreError, View};
 
-/// How long a member may take to save what the cluster has agreed on.
+/// How long a member may take to adopt a new cluster state before it is reported as lagging.
 const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(10);
 
 /// The cluster as one node sees it.
@@ -34,69 +34,68 @@ pub struct Status {
     pub cluster: Option<ClusterId>,
     /// The layout's epoch; 0 while there is none.
     pub epoch: u64,
-    /// Where a layout change stands.
+    /// Whether rebalancing is in progress.
     pub phase: Phase,
-    /// Q; 0 while there is no layout.
+    /// The number of partitions; 0 while there is no layout.
     pub partitions: u32,
-    /// The members, by name.
+    /// The members, sorted by name.
     pub members: Vec<MemberStatus>,
-    /// What an operator should know, in sentences.
+    /// Human-readable warnings for the operator.
     pub warnings: Vec<String>,
-    /// The number of the last event of a member that this is the outcome of.
+    /// The number of the last membership event that this status reflects.
     pub last_event: u64,
 }
 
 /// One member in a [`Status`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberStatus {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// The node.
+    /// The member's id.
     pub id: NodeId,
-    /// Where clients reach it.
+    /// The address that clients connect to.
     pub client: Address,
-    /// Where peers reach it.
+    /// The address that peers connect to.
     pub peer: Address,
-    /// Its data centre.
+    /// The member's data centre.
     pub dc: String,
-    /// Its rack.
+    /// The member's rack.
     pub rack: String,
-    /// Its share relative to the others'.
+    /// The member's share of the data, relative to other members.
     pub weight: u32,
-    /// How it is.
+    /// The member's state.
     pub state: MemberState,
-    /// In how many partitions' rows it stands.
+    /// The number of partitions of which it is a replica.
     pub partitions: usize,
-    /// The bytes its store takes, as it last said.
+    /// The last reported size of its store, in bytes.
     pub bytes: u64,
-    /// How long ago its heartbeat last rose here; none when it never has since this node started.
+    /// Time since this node last saw its heartbeat advance; `None` if not since this node started.
     pub heartbeat_age: Option<Duration>,
-    /// Whether it may have lost acknowledged writes: until it has fetched a partition again, it
-    /// answers no reads of it.
+    /// Whether the member is recovering from possible data loss. It serves no reads of a partition
+    /// until it has resynced that partition.
     pub in_doubt: bool,
-    /// While it is in doubt: of how many partitions it has pulled what it may have lost, and of how
-    /// many it must.
+    /// Number of partitions resynced so far during recovery.
     pub pulled: u32,
-    /// See [`MemberStatus::pulled`].
+    /// Total number of partitions to resync during recovery.
     pub to_pull: u32,
-    /// Whether its disk is almost full, so that it takes no writes.
+    /// Whether its disk is almost full, so that it rejects writes.
     pub disk_low: bool,
-    /// Whether its store has failed, so that it serves nothing until that is opened again.
+    /// Whether its store has failed, so that it serves no data until the store is reopened.
     pub store_failed: bool,
-    /// Its clock is wrong, so it coordinates no writes.
+    /// Whether its clock is wrong, so that it coordinates no writes.
     pub clock_wrong: bool,
-    /// How busy it is, as it last said.
+    /// The member's last reported load.
     pub load: Load,
 }
 
-/// How a member is.
+/// A member's state, as shown to operators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberState {
-    /// Present, and about to get its first places.
+    /// Up, and about to receive its first replicas.
     Joining,
-    /// Present, and handing on what it holds.
+    /// Up, and handing off its data to be decommissioned.
     Leaving,
-    /// As failure detection sees it.
+    /// The state according to the failure detector.
     Detected(gossip::State),
 }
 
@@ -174,7 +173,7 @@ impl Inspector<'_> {
 
     pub(super) fn is_serving(&self) -> bool {
         let waits = self.topo.held().is_some_and(|held| {
-            // Whoever starts the nodes may wait for this one before it starts the next.
+            // A start script may wait for this node before it starts the next one.
             let has_losses = self.fitness().bar == Some(Bar::Losses);
             held.layout.is_none() || has_losses && why_undecidable_by(self.topo, held).is_some()
         });
@@ -188,9 +187,8 @@ impl Inspector<'_> {
         is_well && self.topo.layout().is_some_and(|layout| self.has_met(layout))
     }
 
-    /// Whether it has heard of all that data is laid out on. In a cluster that was just founded it
-    /// hears of some a moment later, and could not write until then. Who is gone is not waited for
-    /// for long.
+    /// Whether gossip knows all layout members. Just after bootstrap some may still be unknown, and
+    /// writes would fail. The wait ends after a grace period, in case a member is down.
     fn has_met(&self, layout: &Layout) -> bool {
         let has_met = |id: &NodeId| *id == self.topo.me || self.topo.members.get(id).is_some();
         let is_new = |at| self.topo.now.saturating_sub(at) < UNHEARD_GRACE;
@@ -214,8 +212,8 @@ impl Inspector<'_> {
                 && let Some(why) = self.consensus.bootstrap().refusal() =>
             {
                 format!(
-                    "no cluster can be founded as this node was told: {why}; correct its settings \
-                     and start it again"
+                    "cannot bootstrap a cluster with this node's settings: {why}; correct them and \
+                     restart the node"
                 )
             }
             None if self.cx.cluster().is_none() => {
@@ -225,19 +223,19 @@ impl Inspector<'_> {
                 && let Some((why, remedy)) =
                     self.topo.held().and_then(|held| why_undecidable_by(self.topo, held)) =>
             {
-                format!("the cluster's founding cannot go on: {why}; {remedy}")
+                format!("the cluster's bootstrap cannot continue: {why}; {remedy}")
             }
             None if self.topo.layout().is_none()
                 && let Some(why) = self.consensus.layout_error() =>
             {
                 format!(
-                    "data cannot be laid out over the nodes that are present: {why}; start nodes \
-                     in the data centres that --replication names, or found the cluster anew in \
-                     empty directories"
+                    "cannot compute a layout over the nodes that are present: {why}; start nodes \
+                     in the data centres that --replication names, or bootstrap the cluster again \
+                     with empty data directories"
                 )
             }
             None if self.fitness().bar.is_none() && self.topo.layout().is_some() => {
-                "this node has not yet heard of all nodes of the new cluster".to_owned()
+                "this node has not yet heard from all nodes of the new cluster".to_owned()
             }
             None => of_view().unwrap_or_else(|| "this node is starting".to_owned()),
         })
@@ -257,7 +255,7 @@ impl Inspector<'_> {
             gossip::State::Up if wanted == 0 && (partitions > 0 || meta.owes_hints) => {
                 MemberState::Leaving
             }
-            // It may be stopped, or was.
+            // Fully decommissioned: safe to stop, or already stopped.
             _ if partitions == 0
                 && !meta.owes_hints
                 && placed.is_some_and(|placed| placed.weight == 0) =>
@@ -288,7 +286,7 @@ impl Inspector<'_> {
         }
     }
 
-    /// Members that know an older state than they should by now.
+    /// Live members that have failed to adopt the current cluster state in time.
     pub(super) fn stragglers(&self) -> impl Iterator<Item = (NodeId, &MemberMeta)> {
         let is_late = self.topo.now >= self.topo.state.adopted_at() + TAKEN_OVER_WITHIN;
         let held = self.topo.held().filter(|_| is_late).map(|held| held.version);
@@ -297,7 +295,7 @@ impl Inspector<'_> {
             .members
             .iter()
             .filter(|(member, meta)| member.state() == gossip::State::Up && meta.is_whole());
-        // Who has just started has yet to fetch it.
+        // Give a member that has just started time to fetch the state.
         let runs = |meta: &MemberMeta| {
             Duration::from_millis(self.cx.now().unix_ms.saturating_sub(meta.began_ms))
         };
@@ -312,7 +310,7 @@ impl Inspector<'_> {
             warnings.push(format!("{} serves no data: {error}", self.topo.own().name));
         }
         if let Some(bar) = self.fitness().bar.filter(|_| self.topo.layout().is_some()) {
-            warnings.push(format!("{} serves nothing: {bar}", self.topo.own().name));
+            warnings.push(format!("{} is fenced: {bar}", self.topo.own().name));
         }
         if let Some(fault) = self.fitness().clock {
             warnings.push(fault.account(&self.topo.own().name));
@@ -323,13 +321,13 @@ impl Inspector<'_> {
                     (_, 0) => String::new(),
                     (pulled, to_pull) => {
                         format!(
-                            " until it has pulled them: {pulled} of {to_pull} partitions are done"
+                            " until it has resynced them: {pulled} of {to_pull} partitions are done"
                         )
                     }
                 };
                 warnings.push(format!(
-                    "{} is in doubt: {why}; it answers no reads of partitions of which it may have \
-                     lost acknowledged writes{progress}",
+                    "{} is recovering: {why}; it serves no reads of partitions that may be missing \
+                     acknowledged writes{progress}",
                     meta.name
                 ));
             }
@@ -343,7 +341,7 @@ impl Inspector<'_> {
         warnings.extend(self.client_address_warnings());
         for member in members.iter().filter(|it| it.store_failed && it.id != self.topo.me) {
             warnings.push(format!(
-                "{} serves no data: its store has failed; its log says why, and what to do",
+                "{} serves no data: its store has failed; see its log for the cause and the remedy",
                 member.name
             ));
         }
@@ -352,9 +350,8 @@ impl Inspector<'_> {
         }
         for (_, MemberMeta { name, .. }) in self.stragglers() {
             warnings.push(format!(
-                "{name} is up and does not take over what the cluster has agreed on: until it \
-                 does, nothing moves, and what was lost and fetched again does not count; its log \
-                 says why"
+                "{name} is up but has not adopted the latest cluster state, which blocks \
+                 rebalancing and recovery; see its log for the cause"
             ));
         }
         let mut lacking: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -363,8 +360,8 @@ impl Inspector<'_> {
         }
         for (target, partitions) in lacking {
             warnings.push(format!(
-                "{} lacks writes of {partitions} partitions that {} could not keep for it: they \
-                 come when these are compared, or when their keys are read",
+                "{} is missing writes to {partitions} partitions for which {} could not keep \
+                 hints; anti-entropy or read repair will restore them",
                 self.topo.members.name_of(target),
                 self.topo.own().name
             ));
@@ -373,8 +370,8 @@ impl Inspector<'_> {
         let newest = spoken().map(|(_, meta)| meta.protocol).max().unwrap_or(0);
         for (_, meta) in spoken().filter(|(_, meta)| meta.protocol < newest) {
             warnings.push(format!(
-                "{} does not speak peer protocol {newest} yet, as others do: upgrade it, so that \
-                 the cluster can use that",
+                "{} does not support peer protocol {newest} yet; upgrade it so that the cluster \
+                 can switch to that protocol",
                 meta.name
             ));
         }
@@ -386,15 +383,16 @@ impl Inspector<'_> {
             Some(layout) => {
                 warnings.extend(self.stalls(layout).into_iter().map(|stall| stall.message));
                 let factor_of = |dc: &str| usize::from(layout.replication().factor(dc));
-                // Who has left keeps its place until it is stopped.
+                // A decommissioned node stays in the layout, with weight 0, until it is stopped.
                 let holders = layout.members().iter().filter(|member| member.weight > 0);
                 let centres: BTreeSet<&str> = holders.map(|member| &*member.dc).collect();
                 let factor: usize = centres.into_iter().map(factor_of).sum();
                 let thinnest = layout.table().rows().map(|(_, row)| row.len()).min().unwrap_or(0);
                 if thinnest < factor {
                     warnings.push(format!(
-                        "partitions have {thinnest} replicas, fewer than the replication factor \
-                         {factor}: there are too few nodes, or data is still on its way"
+                        "some partitions have only {thinnest} of {factor} replicas (the \
+                         replication factor): there are too few nodes, or rebalancing is still in \
+                         progress"
                     ));
                 }
                 let strays = layout.centres().into_iter();
@@ -419,17 +417,19 @@ impl Inspector<'_> {
                         let (name, dc) = (&member.name, &member.dc);
                         let remedy = match factor_of(dc) {
                             0 => format!(
-                                "no replicas are to be in {dc}; see `kvctl layout replicate`, or \
-                                 `kvctl node set --dc` if it stands elsewhere"
+                                "data centre {dc} is configured to hold no replicas; see `kvctl \
+                                 layout replicate`, or `kvctl node set --dc` if the node is in \
+                                 another data centre"
                             ),
                             _ if !layout.has_centre(dc) => format!(
                                 "the cluster has no data centre {dc}, and `kvctl node add` would \
                                  create it; if that is a mistake, restart it with the right --dc"
                             ),
-                            _ => "`kvctl node add` gives it its share".to_owned(),
+                            _ => "run `kvctl node add` to give it a share of the data".to_owned(),
                         };
-                        warnings
-                            .push(format!("{name} holds no data, and hands requests on: {remedy}"));
+                        warnings.push(format!(
+                            "{name} holds no data and only forwards requests: {remedy}"
+                        ));
                     }
                 }
             }

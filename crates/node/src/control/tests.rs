@@ -1,5 +1,4 @@
-//! How the control part behaves: several of them in virtual time, with a network and a disk that
-//! the test governs.
+//! Tests of the control plane: several nodes in virtual time, with a simulated network and disk.
 
 mod bench;
 mod bootstrap;

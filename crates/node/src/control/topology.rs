@@ -45,13 +45,13 @@ impl<'a> Topology<'a> {
         Voter { node: self.me, directory: self.own().directory }
     }
 
-    /// The members without those that are gone for good.
+    /// All members except those that are permanently gone.
     pub(super) fn remaining(&self) -> impl Iterator<Item = (Member<'_>, &MemberMeta)> {
         self.members.iter().filter(|(member, meta)| !self.is_gone(*member, meta))
     }
 
-    /// Whether a member is away and nobody misses it: it has no place in the cluster, and keeps
-    /// nothing for others. Gossip remembers it for a while.
+    /// Whether a member is down and no longer needed: it is not in the layout, and holds no counted
+    /// hints. Gossip still remembers it for a while.
     fn is_gone(&self, member: Member<'_>, meta: &MemberMeta) -> bool {
         let has_place = |layout: &Layout| layout.index_of(*member.id()).is_some();
         matches!(member.state(), State::Down | State::Left)
@@ -59,7 +59,8 @@ impl<'a> Topology<'a> {
             && self.layout().is_some_and(|layout| !has_place(layout))
     }
 
-    /// How a member is. One that is gone for good has left, whether or not it said so.
+    /// A member's state. One that is permanently gone counts as left, even if it never announced
+    /// that.
     fn state_of(&self, member: Member<'_>, meta: &MemberMeta) -> State {
         if self.is_gone(member, meta) { State::Left } else { member.state() }
     }
@@ -77,7 +78,7 @@ impl<'a> Topology<'a> {
         }
     }
 
-    /// How many members there are in each state.
+    /// The number of members in each of [`STATES`].
     pub(super) fn states(&self) -> [u64; STATES.len()] {
         let mut counts = [0; STATES.len()];
         for (member, meta) in self.members.iter() {
@@ -88,7 +89,7 @@ impl<'a> Topology<'a> {
         counts
     }
 
-    /// A member's name, also of one that was not heard of since the start.
+    /// A member's name, falling back to the layout if gossip does not know the member.
     pub(super) fn member_name(&self, id: NodeId) -> String {
         let placed = || self.held()?.members().iter().find(|member| member.id == id);
         match self.members.get(&id) {
@@ -97,7 +98,7 @@ impl<'a> Topology<'a> {
         }
     }
 
-    /// The newest protocol that all members speak, as far as is known.
+    /// The newest protocol that all members support; 0 while a layout member is unknown to gossip.
     pub(super) fn common_protocol(&self, held: &Cluster) -> u32 {
         let all_are_known =
             held.members().iter().all(|member| self.members.get(&member.id).is_some());
@@ -106,7 +107,7 @@ impl<'a> Topology<'a> {
         if all_are_known { spoken.min().unwrap_or(0) } else { 0 }
     }
 
-    /// The members that may get a place in the first layout: present, willing, one per name.
+    /// The candidates for the first layout: members that are up and have a weight, one per name.
     pub(super) fn founders(&self) -> Vec<Candidate> {
         let mut names = BTreeSet::from([Arc::clone(&self.own().name)]);
         let present = self

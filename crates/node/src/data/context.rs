@@ -1,6 +1,6 @@
-//! The context as clients hold it: opaque bytes that say which versions of a key they have seen,
-//! signed so that nobody can make one up. One that claims more than was read would erase versions
-//! nobody has seen.
+//! The causal context token that clients hold: opaque bytes that identify the versions of a key
+//! that a client has read. It is authenticated with a MAC, because a forged context could overwrite
+//! versions that no client has seen.
 //!
 //! ```text
 //! 1 | keyspace id (4, BE) | entries, as `kvorum-vclock` encodes a context | MAC (8)
@@ -8,7 +8,7 @@
 //! length of the stored key (4, BE), the stored key, and all that stands before the MAC
 //! ```
 //!
-//! The key is signed too, though not carried: times of one key mean nothing for another.
+//! The MAC also covers the key, which is not in the token: a context is valid for one key only.
 
 use bytes::Bytes;
 use kvorum_vclock::Context;
@@ -19,49 +19,45 @@ const VERSION: u8 = 1;
 const HEAD: usize = 1 + 4;
 const MAC: usize = 8;
 
-/// The longest context that is looked at, in bytes; far beyond any that is handed out.
+/// Maximum accepted length of a context, in bytes. Issued contexts are far shorter.
 pub const MAX_CONTEXT_BYTES: usize = 16 << 10;
 
-/// Why a context is refused. Nothing was written.
+/// Why a context was rejected. Nothing was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BadContext {
-    /// It is too short or too long to be one.
-    #[error(
-        "the context has {len} bytes, so it is none that this cluster hands out; use the one of a \
-         read of this key"
-    )]
+    /// The context is too short or too long.
+    #[error("a context of {len} bytes is invalid; use the context returned by a read of this key")]
     Length {
-        /// How long it is.
+        /// The length in bytes.
         len: usize,
     },
-    /// Made by a newer version, or damaged.
-    #[error(
-        "the context is of version {version}, which this node does not know; read the key again"
-    )]
+    /// The context was issued by a newer version, or is corrupt.
+    #[error("the context has unknown format version {version}; read the key again")]
     Version {
-        /// Its first byte.
+        /// The context's first byte.
         version: u8,
     },
-    /// Handed out in another keyspace.
+    /// The context was issued for another keyspace.
     #[error(
-        "the context belongs to another keyspace (id {theirs}, not {ours}); use the one of a read \
-         of this key"
+        "the context belongs to another keyspace (id {theirs}, not {ours}); use the context \
+         returned by a read of this key"
     )]
     Keyspace {
-        /// Where it was handed out.
+        /// The id of the keyspace that it was issued for.
         theirs: u32,
-        /// Where it was used.
+        /// The id of the keyspace that it was used in.
         ours: u32,
     },
-    /// Its signature does not fit.
+    /// The MAC does not match.
     #[error(
-        "the context is damaged, or of another key or cluster; use the one of a read of this key"
+        "the context is corrupt, or belongs to another key or cluster; use the context returned by \
+         a read of this key"
     )]
     Signature,
 }
 
-/// Signs what a reader of a key has seen.
+/// Encodes and authenticates the causal context of a read of `key`.
 #[must_use]
 pub fn seal(secret: &Secret, key: &StoredKey, context: &Context<u64>) -> Bytes {
     let mut token = Vec::with_capacity(HEAD + 20 * context.len() + 8 + MAC);
@@ -73,10 +69,10 @@ pub fn seal(secret: &Secret, key: &StoredKey, context: &Context<u64>) -> Bytes {
     Bytes::from(token)
 }
 
-/// Reads what a client hands back.
+/// Verifies and decodes a context from a client.
 ///
 /// # Errors
-/// When it was not handed out by this cluster for this key.
+/// Fails if this cluster did not issue the context for this key.
 pub fn open(secret: &Secret, key: &StoredKey, token: &[u8]) -> Result<Context<u64>, BadContext> {
     if token.len() < HEAD + 1 + MAC || token.len() > MAX_CONTEXT_BYTES {
         return Err(BadContext::Length { len: token.len() });
@@ -89,12 +85,12 @@ pub fn open(secret: &Secret, key: &StoredKey, token: &[u8]) -> Result<Context<u6
         return Err(BadContext::Keyspace { theirs: theirs.0, ours: key.keyspace().0 });
     }
     let (signed, signature) = token.split_at(token.len() - MAC);
-    // An attempt costs a request, so what comparing byte by byte might tell is not worth hiding;
-    // blake3's own comparison of whole hashes is of no use for a part of one.
+    // Not constant-time: each guess costs a request, so the timing leak is negligible. blake3's
+    // constant-time comparison works only on whole hashes.
     if signature != mac(secret, key, signed) {
         return Err(BadContext::Signature);
     }
-    // What this cluster has signed it has also encoded.
+    // A context with a valid MAC was encoded by this cluster, so decoding should not fail.
     Context::decode(&signed[HEAD..]).map_err(|_| BadContext::Signature)
 }
 

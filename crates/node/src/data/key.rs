@@ -1,5 +1,5 @@
-//! Keys as they are stored: keyspace and partition in front, so that one partition of one keyspace
-//! is one contiguous range of every engine.
+//! Stored keys. They start with the keyspace and partition, so that each partition of a keyspace is
+//! a contiguous range in every engine.
 
 use core::fmt;
 
@@ -17,14 +17,14 @@ pub struct StoredKey(Bytes);
 
 /// The bytes are too short to be a stored key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a stored key is longer than its {PREFIX}-byte prefix, but this one has {len} bytes")]
+#[error("a stored key must be longer than its {PREFIX}-byte prefix, but this one has {len} bytes")]
 pub struct BadStoredKey {
-    /// How long it was.
+    /// The length in bytes.
     pub len: usize,
 }
 
 impl StoredKey {
-    /// Composes a stored key; copies `key`.
+    /// Builds a stored key, copying `key`.
     #[must_use]
     pub fn new(keyspace: KeyspaceId, partition: PartitionId, key: &[u8]) -> Self {
         let mut bytes = BytesMut::with_capacity(PREFIX + key.len());
@@ -34,10 +34,10 @@ impl StoredKey {
         Self(bytes.freeze())
     }
 
-    /// Takes bytes from a peer or an engine.
+    /// Validates bytes from a peer or an engine.
     ///
     /// # Errors
-    /// When they hold no key behind the prefix.
+    /// Fails if no key follows the prefix.
     pub fn parse(bytes: Bytes) -> Result<Self, BadStoredKey> {
         if bytes.len() > PREFIX { Ok(Self(bytes)) } else { Err(BadStoredKey { len: bytes.len() }) }
     }
@@ -54,7 +54,7 @@ impl StoredKey {
         PartitionId(u16::from_be_bytes([self.0[4], self.0[5]]))
     }
 
-    /// The key as the client gave it.
+    /// The client's key, without the prefix.
     #[must_use]
     pub fn key(&self) -> Bytes {
         self.0.slice(PREFIX..)
@@ -66,8 +66,8 @@ impl StoredKey {
         &self.0
     }
 
-    /// The same key in memory of its own: what is decoded from a message is a slice of the whole
-    /// receive buffer, so whatever outlives the request is copied.
+    /// Copies the key into its own allocation. A key decoded from a message is a slice of the whole
+    /// receive buffer, so it must be copied if it outlives the request.
     #[must_use]
     pub fn detached(&self) -> Self {
         Self(Bytes::copy_from_slice(&self.0))
@@ -80,19 +80,19 @@ impl fmt::Debug for StoredKey {
     }
 }
 
-/// The stored keys of one partition of one keyspace that begin with a prefix and lie after a key.
+/// A range of stored keys within one partition of one keyspace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRange {
-    /// The smallest stored key that may be in it.
+    /// The lower bound.
     pub start: Bytes,
-    /// Whether `start` itself is left out.
+    /// Whether the lower bound is exclusive.
     pub after_start: bool,
-    /// The first stored key beyond it; none when the range is open to the end of the store.
+    /// The exclusive upper bound; `None` if the range extends to the end of the store.
     pub end: Option<Bytes>,
 }
 
 impl KeyRange {
-    /// The keys of a partition that begin with `prefix`, after the key `after` if one is given.
+    /// The keys of a partition that start with `prefix`, after the key `after` if one is given.
     #[must_use]
     pub fn of_partition(
         keyspace: KeyspaceId,
@@ -108,7 +108,7 @@ impl KeyRange {
             }
             None => Self { start: first.clone(), after_start: false, end },
         };
-        // A cursor beyond the last key with the prefix leaves nothing.
+        // A cursor beyond the last key with the prefix yields an empty range.
         if range.is_reversed() {
             Self { start: first.clone(), after_start: false, end: Some(first) }
         } else {
@@ -116,7 +116,7 @@ impl KeyRange {
         }
     }
 
-    /// The keys of a keyspace from a partition on.
+    /// The keys of a keyspace in `partition` and all later partitions.
     #[must_use]
     pub(crate) fn from_partition(keyspace: KeyspaceId, partition: PartitionId) -> Self {
         let mut start = BytesMut::with_capacity(PREFIX);
@@ -126,8 +126,7 @@ impl KeyRange {
         Self { start: start.freeze(), after_start: false, end }
     }
 
-    /// Whether it ends before it starts. Such a range holds nothing, and engines refuse it, some by
-    /// a panic.
+    /// Whether the range ends before it starts. Engines reject such a range, some by panicking.
     #[must_use]
     pub(crate) fn is_reversed(&self) -> bool {
         self.end
@@ -135,8 +134,8 @@ impl KeyRange {
             .is_some_and(|end| *end < self.start || (self.after_start && *end == self.start))
     }
 
-    /// The keyspace and partition it lies in; none when a peer sent a start that names no
-    /// partition.
+    /// The range's keyspace and partition; `None` if a peer sent a `start` too short to contain
+    /// them.
     #[must_use]
     pub fn place(&self) -> Option<(KeyspaceId, PartitionId)> {
         let [a, b, c, d, e, f, ..] = self.start[..] else { return None };
@@ -155,7 +154,7 @@ impl KeyRange {
     }
 }
 
-/// The smallest byte string greater than every string that begins with `prefix`.
+/// The smallest byte string greater than every string that starts with `prefix`.
 fn successor_of_prefix(prefix: &[u8]) -> Option<Bytes> {
     let last = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut end = prefix[..=last].to_vec();

@@ -1,15 +1,16 @@
-//! What a key holds, in the one encoding that goes to clients' replicas, logs and digests alike.
+//! Records: the stored state of a key, in a single encoding used for replication, storage and
+//! digests.
 //!
-//! In an `lww` keyspace that is one version, chosen by (hybrid timestamp, actor); no vector is kept
-//! where none is needed. In a `causal` one it is a dotted version vector set: the concurrent
-//! versions, and per actor what has been discarded (`record/causal.rs`).
+//! In an `lww` keyspace a record is one version, chosen by (hybrid timestamp, actor), and needs no
+//! version vector. In a `causal` keyspace it is a dotted version vector set: the siblings, and for
+//! each actor the time up to which its versions have been replaced (`record/causal.rs`).
 //!
 //! ```text
 //! kind 1 (lww): 1 | flags | timestamp (8, BE) | actor (8, BE) | [expires_at ms (8, BE)] | value
 //! kind 2 (causal): 2 | siblings, as `kvorum-vclock` encodes them; the bytes of each are a cell:
 //!         flags | [expires_at ms (8, BE)] | value
 //! flags: 1 tombstone (no value follows), 2 expires_at present
-//! kind 4: attempts that were made for it, before a record of kind 1 or 2 (`record/attempts.rs`)
+//! kind 4: retryable write attempts, followed by a record of kind 1 or 2 (`record/attempts.rs`)
 //! ```
 
 mod attempts;
@@ -43,41 +44,41 @@ pub const RECORD_OVERHEAD: usize = HEADER + 8;
 #[derive(Clone, PartialEq, Eq)]
 pub struct Record(Bytes);
 
-/// What makes bytes no record.
+/// Why bytes are not a valid record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BadRecord {
-    /// It ends inside its header.
+    /// The record ends inside its header.
     #[error("the record ends after {len} bytes, inside its header")]
     Truncated {
-        /// How many bytes there were.
+        /// The length in bytes.
         len: usize,
     },
-    /// Written by a newer version, or damaged.
-    #[error("the record is of kind {kind}, which this version does not know")]
+    /// The record was written by a newer version, or is corrupt.
+    #[error("the record has unknown kind {kind}")]
     UnknownKind {
-        /// Its first byte.
+        /// The record's first byte.
         kind: u8,
     },
-    /// A flag that this version does not know, or a tombstone with a value.
-    #[error("the record's flags {flags:#04x} do not fit its content")]
+    /// The record has an unknown flag, or is a tombstone with a value.
+    #[error("the record's flags {flags:#04x} do not match its content")]
     BadFlags {
         /// The flags.
         flags: u8,
     },
     /// A causal record whose siblings cannot be read.
-    #[error("the record's siblings: {0}")]
+    #[error("cannot decode the record's siblings: {0}")]
     Siblings(kvorum_vclock::Error),
 }
 
 /// One version in a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    /// When and by whom it was written.
+    /// The timestamp and actor of the write.
     pub dot: Dot<ActorId>,
-    /// The value; none in a tombstone.
+    /// The value; `None` for a tombstone.
     pub value: Option<Bytes>,
-    /// When the value ends, in milliseconds since the Unix epoch.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub expires_at_ms: Option<u64>,
 }
 
@@ -88,7 +89,7 @@ impl Version {
         self.value.is_some() && !self.is_expired(unix_ms)
     }
 
-    /// Whether its time is up. An expired value is a tombstone.
+    /// Whether the version has expired. An expired value acts as a tombstone.
     #[must_use]
     pub fn is_expired(&self, unix_ms: u64) -> bool {
         self.expires_at_ms.is_some_and(|at| at <= unix_ms)
@@ -96,8 +97,8 @@ impl Version {
 }
 
 impl Record {
-    /// A version minted as `dot`; `None` is a tombstone. Copies the value: a record is encoded
-    /// once, and lives on.
+    /// Creates a last-writer-wins record; a `None` value is a tombstone. Copies the value, since
+    /// the encoded record outlives the request.
     #[must_use]
     pub fn lww(dot: Dot<ActorId>, value: Option<&[u8]>, expires_at_ms: Option<u64>) -> Self {
         let cell = Cell { value, expires_at_ms };
@@ -110,10 +111,10 @@ impl Record {
         Self(bytes.freeze())
     }
 
-    /// Takes encoded bytes from a peer or an engine.
+    /// Validates encoded bytes from a peer or an engine.
     ///
     /// # Errors
-    /// When they are not a record of a kind this version knows.
+    /// Fails if the bytes are not a valid record of a known kind.
     pub fn parse(bytes: Bytes) -> Result<Self, BadRecord> {
         let start =
             if bytes.first() == Some(&attempts::ATTEMPTED) { attempts::check(&bytes)? } else { 0 };
@@ -130,12 +131,12 @@ impl Record {
         Ok(Self(bytes))
     }
 
-    /// The record without the attempts it remembers.
+    /// The encoding without the list of attempts.
     fn body(&self) -> &[u8] {
         &self.0[attempts::body(&self.0)..]
     }
 
-    /// Whether it belongs into a `causal` keyspace.
+    /// Whether this is a record of a `causal` keyspace.
     #[must_use]
     pub fn is_causal(&self) -> bool {
         self.body()[0] == CAUSAL
@@ -147,7 +148,7 @@ impl Record {
         u64::from_be_bytes(word)
     }
 
-    /// The newest dot it has seen: of an `lww` record, when and by whom it was written.
+    /// The newest dot that the record has seen. For an `lww` record, the dot of its only version.
     #[must_use]
     pub fn dot(&self) -> Dot<ActorId> {
         if self.is_causal() {
@@ -162,8 +163,8 @@ impl Record {
         self.dot().time
     }
 
-    /// Hands over the dots of its versions as bytes: equal where replicas agree, whatever else
-    /// each remembers.
+    /// Calls `take` with the encoded dots of the versions. Replicas with the same versions yield
+    /// the same bytes, even if their attempts or contexts differ.
     pub(crate) fn with_dots<T>(&self, take: impl FnOnce(&[u8]) -> T) -> T {
         if !self.is_causal() {
             return take(&self.body()[2..HEADER]);
@@ -174,28 +175,25 @@ impl Record {
         take(&dots.collect::<Vec<u8>>())
     }
 
-    /// A number that grows with every version that wins over those before; 0 where versions are
-    /// concurrent.
+    /// A number that increases with each winning `lww` version; 0 for causal records.
     pub(crate) fn rank(&self) -> u64 {
         if self.is_causal() { 0 } else { self.time().to_bits() }
     }
 
-    /// Its versions, tombstones and expired ones included; the newest first. An `lww` record has
-    /// one.
+    /// All versions, newest first, including tombstones and expired ones. An `lww` record has one.
     pub fn versions(&self) -> impl Iterator<Item = Version> + use<> {
         let (one, several) = if self.is_causal() {
             (None, causal::versions(self))
         } else {
             let body = self.body();
-            let cell =
-                Cell::parse(body[1], &body[HEADER..]).expect("checked when the record was made");
+            let cell = Cell::parse(body[1], &body[HEADER..])
+                .expect("validated when the record was created");
             (Some(cell.version(self.dot(), &self.0)), Vec::new())
         };
         one.into_iter().chain(several)
     }
 
-    /// The versions that a reader at that wall-clock time sees: no tombstones, and nothing that has
-    /// expired.
+    /// The versions visible at that wall-clock time, which excludes tombstones and expired values.
     pub fn live_versions(&self, unix_ms: u64) -> impl Iterator<Item = Version> + use<> {
         self.versions().filter(move |version| version.is_live(unix_ms))
     }
@@ -206,7 +204,7 @@ impl Record {
         self.live_versions(unix_ms).next().is_some()
     }
 
-    /// What a reader of it has seen: what a write with this context replaces.
+    /// The causal context of a read of this record. A write with it replaces all these versions.
     #[must_use]
     pub fn context(&self) -> Context<u64> {
         if self.is_causal() {
@@ -216,7 +214,7 @@ impl Record {
         Context::from_iter([(actor.0, time)])
     }
 
-    /// The same record with empty values, for answers that leave values out.
+    /// A copy with empty values, for keys-only responses.
     #[must_use]
     pub fn without_values(&self) -> Self {
         if self.is_causal() {
@@ -231,8 +229,8 @@ impl Record {
         Self::lww(dot, value.map(|_| &[][..]), expires_at_ms)
     }
 
-    /// The same record with a tombstone in place of every value that has expired by that wall-clock
-    /// time: dots, expiry and all that merging looks at stay. None if there is no such value.
+    /// A copy in which each value that has expired by `unix_ms` is a tombstone; `None` if there is
+    /// no such value. Dots, expiry times and all other inputs to merging are kept.
     #[must_use]
     pub fn without_expired(&self, unix_ms: u64) -> Option<Self> {
         let is_expired = |at: Option<u64>| at.is_some_and(|at| at <= unix_ms);
@@ -251,8 +249,8 @@ impl Record {
         Some(Self::lww(self.dot(), None, expires_at_ms).remembering(self.attempts()))
     }
 
-    /// Tells it from other records of its key: an `lww` record by its dot, unless it remembers
-    /// attempts; any other by all it holds.
+    /// Distinguishes this record from others of the same key. The digest of an `lww` record without
+    /// attempts is its dot; any other record is hashed in full.
     #[must_use]
     pub fn digest(&self) -> Digest {
         if self.is_causal() || self.0[0] == attempts::ATTEMPTED {
@@ -269,16 +267,16 @@ impl Record {
         &self.0
     }
 
-    /// The same record in memory of its own, see
+    /// Copies the record into its own allocation; see
     /// [`StoredKey::detached`](crate::StoredKey::detached).
     #[must_use]
     pub fn detached(&self) -> Self {
         Self(Bytes::copy_from_slice(&self.0))
     }
 
-    /// The last-writer-wins order of `lww` records. Equal dots are the same write; should their
-    /// bytes differ all the same (a value was taken away when it had expired, or a defect), every
-    /// replica still chooses alike.
+    /// The last-writer-wins order of `lww` records. Equal dots identify the same write. If the
+    /// bytes still differ (an expired value was dropped, or a bug), they break the tie, so that all
+    /// replicas choose the same record.
     fn precedence(&self, other: &Self) -> Ordering {
         self.dot().cmp(&other.dot()).then_with(|| self.body().cmp(other.body()))
     }
@@ -290,18 +288,18 @@ impl Record {
     }
 }
 
-/// The record that both replicas agree on: merge commutes, associates and is idempotent, but for
-/// what was pruned (see [`CONTEXT_ENTRIES`]).
+/// Merges two replicas' records. Merging is commutative, associative and idempotent, apart from
+/// pruned context entries (see [`CONTEXT_ENTRIES`]).
 #[must_use]
 pub fn merge(a: Option<Record>, b: Option<Record>) -> Option<Record> {
     merge_telling(a, b).0
 }
 
-/// What a record has forgotten to stay small: of each actor, up to which time its versions had been
-/// replaced.
+/// Context entries pruned to keep a record small: for each actor, the time up to which its versions
+/// had been replaced.
 pub(crate) type Pruned = Vec<Dot<ActorId>>;
 
-/// [`merge`], and what was pruned.
+/// Like [`merge`], but also returns the pruned context entries.
 #[must_use]
 pub(crate) fn merge_telling(a: Option<Record>, b: Option<Record>) -> (Option<Record>, Pruned) {
     match (a, b) {
@@ -321,15 +319,15 @@ fn merge_two(a: &Record, b: &Record) -> (Record, Pruned) {
     (merged.remembering(a.attempts().chain(b.attempts())), pruned)
 }
 
-/// Merges all but the attempts they remember: of these the outcome may have any.
+/// Merges the versions only. The attempts in the result are unspecified.
 fn merge_bodies(a: &Record, b: &Record) -> (Record, Pruned) {
     match (a.is_causal(), b.is_causal()) {
         (true, true) => causal::merge(a, b),
         (false, false) => {
             (if b.precedence(a) == Ordering::Greater { b } else { a }.clone(), Pruned::new())
         }
-        // A keyspace keeps its mode, so this takes damage that no checksum has found; every replica
-        // still agrees.
+        // A keyspace's mode is fixed, so only undetected corruption gets here. Replicas still
+        // converge.
         (true, false) => (a.clone(), Pruned::new()),
         (false, true) => (b.clone(), Pruned::new()),
     }

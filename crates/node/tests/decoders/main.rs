@@ -1,4 +1,4 @@
-//! Feeds the decoders of records and contexts with damaged encodings, from a fixed seed.
+//! Feeds corrupt encodings to the record and context decoders, from a fixed seed.
 
 #![expect(clippy::unwrap_used, reason = "a failure here fails the test")]
 
@@ -33,7 +33,7 @@ fn records() -> impl Strategy<Value = Record> {
     })
 }
 
-/// Checks valid input, then the same with a byte changed, and cut short.
+/// Checks a valid input, then the same input with one byte changed, and truncated.
 fn check(valid: impl Strategy<Value = Vec<u8>>, accepts: fn(&[u8]) -> bool) {
     let (cases, mut runner) = ((valid, any::<(Index, u8)>()), TestRunner::deterministic());
     let mut accepted = 0;
@@ -44,7 +44,7 @@ fn check(valid: impl Strategy<Value = Vec<u8>>, accepts: fn(&[u8]) -> bool) {
         accepted += usize::from(accepts(&input));
         accepts(&input[..at.index(input.len())]);
     }
-    assert!((CASES / 10..CASES).contains(&accepted), "{accepted} damaged inputs were accepted");
+    assert!((CASES / 10..CASES).contains(&accepted), "{accepted} corrupt inputs were accepted");
 }
 
 #[test]

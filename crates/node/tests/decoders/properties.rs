@@ -6,14 +6,15 @@ use kvorum_node::{KeyspaceId, Record, Secret, StoredKey, context, merge};
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Context;
 
-/// Whatever parses as a record can be read, and what is derived from it parses again.
+/// Any input that parses as a record can be read, and records derived from it parse too.
 pub(crate) fn record(input: &[u8]) -> bool {
     let Ok(record) = Record::parse(Bytes::copy_from_slice(input)) else { return false };
     assert_eq!(record.as_bytes(), input);
     assert!(record.live_versions(1000).count() <= record.versions().count());
     assert_eq!(record.detached().digest(), record.digest());
     assert!(record.covers(&record));
-    let merged = merge(Some(record.clone()), Some(record.clone())).expect("there are two");
+    let merged =
+        merge(Some(record.clone()), Some(record.clone())).expect("both inputs are present");
     assert_eq!(merged.context(), record.context());
     let derived = [Some(merged), Some(record.without_values()), record.without_expired(u64::MAX)];
     for derived in derived.into_iter().flatten() {
@@ -22,7 +23,7 @@ pub(crate) fn record(input: &[u8]) -> bool {
     true
 }
 
-/// Unsigned input is refused, and whatever decodes as a context survives sealing.
+/// Unauthenticated input is rejected, and any decodable context survives a token round trip.
 pub(crate) fn context(input: &[u8]) -> bool {
     let (secret, key) = (Secret([7; 32]), StoredKey::new(KeyspaceId(0), PartitionId(0), b"key"));
     assert!(context::open(&secret, &key, input).is_err());

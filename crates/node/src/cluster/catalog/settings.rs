@@ -1,6 +1,5 @@
-//! What the settings of a keyspace must keep to, given where replicas lie: a minimum that no
-//! request can reach, or a default that every request would be refused for, is refused when it is
-//! set and not when it is used.
+//! Validates a keyspace's settings against the layout. An unreachable minimum or an unusable
+//! default consistency level is rejected when it is set, instead of failing every request.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +9,10 @@ use super::{CatalogError, Settings};
 use crate::Layout;
 
 impl Settings {
-    /// Checks the levels against the replicas of every partition.
+    /// Checks the consistency levels against the replica set of every partition.
     ///
     /// # Errors
-    /// When a minimum exceeds the number of replicas, or a default level cannot be met or lies
+    /// Fails if a minimum exceeds the number of replicas, or if a default level cannot be met or is
     /// below its minimum.
     pub fn check(&self, layout: &Layout) -> Result<(), CatalogError> {
         let mut centres: Vec<&str> = layout.members().iter().map(|member| &*member.dc).collect();
@@ -24,7 +23,7 @@ impl Settings {
             centres.binary_search(&dc).ok().and_then(|at| u8::try_from(at).ok()).unwrap_or(u8::MAX)
         };
         let default = if centres.len() > 1 { Level::LocalQuorum } else { Level::Quorum };
-        // There are many partitions, and few ways in which their replicas lie.
+        // Deduplicate: many partitions share the same distribution over data centres.
         let rows: BTreeSet<Vec<u8>> = layout
             .partitions()
             .iter()
@@ -39,8 +38,8 @@ impl Settings {
     }
 }
 
-/// Checks the level of one kind of request, `r` or `w`, for one partition, whose replicas lie in
-/// these data centres. `factors` has the replication factor of each data centre.
+/// Checks the consistency level of reads (`r`) or writes (`w`) for one partition. `centres` has the
+/// data centre of each replica, and `factors` the replication factor of each data centre.
 fn check_level(
     kind: &'static str,
     level: Level,
@@ -52,7 +51,7 @@ fn check_level(
     if usize::from(minimum) > replicas {
         return Err(CatalogError::MinimumTooHigh { kind, minimum, replicas });
     }
-    // A local quorum is as large as the coordinator's own data centre makes it.
+    // The size of a local quorum depends on the coordinator's data centre.
     let mut locals = centres.to_vec();
     locals.sort_unstable();
     locals.dedup();
@@ -79,7 +78,7 @@ mod tests {
     use super::*;
     use crate::{LayoutMember, NodeId};
 
-    /// A layout of nodes that stand in these data centres, as many replicas in each.
+    /// A layout with one node for each entry of `centres`, and three replicas per data centre.
     fn layout(centres: &[&str]) -> Layout {
         let member = |(id, dc): (u64, &&str)| LayoutMember {
             id: NodeId(id),
@@ -131,7 +130,7 @@ mod tests {
     #[test]
     fn a_default_that_would_always_be_refused_is_refused_at_once() {
         let three = layout(&["a"; 3]);
-        // The default of the default is a majority.
+        // Without a configured default, the level is a quorum.
         let low = CatalogError::DefaultTooLow {
             kind: "r",
             level: Level::Quorum,
@@ -152,7 +151,7 @@ mod tests {
             settings("5", 0, "-", 0).check(&three),
             Err(CatalogError::LevelUnmet { kind: "r", .. })
         ));
-        // In the smaller centre a local quorum is two of two, in the larger two of three.
+        // A local quorum is two of two in the smaller data centre, and two of three in the larger.
         let two_centres = layout(&["a", "a", "a", "b", "b"]);
         assert!(matches!(
             settings("-", 3, "-", 0).check(&two_centres),

@@ -1,4 +1,4 @@
-//! What changes of a catalog mean, and which parts are none.
+//! Tests of catalog changes and validation.
 
 use super::*;
 
@@ -56,7 +56,7 @@ fn an_alteration_changes_what_it_names_and_never_the_mode() {
 fn every_keyspace_is_found_by_name_whatever_came_and_went() {
     let mut catalog = founded();
     for n in 0..MAX_KEYSPACES as u64 - 1 {
-        // In no order of their names.
+        // Not in name order.
         catalog = catalog.changed(&create(&format!("k{}", n * 7919 % 999), Mode::Lww)).unwrap().0;
     }
     assert_eq!(catalog.changed(&create("one-more", Mode::Lww)), Err(CatalogError::TooMany));

@@ -1,5 +1,5 @@
-//! What operators want changed about who holds data, and nodes that come. Who is to hold what then
-//! is worked out by `kvorum_ring::balance`; `layout/draft.rs` leads the rows there.
+//! Layout changes requested by operators and joining nodes. `kvorum_ring::balance` computes the
+//! target placement, and `layout/draft.rs` moves the replica sets towards it.
 
 use std::sync::Arc;
 
@@ -9,63 +9,65 @@ use super::draft::{Parts, willing};
 use super::{Layout, LayoutError, LayoutMember};
 use crate::{NodeId, RowVersion};
 
-/// A change of who holds data. Several may be under way at once, and one is given up by another
-/// that changes it back.
+/// A change to the placement of data. Several can be in progress concurrently. To cancel one, apply
+/// its inverse.
 #[derive(Clone, Debug, PartialEq)]
 pub enum LayoutChange {
-    /// These nodes take their share from now on.
+    /// Adds nodes, which take over their share of the partitions.
     Add(Vec<LayoutMember>),
-    /// Members hand on all that they hold.
+    /// Decommissions members: they hand off all their replicas.
     Leave(Vec<NodeId>),
-    /// A member is lost for good. Others take its places, and nobody waits for it.
+    /// Removes a permanently lost member. Its replicas are rebuilt elsewhere without waiting for
+    /// it.
     Remove {
         /// The member.
         node: NodeId,
-        /// Even if nobody else holds some partitions: these begin empty.
+        /// Removes the member even if it has the only complete replica of some partitions, which
+        /// then start empty.
         is_forced: bool,
     },
-    /// A node takes all the places of another one.
+    /// Moves all replicas of one node to another.
     Replace {
-        /// Who had them.
+        /// The node to replace.
         old: NodeId,
-        /// Whether that one is lost for good.
+        /// Whether `old` is permanently lost.
         is_lost: bool,
-        /// Who gets them.
+        /// The replacement.
         new: LayoutMember,
     },
-    /// A member stands elsewhere, or takes another share.
+    /// Changes a member's weight or location.
     Set {
         /// The member.
         node: NodeId,
-        /// Its share relative to the others'.
+        /// The new weight.
         weight: Option<u32>,
-        /// Its data centre.
+        /// The new data centre.
         dc: Option<Arc<str>>,
-        /// Its rack.
+        /// The new rack.
         rack: Option<Arc<str>>,
     },
-    /// Each data centre keeps so many replicas.
+    /// Changes the replication factors.
     Replicate(Replication),
 }
 
-/// A replica that is to go from one node to another.
+/// A planned move of one replica between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
     /// The partition.
     pub partition: PartitionId,
-    /// Who hands it on; none where there is to be one replica more.
+    /// The source; `None` if the partition gains a replica.
     pub from: Option<NodeId>,
-    /// Who gets it; none where there is to be one less.
+    /// The destination; `None` if the partition loses a replica.
     pub to: Option<NodeId>,
-    /// Whether it is under way.
+    /// Whether the move is in progress.
     pub has_begun: bool,
 }
 
 impl Layout {
-    /// The layout that follows on a change, and leads to what is wanted then.
+    /// Applies a change: computes the new target placement and starts the first moves towards it.
     ///
     /// # Errors
-    /// When it cannot be made.
+    /// Fails if the change is invalid.
     pub fn changed(&self, change: &LayoutChange, now: RowVersion) -> Result<Self, LayoutError> {
         self.revised(|parts| {
             let mut planned: Vec<Vec<NodeId>> =
@@ -92,7 +94,7 @@ impl Layout {
             for (draft, wanted) in parts.drafts.iter_mut().zip(wanted) {
                 draft.wanted = wanted;
                 if draft.holders.iter().any(is_lost_or_back) {
-                    // What it has answered does not count, and what others fetch without it.
+                    // Invalidate the node's earlier responses, and any streaming that skipped it.
                     draft.renew(&parts.removed, now);
                 }
             }
@@ -101,7 +103,7 @@ impl Layout {
         })
     }
 
-    /// What is to move until everything is where it is wanted.
+    /// The moves that remain until the target placement is reached.
     pub fn moves(&self) -> impl Iterator<Item = Move> + '_ {
         let members = self.members.iter().map(|member| (member.id, member)).collect();
         self.partitions().iter().flat_map(move |partition| {
@@ -119,7 +121,7 @@ impl Layout {
 }
 
 impl Parts {
-    /// Takes over what is known of the members.
+    /// Applies a change to the member list and the replication factors.
     fn take_over(&mut self, change: &LayoutChange) -> Result<(), LayoutError> {
         match change {
             LayoutChange::Add(members) => members.iter().try_for_each(|it| self.add(it)),
@@ -152,7 +154,7 @@ impl Parts {
         if namesakes.any(|member| !self.removed.contains(&member.id)) {
             return Err(LayoutError::NameTaken { name: new.name.to_string() });
         }
-        // Who is here again has lost nothing that others do not know of.
+        // A removed node that returns has no data loss that the cluster is unaware of.
         self.removed.remove(&new.id);
         self.members.retain(|member| member.id != new.id);
         self.members.push(new.clone());

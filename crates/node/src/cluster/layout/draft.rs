@@ -1,11 +1,11 @@
-//! Partitions while it is worked out how their rows follow on those before: by the nodes' ids,
-//! since the places of members in their list change when some come and go.
+//! Mutable replica sets, used to compute the next layout. They refer to nodes by id, because member
+//! indices shift when nodes join or leave.
 //!
-//! A row is led to what is wanted in steps. In each, one node that is to hold the partition and
-//! does not becomes its *newcomer*, and one that holds it and is not to *leaves*. The newcomer
-//! fetches what all others hold, and then takes the place of the one that leaves; where nobody
-//! comes, those that stay fetch it. Until then levels are met among the places as they are, and as
-//! they will be.
+//! A replica set moves towards its target in steps. In each step, a target node that is not yet a
+//! replica becomes the *pending* replica, and a replica that is not in the target becomes the
+//! *leaving* one. The pending replica streams from all others and then replaces the leaving one. If
+//! there is no pending replica, the remaining replicas stream instead. Until the step completes,
+//! consistency levels must be met in both the old and the new replica set.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,30 +15,31 @@ use kvorum_ring::{MAX_FALLBACKS, Member, PartitionId, Partitions, Replication, V
 use super::{Exclusion, Layout, LayoutError, LayoutMember, MemberIndex, Row};
 use crate::{NodeId, RowVersion};
 
-/// How many partitions come to a node at a time. All writes of these go to one replica more.
+/// Maximum number of concurrent moves per node. Each move adds a replica to its partition's writes.
 const AT_A_TIME: usize = 16;
 
-/// The row of one partition.
+/// The replica set of one partition.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Draft {
     since: RowVersion,
-    /// Who has a place.
+    /// The current replicas, excluding the pending one.
     pub(super) holders: Vec<NodeId>,
     silent: BTreeSet<NodeId>,
     newcomer: Option<NodeId>,
     leaver: Option<NodeId>,
-    /// Who has yet to fetch what the others hold before the step is done.
+    /// The nodes that must still stream from the other replicas before the step completes.
     fetching: BTreeSet<NodeId>,
     pub(super) wanted: Vec<NodeId>,
 }
 
 impl Draft {
-    /// A row that is as it is wanted.
+    /// A replica set that is already at its target.
     pub(super) fn of(holders: Vec<NodeId>) -> Self {
         Self { wanted: holders.clone(), holders, ..Self::default() }
     }
 
-    /// Who comes next, and who goes. A step that is under way goes on if it still leads there.
+    /// Picks the next pending and leaving replica. Keeps the current step if it still leads to the
+    /// target.
     fn next_step(
         &self,
         removed: &BTreeSet<NodeId>,
@@ -51,25 +52,25 @@ impl Draft {
         };
         let come = self.wanted.iter().copied().filter(|node| !self.holders.contains(node));
         let go = self.holders.iter().copied().filter(|node| !self.wanted.contains(node));
-        // Who is lost is replaced first.
+        // Replace lost nodes first.
         let lost = go.clone().find(|node| removed.contains(node));
         let newcomer = come.min_by_key(|node| (Some(*node) != self.newcomer, distance(node, lost)));
-        // No data centre gives up a place that it is to have in the end.
+        // A data centre never drops below its target replica count.
         let is_spare = |node: &NodeId| {
             let is_there = |other: &&NodeId| centre(other) == centre(node);
             let places = self.holders.iter().chain(&newcomer).filter(is_there).count();
             places > self.wanted.iter().filter(is_there).count()
         };
-        // The nearest one goes, so that replicas stay spread over racks.
+        // The nearest replica leaves, so that replicas stay spread over racks.
         let leaver = go.filter(is_spare).min_by_key(|node| {
             (!removed.contains(node), distance(node, newcomer), Some(*node) != self.leaver)
         });
-        // There is room for the newcomer beside the others.
+        // If the replica set is growing, no replica leaves.
         let grows = newcomer.is_some() && self.holders.len() < self.wanted.len();
         (newcomer, leaver.filter(|_| !grows))
     }
 
-    /// Who comes and who goes in each step that is left, the present one first.
+    /// The pending and the leaving replica of each remaining step, starting with the current one.
     pub(super) fn steps(
         mut self,
         removed: &BTreeSet<NodeId>,
@@ -85,12 +86,12 @@ impl Draft {
         core::iter::from_fn(next).collect()
     }
 
-    /// The node that has work by the present step.
+    /// The node whose move limit the current step counts against.
     pub(super) fn busy(&self) -> Option<NodeId> {
         self.newcomer.or(self.leaver)
     }
 
-    /// Gives the row another version: what was answered and fetched before does not count any more.
+    /// Assigns a new replica set version, which invalidates earlier responses and streaming.
     pub(super) fn renew(&mut self, removed: &BTreeSet<NodeId>, now: RowVersion) {
         self.since = now;
         let stays = |node: &NodeId| Some(*node) != self.leaver && !removed.contains(node);
@@ -101,8 +102,8 @@ impl Draft {
         };
     }
 
-    /// A node may lack what it had acknowledged before. Where it holds the only replica, there is
-    /// nobody to fetch it from.
+    /// Records that `node` may have lost acknowledged writes. A sole replica is not marked as
+    /// recovering, because it has no source to resync from.
     pub(super) fn lose(&mut self, node: NodeId, removed: &BTreeSet<NodeId>, now: RowVersion) {
         let others = self.holders.iter().filter(|it| **it != node && !removed.contains(it));
         let has_others = others.count() > 0;
@@ -116,7 +117,7 @@ impl Draft {
         }
     }
 
-    /// A node has fetched all that the others hold, under this version.
+    /// Records that `node` has streamed from all other replicas under version `since`.
     pub(super) fn fill(
         &mut self,
         node: NodeId,
@@ -145,12 +146,12 @@ impl Draft {
         self.renew(removed, now);
     }
 
-    /// Whether nobody has everything when these are gone: who is silent may lack something.
+    /// Whether no complete replica remains without `removed`. Recovering replicas are incomplete.
     pub(super) fn is_lost_without(&self, removed: &BTreeSet<NodeId>) -> bool {
         self.holders.iter().all(|node| removed.contains(node) || self.silent.contains(node))
     }
 
-    /// Who takes writes of the partition.
+    /// The nodes that accept writes for the partition.
     fn replicas(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.holders.iter().copied().chain(self.newcomer)
     }
@@ -170,20 +171,19 @@ impl Draft {
     }
 }
 
-/// A layout while it is worked out.
+/// A layout under construction.
 #[derive(Clone, Debug)]
 pub(super) struct Parts {
     pub(super) replication: Replication,
     pub(super) members: Vec<LayoutMember>,
     pub(super) removed: BTreeSet<NodeId>,
-    /// In the order of the partitions.
+    /// In partition order.
     pub(super) drafts: Vec<Draft>,
     pub(super) exclusions: Vec<Exclusion>,
 }
 
 impl Parts {
-    /// Begins the next steps, not too many for any node at a time. Rows of nodes that are lost for
-    /// good come first.
+    /// Starts the next steps, up to the limit per node. Partitions with a lost replica come first.
     pub(super) fn go_on(&mut self, now: RowVersion) {
         let removed = &self.removed;
         let members = self.members.iter().map(|member| (member.id, member)).collect();
@@ -224,7 +224,7 @@ impl Parts {
             |draft: &Draft| draft.replicas().chain(draft.wanted.clone()).collect::<Vec<_>>();
         let placed: BTreeSet<NodeId> = self.drafts.iter().flat_map(named).collect();
         self.end_exclusions();
-        // Who is lost and has no place left is forgotten.
+        // Forget removed members that are no longer in any replica set.
         self.members.retain(|it| placed.contains(&it.id) || !self.removed.contains(&it.id));
         self.members.sort_by_key(|member| member.id);
         self.removed.retain(|id| placed.contains(id));
@@ -243,7 +243,7 @@ impl Parts {
         layout.with_plan(wanted, removed)?.with_pair_bytes(pair_bytes)
     }
 
-    /// Some nodes of each partition, as places in the list of members.
+    /// Converts the nodes that `nodes` selects from each partition to member indices.
     fn by_index(&self, mut nodes: impl FnMut(&Draft) -> Vec<NodeId>) -> Vec<Vec<MemberIndex>> {
         let index: BTreeMap<NodeId, MemberIndex> =
             (0..).zip(&self.members).map(|(index, member)| (member.id, index)).collect();
@@ -252,7 +252,7 @@ impl Parts {
     }
 }
 
-/// The members that can hold data, as placement sees them.
+/// The members that have not been removed, as input for the placement algorithm.
 pub(super) fn willing(members: &[LayoutMember], removed: &BTreeSet<NodeId>) -> Vec<Member<NodeId>> {
     let willing = members.iter().filter(|member| !removed.contains(&member.id));
     let willing = willing.map(|member| Member {
@@ -265,16 +265,16 @@ pub(super) fn willing(members: &[LayoutMember], removed: &BTreeSet<NodeId>) -> V
 }
 
 impl Layout {
-    /// The layout that follows when something is done about each partition.
+    /// The layout that results from applying `revise` to this layout's parts.
     ///
     /// # Errors
-    /// When nobody would hold a partition.
+    /// Fails if a partition would have no replica.
     pub(super) fn revised(
         &self,
         revise: impl FnOnce(&mut Parts) -> Result<(), LayoutError>,
     ) -> Result<Self, LayoutError> {
         let mut parts = self.parts();
-        // A newcomer that gets its place is a change, too: clients may ask it from then on.
+        // Promoting a pending replica is a change too: clients may route to it from then on.
         let places = |parts: &Parts| -> Vec<_> {
             parts.drafts.iter().map(|draft| (draft.holders.clone(), draft.newcomer)).collect()
         };
@@ -285,7 +285,7 @@ impl Layout {
             let layout = parts.layout(self.epoch + 1, self.partitions(), self.pair_bytes)?;
             return Ok(layout.with_transfer_rate(self.transfer_rate));
         }
-        // Who holds what is as it was, so that nothing else need be worked out anew.
+        // The placement is unchanged, so the partition table can be reused.
         let wanted = parts.by_index(|draft| draft.wanted.clone());
         let layout = self.clone().with_rows(parts.drafts.iter().map(Draft::row));
         layout.with_plan(wanted, parts.removed)
@@ -318,7 +318,7 @@ impl Layout {
         }
     }
 
-    /// Does something about the rows alone: every partition has somebody then who holds it.
+    /// Revises only the state of the replica sets, which leaves every partition with a replica.
     fn with_drafts(&self, revise: impl Fn(&mut Draft, &BTreeSet<NodeId>)) -> Self {
         let revised = self.revised(|Parts { drafts, removed, .. }| {
             drafts.iter_mut().for_each(|draft| revise(draft, removed));
@@ -327,15 +327,14 @@ impl Layout {
         revised.unwrap_or_else(|_| self.clone())
     }
 
-    /// From this version on a node may lack what it had acknowledged before.
+    /// Records that, as of version `now`, `node` may have lost acknowledged writes.
     #[must_use]
     pub fn with_lost(&self, node: NodeId, now: RowVersion) -> Self {
         self.with_drafts(|draft, removed| draft.lose(node, removed, now))
     }
 
-    /// A node has fetched all that the others held of these partitions under these versions. Where
-    /// a newcomer gets its place by that, or nobody waits for one that leaves any more, the row is
-    /// another one from this version on.
+    /// Records that `node` has streamed these partitions from all other replicas, under the given
+    /// versions. A replica set whose move completes as a result gets version `now`.
     #[must_use]
     pub fn with_filled(
         &self,
@@ -355,7 +354,7 @@ impl Layout {
         revised.unwrap_or_else(|_| self.clone())
     }
 
-    /// The same under a new version of each row.
+    /// A copy in which every replica set has version `now`.
     #[must_use]
     pub fn renewed(&self, now: RowVersion) -> Self {
         self.with_drafts(|draft, removed| draft.renew(removed, now))

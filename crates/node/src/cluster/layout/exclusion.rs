@@ -13,7 +13,7 @@ use super::draft::Parts;
 use super::{Layout, LayoutMember};
 use crate::NodeId;
 
-/// How many exclusions a layout remembers. Beyond that, the oldest is dropped.
+/// Maximum number of exclusions in a layout. Beyond that, the oldest is dropped.
 pub const MAX_EXCLUSIONS: usize = 256;
 
 /// A node that joins only when an operator adds it.

@@ -22,7 +22,7 @@ enum Hazard {
          remove one, first decommission its nodes with `kvctl node leave`"
     )]
     DropsCentre { dc: String },
-    #[error("of {before} replicas of each partition in {dc}, {after} would be left")]
+    #[error("the replicas of each partition in {dc} would drop from {before} to {after}")]
     FewerReplicas { dc: String, before: usize, after: usize },
     #[error("the replicas in {dc} would span {after} of {before} racks; add a node in that rack")]
     FewerRacks { dc: String, before: usize, after: usize },

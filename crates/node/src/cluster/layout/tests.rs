@@ -49,14 +49,14 @@ fn parts_that_do_not_fit_are_refused() {
     assert_eq!(build(vec![member(1)], vec![vec![]]), Err(nobody));
 }
 
-/// Rows of one partition, step by step.
+/// Steps the replica set of one partition through a change.
 struct Steps {
     layout: Layout,
     now: u64,
 }
 
 impl Steps {
-    /// So many nodes found a cluster that is to keep so many replicas.
+    /// Bootstraps a cluster with this many nodes and this replication factor.
     fn new(nodes: u64, replicas: u8) -> Self {
         let members = (1..=nodes).map(member).collect();
         let (partitions, replication) =
@@ -69,14 +69,14 @@ impl Steps {
         self.layout = self.layout.changed(&change, RowVersion(self.now)).unwrap();
     }
 
-    /// A node has fetched all that the others hold.
+    /// Reports that `node` has streamed from all other replicas.
     fn fills(&mut self, node: u64) {
         self.now += 1;
         let filled = self.layout.to_fill(NodeId(node)).collect();
         self.layout = self.layout.with_filled(NodeId(node), &filled, RowVersion(self.now));
     }
 
-    /// Who has a place, who gets one, and who goes.
+    /// The current replicas, the pending one and the leaving one.
     fn row(&self) -> (Vec<u64>, Option<u64>, Option<u64>) {
         let (replicas, row) =
             (self.layout.table().replicas(PartitionId(0)), self.layout.row(PartitionId(0)));
@@ -87,7 +87,7 @@ impl Steps {
         (holders, at(row.joining), at(row.leaving))
     }
 
-    /// Who must fetch what the others hold now.
+    /// The nodes that must stream now.
     fn fetch(&self) -> Vec<u64> {
         (1..9).filter(|node| self.layout.to_fill(NodeId(*node)).next().is_some()).collect()
     }
@@ -104,7 +104,10 @@ fn a_newcomer_gets_its_place_when_it_is_full_and_who_leaves_goes_then() {
     assert!(second > first && steps.layout.is_moving());
     let told_before = [(PartitionId(0), first)].into();
     let early = steps.layout.with_filled(NodeId(4), &told_before, RowVersion(9));
-    assert_eq!(early, steps.layout, "what was fetched under an earlier row does not count");
+    assert_eq!(
+        early, steps.layout,
+        "streaming under an earlier replica set version does not count"
+    );
     steps.fills(4);
     assert_eq!(steps.row(), (vec![1, 2, 4], None, None));
     assert!(steps.layout.row(PartitionId(0)).since > second && !steps.layout.is_moving());
@@ -124,7 +127,7 @@ fn a_row_grows_by_one_node_at_a_time_and_shrinks_when_all_have_what_the_leaver_h
     assert_eq!((holders.len(), steps.fetch().len()), (3, 2));
     let stay = steps.fetch();
     steps.fills(stay[0]);
-    assert_eq!(steps.row().0.len(), 3, "the other one has yet to fetch it");
+    assert_eq!(steps.row().0.len(), 3, "the other remaining replica has not streamed yet");
     steps.fills(stay[1]);
     assert_eq!(steps.row(), (stay.clone(), None, None));
     assert!(!stay.contains(&leaver.unwrap()));
@@ -140,7 +143,7 @@ fn giving_up_a_change_is_changing_back() {
     assert_eq!(steps.row(), (vec![1, 2, 3], None, None));
     let after = steps.layout.row(PartitionId(0)).since;
     let was_moved = before.row(PartitionId(0)).since != moving;
-    assert_eq!(after > moving, was_moved, "what was answered meanwhile does not count");
+    assert_eq!(after > moving, was_moved, "responses given during the move do not count");
 }
 
 #[test]
@@ -150,11 +153,15 @@ fn a_node_that_is_lost_for_good_keeps_its_place_until_another_one_is_full() {
     let lost = NodeId(holders[0]);
     steps.change(LayoutChange::Remove { node: lost, is_forced: false });
     let (still, newcomer, leaver) = steps.row();
-    assert_eq!((still, leaver), (holders.clone(), Some(lost.0)), "levels count all places");
+    assert_eq!(
+        (still, leaver),
+        (holders.clone(), Some(lost.0)),
+        "the lost replica still counts towards quorum sizes"
+    );
     assert!(steps.layout.is_removed(lost));
     steps.fills(newcomer.unwrap());
     assert!(!steps.row().0.contains(&lost.0));
-    assert_eq!(steps.layout.index_of(lost), None, "it is forgotten");
+    assert_eq!(steps.layout.index_of(lost), None, "the removed member is forgotten");
 }
 
 #[test]
@@ -179,9 +186,9 @@ fn who_is_taken_back_is_asked_again() {
     let remove = LayoutChange::Remove { node: NodeId(1), is_forced: false };
     let without = layout.changed(&remove, RowVersion(2)).unwrap();
     let again = without.changed(&LayoutChange::Add(vec![member(1)]), RowVersion(3)).unwrap();
-    // Also where nothing had begun to move.
+    // Including partitions whose move had not started.
     let renewed = |partition| again.row(partition).since > without.row(partition).since;
-    assert!(partitions.iter().all(renewed), "what was fetched without it does not count");
+    assert!(partitions.iter().all(renewed), "streaming that skipped the node does not count");
 }
 
 #[test]
@@ -252,7 +259,7 @@ fn a_change_that_leaves_nobody_to_hold_a_partition_is_refused() {
     let elsewhere = LayoutChange::Replicate("dc2=3".parse().unwrap());
     assert_eq!(before.changed(&elsewhere, RowVersion(2)), nobody);
     let both = LayoutChange::Replicate("dc1=3,dc2=3".parse().unwrap());
-    assert!(before.changed(&both, RowVersion(2)).is_ok(), "its nodes may come later");
+    assert!(before.changed(&both, RowVersion(2)).is_ok(), "the nodes of dc2 may join later");
 }
 
 #[test]

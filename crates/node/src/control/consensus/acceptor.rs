@@ -1,6 +1,6 @@
-//! This node as a voter. What it promises and accepts is saved before anybody hears of it. Who lost
-//! its directory has forgotten that, so a vote belongs to a node *and* its directory: with another
-//! one it does not vote until it is named again.
+//! The Paxos acceptor. Promises and accepted values are saved before they are sent. A node that
+//! loses its data directory forgets them, so a vote belongs to a node *and* its directory: with a
+//! different directory, the node does not vote until it is re-elected.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use crate::control::identity::incarnation::IncarnationGuard;
 use crate::control::topology::Topology;
 use crate::{ActorId, Address, Cluster, ClusterVersion, ControlBody, VoteRequest};
 
-/// What a node has voted for, of the states that may follow on the one it knows.
+/// A node's promises and accepted value for the next cluster version.
 pub type Seat = kvorum_paxos::Seat<ClusterVersion, Ballot<ActorId>, Arc<Cluster>>;
 
-/// No proposer comes to so many rounds above what others have seen. Above the highest round there
-/// is none, so one broken message could end all decisions.
+/// The largest plausible gap between a ballot's round and the highest one seen. Without a limit,
+/// one corrupt message with the maximum round could block all further decisions.
 const MOST_ROUNDS: u64 = 1 << 32;
 
-/// Whether a ballot cannot have come about by proposing.
+/// Whether a ballot's round is too high to have resulted from normal proposals.
 pub(in crate::control) fn is_far_fetched(
     ballot: &Ballot<ActorId>,
     seen: Option<&Ballot<ActorId>>,
@@ -28,7 +28,7 @@ pub(in crate::control) fn is_far_fetched(
     ballot.round > seen.map_or(0, |seen| seen.round).saturating_add(MOST_ROUNDS)
 }
 
-/// A vote that leaves when the save with this number is durable.
+/// A vote that is sent once the save with this number is durable.
 #[derive(Debug)]
 struct UnsavedVote {
     save: u64,
@@ -61,7 +61,7 @@ impl Acceptor {
         self.seat.go_on(next);
     }
 
-    /// Somebody wants a vote about the state with this version.
+    /// Handles a prepare or accept request for `version`.
     pub(super) fn vote(
         &mut self,
         from: Address,
@@ -73,7 +73,7 @@ impl Acceptor {
     ) {
         let may_have_forgotten =
             topo.held().is_some_and(|held| may_have_forgotten(topo, identity.incarnation(), held));
-        // Who has joined a cluster founds no other.
+        // A node that has joined a cluster must not help to bootstrap another.
         let has_joined = topo.held().is_none() && cx.cluster().is_some();
         if may_have_forgotten || has_joined {
             return;
@@ -85,7 +85,7 @@ impl Acceptor {
         match self.seat.hear(&version, request) {
             Heard::Vote(answer) => {
                 let vote = ControlBody::Vote { version, answer };
-                // Who asks again waits for one answer only.
+                // A repeated request replaces the earlier one, and gets a single response.
                 self.votes.retain(|unsaved| unsaved.to != from);
                 self.votes.push(UnsavedVote { save: cx.request_save(), to: from, vote });
             }
@@ -104,11 +104,11 @@ impl Acceptor {
     }
 }
 
-/// Whether this node may have voted on the next version before, and not know it. Its peers tell
-/// an old copy of its directory by what they remember. A young one they cannot tell, but they
-/// may know what was decided since: so it first hears what they know, and catches up.
+/// Whether this node may have voted on the next version and lost that vote. Peers can detect an old
+/// copy of its data directory, but not a recent one. They may know of later decisions, however, so
+/// the node first learns their versions and catches up.
 fn may_have_forgotten(topo: Topology<'_>, incarnation: &IncarnationGuard, held: &Cluster) -> bool {
-    // What only a member knows that is gone is decided once more, from the votes.
+    // A version known only to a member that is down is decided again from the saved votes.
     let mut present = topo
         .members
         .iter()

@@ -1,8 +1,8 @@
-//! Founding a cluster. The founders are the nodes that some `--seeds` names; all of them must vote
-//! for the first state, so that one that remembers a cluster, or has voted before, ends every
-//! other attempt. They tell each other their seeds, so that all mean the same founders. A node
-//! without seeds founds alone. First they listen for a moment: all of them may be members that have
-//! lost their directories, and then what is left of their cluster speaks to them.
+//! Cluster bootstrap. The initial members are the nodes named in any `--seeds`. All of them must
+//! vote for the first state, so a single one that remembers a cluster or an earlier vote blocks
+//! every other attempt. They exchange their seed lists to agree on the initial members. A node
+//! without seeds bootstraps alone. Before proposing, they listen briefly: they might all be members
+//! that have lost their data directories, in which case the rest of their cluster contacts them.
 //!
 //! A seed that is not a node's advertised address is *indirect*: a name shared by many nodes, or a
 //! load balancer. It may show each node a different part of the cluster, so such a bootstrap also
@@ -19,62 +19,62 @@ use crate::control::membership::candidate;
 use crate::control::topology::Topology;
 use crate::{Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, Plan, Secret};
 
-/// How long a founder listens. A lane that broke is tried again within a second.
+/// How long a node listens before it bootstraps. Peers retry a broken connection within a second.
 const LISTEN: Duration = Duration::from_millis(1200);
-/// How many founders there may be.
+/// Maximum number of initial members.
 pub(in crate::control) const MOST_SEEDS: usize = 64;
-/// How often the seeds are greeted.
+/// Interval between greetings to the seeds.
 const GREET: Duration = Duration::from_millis(250);
-/// How much longer than the first founder each other one waits before it proposes.
+/// Delay between the proposals of successive initial members.
 const TURN: Duration = Duration::from_secs(1);
 /// How long a greeting counts as contact.
 const CONTACT_LASTS: Duration = Duration::from_secs(2);
-/// How many greeting nodes are remembered.
+/// Maximum number of greeting nodes that are tracked.
 const MOST_GREETERS: usize = 4096;
-/// How long a node that is not a seed expects its seeds to need for a bootstrap.
+/// How long a node that is not a seed expects its seeds to take to bootstrap.
 const BOOTSTRAP_TAKES: Duration = Duration::from_secs(5);
 
-/// What a node brings that may have to found a cluster.
+/// The parameters with which a node would bootstrap a cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Founding {
-    /// What the cluster will be called if this node's proposal is accepted.
+    /// The cluster's id if this node's proposal is accepted.
     pub cluster: ClusterId,
-    /// The key by which its members know each other's messages.
+    /// The secret that the members will share.
     pub secret: Secret,
-    /// How many nodes it waits for, and how it divides the data among them.
+    /// The number of nodes to wait for, and the parameters of the first layout.
     pub plan: Plan,
 }
 
-/// Who is there to found a cluster with.
+/// Discovers the initial members, and decides when to propose the first state.
 #[derive(Debug)]
 pub(in crate::control) struct Bootstrap {
-    /// None when a cluster is known, or none can be founded.
+    /// `None` once a cluster is known, or if bootstrap is impossible.
     founding: Option<Founding>,
-    /// Why this node can found none.
+    /// Why this node cannot bootstrap a cluster.
     refused: Option<String>,
-    /// What this node was started with.
+    /// This node's `--seeds`.
     own_seeds: Vec<Address>,
-    /// The addresses of those that are host names.
+    /// The resolved addresses of seeds that are host names.
     names: SeedNames,
     /// When each node without a cluster last greeted this one.
     greeters: BTreeMap<NodeId, Duration>,
-    /// These, what those were started with, and so on.
+    /// The transitive closure of `own_seeds` over the seeds' own seed lists.
     seeds: Vec<Address>,
-    /// Who answers at each seed.
+    /// The node that responded at each seed.
     met: BTreeMap<Address, Met>,
-    /// Some `--seeds`, its own perhaps, names this node.
+    /// Whether some node's `--seeds`, possibly this node's own, names this node.
     is_seed: bool,
     greeted: Option<Duration>,
-    /// Since when all founders have been known.
+    /// Since when all initial members have been known.
     complete: Option<Duration>,
 }
 
-/// Who has answered at a seed.
+/// A node that responded at a seed address.
 #[derive(Debug)]
 struct Met {
     founder: Candidate,
     address: Address,
-    /// What it was started with.
+    /// That node's seeds.
     seeds: Vec<Address>,
 }
 
@@ -94,7 +94,7 @@ impl Bootstrap {
         }
     }
 
-    /// A cluster is known.
+    /// Ends the bootstrap, because a cluster is known.
     pub(in crate::control) fn end(&mut self) {
         self.founding = None;
     }
@@ -103,18 +103,18 @@ impl Bootstrap {
         !self.own_seeds.is_empty()
     }
 
-    /// Whether this node was started with that one as a seed, or with a name that resolves to it.
+    /// Whether `address` is one of this node's seeds, or an address that one of them resolves to.
     pub(in crate::control) fn has_seed(&self, address: &Address) -> bool {
         self.own_seeds.iter().chain(self.names.addresses()).any(|seed| seed == address)
     }
 
-    /// Whether a message comes from a seed: this node belongs where its seeds do.
+    /// Whether a message comes from a seed. A node joins the cluster of its seeds.
     pub(in crate::control) fn is_from_seed(&self, reply_to: &Address, body: &ControlBody) -> bool {
         let is_answer = matches!(body, ControlBody::Greeted { at, .. } if self.seeds.contains(at));
         is_answer || self.met.values().any(|met| met.address == *reply_to)
     }
 
-    /// Gathers the seeds of the seeds. One that nobody names any more was corrected.
+    /// Recomputes the transitive seed list, dropping seeds that no node lists any more.
     pub(in crate::control) fn gather_seeds(&mut self) {
         let mut seeds = self.own_seeds.clone();
         for address in self.names.addresses() {
@@ -138,7 +138,7 @@ impl Bootstrap {
         }
     }
 
-    /// The seeds that have not answered yet.
+    /// The seeds that have not responded yet.
     pub(in crate::control) fn missing(&self) -> impl Iterator<Item = &Address> {
         let has_answered = |seed: &Address| self.met.contains_key(seed);
         let is_named = |seed: &Address| {
@@ -154,8 +154,8 @@ impl Bootstrap {
         self.own_seeds.iter().filter(|seed| self.met.values().all(|met| met.address != **seed))
     }
 
-    /// The seeds to pass on to other founders. Their name server may list other nodes, so the nodes
-    /// behind this node's names are included.
+    /// The seeds to pass on to other initial members. Their name server may list other nodes, so
+    /// the nodes behind this node's names are included.
     fn seeds_to_share(&self) -> Vec<Address> {
         let mut seeds = self.own_seeds.clone();
         for met in self.names.addresses().filter_map(|address| self.met.get(address)) {
@@ -202,7 +202,7 @@ impl Bootstrap {
         if cx.cluster().is_some() && addresses.len() > 1 { addresses } else { Vec::new() }
     }
 
-    /// Greets the seeds: they learn that they are founders, and tell who they are.
+    /// Greets the seeds, which learn that they are initial members and identify themselves.
     pub(in crate::control) fn greet_seeds(&mut self, now: Duration, cx: &mut Context) {
         if self.founding.is_none()
             || cx.cluster().is_some()
@@ -216,7 +216,7 @@ impl Bootstrap {
         }
     }
 
-    /// Somebody without a cluster has this node among its seeds.
+    /// Handles a greeting from a node that has no cluster and lists this node as a seed.
     pub(in crate::control) fn greeted(
         &mut self,
         topo: Topology<'_>,
@@ -237,7 +237,7 @@ impl Bootstrap {
         cx.send(reply_to, ControlBody::Greeted { at, founder, seeds });
     }
 
-    /// A seed tells who it is, and whom it has among its own.
+    /// Records a seed's identity and its own seed list.
     pub(in crate::control) fn met_founder(
         &mut self,
         at: Address,
@@ -251,7 +251,7 @@ impl Bootstrap {
         }
     }
 
-    /// Those who must vote for the first state, when it is this node's turn to propose one.
+    /// The voters on the first state, once it is this node's turn to propose it.
     pub(in crate::control) fn founders_to_ask(
         &mut self,
         topo: Topology<'_>,
@@ -310,7 +310,7 @@ impl Bootstrap {
         if !missing.is_empty() {
             let missing = missing.join(", ");
             return format!(
-                "{WAITS}; to found one, all of them must answer, and {missing} did not"
+                "{WAITS}; to bootstrap one, all seeds must respond, and {missing} did not"
             );
         }
         match self.shortfall(topo.me, topo.now) {
@@ -324,7 +324,7 @@ impl Bootstrap {
         }
     }
 
-    /// The first state of the cluster, as this node would have it.
+    /// This node's proposal for the first cluster state.
     pub(in crate::control) fn first_cluster(
         &mut self,
         topo: Topology<'_>,
@@ -345,7 +345,7 @@ impl Bootstrap {
         match found(plan.clone()) {
             Ok(cluster) => Some(cluster),
             Err(error) => {
-                // It would be the same with every attempt.
+                // A retry would fail in the same way.
                 self.founding = None;
                 self.refused = Some(error.to_string());
                 cx.note(Note::BadLayout { error: error.to_string() });

@@ -1,6 +1,6 @@
-//! What the operators of this node want changed. Each change is proposed here, one after the other,
-//! on the newest state there is; the state remembers which changes it came from, so nothing is done
-//! twice and none is answered that was not made.
+//! Changes that operators have requested through this node. They are proposed one at a time, on top
+//! of the newest state. The state records the ids of the changes it contains, so no change is
+//! applied twice or reported as applied when it was not.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -13,10 +13,10 @@ use crate::control::topology::Topology;
 use crate::control::{ChangeError, ChangeOutcome, Changed, ControlEffect, LayoutRequest};
 use crate::{CatalogChange, ChangeId, Cluster, ClusterVersion, Keyspace, NodeId};
 
-/// How many changes of this node's operators may be under way.
+/// Maximum number of pending changes on this node.
 const MOST: usize = 64;
 
-/// What an operator wants changed.
+/// A change requested by an operator.
 #[derive(Clone, Debug)]
 pub(in crate::control) enum ChangeKind {
     Keyspace(CatalogChange),
@@ -28,12 +28,11 @@ struct Change {
     ticket: u64,
     wanted: ChangeKind,
     until: Duration,
-    /// In which state it was proposed last, and what becomes of the keyspace by it, if it is about
-    /// one.
+    /// The version in which the change was last proposed, and the resulting keyspace, if any.
     proposed: Option<(ClusterVersion, Option<Keyspace>)>,
 }
 
-/// Oldest first.
+/// The pending changes, oldest first.
 #[derive(Debug, Default)]
 pub(in crate::control) struct Changes(VecDeque<Change>);
 
@@ -42,7 +41,7 @@ impl Changes {
         !self.0.is_empty()
     }
 
-    /// An operator asks this node for a change.
+    /// Queues a change, or rejects it if the queue is full.
     pub(in crate::control) fn push(
         &mut self,
         ticket: u64,
@@ -51,14 +50,16 @@ impl Changes {
         cx: &mut Context,
     ) {
         if self.0.len() >= MOST {
-            let message = format!("{MOST} changes are under way here already; try again later");
+            let message =
+                format!("{MOST} changes are already pending on this node; try again later");
             return answer(ticket, Err(ChangeError::rejected(message)), cx);
         }
         let until = cx.elapsed().saturating_add(timeout);
         self.0.push_back(Change { ticket, wanted, until, proposed: None });
     }
 
-    /// The next state by what operators want. What needs no new state is answered.
+    /// The next state with the oldest pending change applied. No-ops and invalid changes complete
+    /// immediately.
     pub(in crate::control) fn next_state(
         &mut self,
         topo: Topology<'_>,
@@ -84,8 +85,8 @@ impl Changes {
         None
     }
 
-    /// A newer state is in force: answers the changes that it has come from. Those that were
-    /// proposed in vain are proposed again.
+    /// Completes the changes that a newly adopted state contains. Changes whose proposal lost are
+    /// proposed again.
     pub(in crate::control) fn answer(&mut self, me: NodeId, held: &Cluster, cx: &mut Context) {
         self.0.retain_mut(|change| {
             let Some((version, keyspace)) = &change.proposed else { return true };
@@ -102,18 +103,18 @@ impl Changes {
         });
     }
 
-    /// Gives up what is out of time, or cannot be decided as things are.
+    /// Fails changes that have timed out, or that cannot be decided at present.
     pub(super) fn expire(&mut self, topo: Topology<'_>, proposer: &Proposer, cx: &mut Context) {
         if !self.are_wanted() {
             return;
         }
         let now = topo.now;
         let hopeless = why_undecidable(topo)
-            .map(|(why, remedy)| format!("nothing can be decided now: {why}; {remedy}"));
+            .map(|(why, remedy)| format!("cluster changes are unavailable: {why}; {remedy}"));
         let why_late = || {
             let silent = silent_voters(topo, proposer);
             let silent = if silent.is_empty() { "voters".to_owned() } else { silent.join(" and ") };
-            format!("no answer from {silent} in time")
+            format!("no response from {silent} in time")
         };
         let late = self.0.iter().any(|change| change.until <= now).then(why_late);
         self.0.retain(|change| {
@@ -133,7 +134,7 @@ impl Changes {
     }
 }
 
-/// The next state by one of them; the same one if there is nothing to change.
+/// Applies one change. Returns the current state if it is a no-op.
 fn changed(
     topo: Topology<'_>,
     held: &Cluster,

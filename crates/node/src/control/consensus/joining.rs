@@ -137,9 +137,9 @@ pub(in crate::control) fn why_centre_is_unknown(
     };
     extended.insert(dc.to_string(), extended.values().copied().max().unwrap_or(1));
     Some(format!(
-        "{name} is in data centre {dc}, which the cluster does not have (it has {}), so it \
-         waits for an operator and holds no data. If that is a mistake, restart it with the \
-         right --dc. To add the data centre, run `kvctl layout replicate {}`",
+        "{name} is in data centre {dc}, which the cluster does not have (it has {}), so it waits \
+         for an operator and holds no data. If that is a mistake, restart it with the right --dc. \
+         To add the data centre, run `kvctl layout replicate {}`",
         Vec::from_iter(centres).join(", "),
         Replication::Centres(extended)
     ))
@@ -180,7 +180,7 @@ fn asks_to_join(meta: &MemberMeta) -> bool {
     meta.joins && meta.weight > 0 && meta.is_whole()
 }
 
-/// Whether a node takes data, or has yet to hand some over. A removed node does neither.
+/// Whether a node takes data, or still has data to hand off. False for a removed node.
 fn is_active(layout: &Layout, id: NodeId) -> bool {
     let Some(index) = layout.index_of(id).filter(|_| !layout.is_removed(id)) else { return false };
     layout.members()[usize::from(index)].weight > 0 || layout.share(id) > 0

@@ -1,5 +1,5 @@
-//! Operators' changes of the layout: resolves node names, applies the safety check, and records
-//! which nodes must stay out afterwards. Automatic joins are in `joining.rs`.
+//! Layout changes requested by operators: resolves node names, applies the safety check, and
+//! records which nodes must stay out afterwards. Automatic joins are in `joining.rs`.
 
 use std::sync::Arc;
 
@@ -17,49 +17,49 @@ use crate::{
 /// drop both when they propose the next state.
 const EXTENDED_LAYOUT_PROTOCOL: u32 = 8;
 
-/// What an operator wants changed about the nodes that hold data.
+/// An operator's change to the nodes that hold data.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeChange {
-    /// A node takes its share.
+    /// Adds a node, which takes over its share of the partitions.
     Add {
-        /// Its name.
+        /// The node's name.
         name: Arc<str>,
-        /// Its share relative to the others', if not as it was started.
+        /// Overrides the weight that the node was started with.
         weight: Option<u32>,
     },
-    /// Nodes hand on what they hold.
+    /// Decommissions nodes: they hand off their replicas.
     Leave {
-        /// Their names.
+        /// The nodes' names.
         names: Vec<Arc<str>>,
-        /// Even if too few are left in a data centre for as many replicas as there are.
+        /// Proceeds even if a data centre is left with fewer nodes than its replication factor.
         is_forced: bool,
     },
-    /// A node is lost for good.
+    /// Removes a permanently lost node.
     Remove {
-        /// Its name.
+        /// The node's name.
         name: Arc<str>,
-        /// Even if nobody else holds some partitions.
+        /// Proceeds even if the node has the only complete replica of some partitions.
         is_forced: bool,
     },
-    /// One node takes all the places of another one.
+    /// Moves all replicas of one node to another.
     Replace {
-        /// The name of the one that has them.
+        /// The name of the node to replace.
         old: Arc<str>,
-        /// The name of the one that gets them.
+        /// The name of the replacement.
         new: Arc<str>,
     },
-    /// A node stands elsewhere, or takes another share.
+    /// Changes a node's weight or location.
     Set {
-        /// Its name.
+        /// The node's name.
         name: Arc<str>,
-        /// Its share relative to the others'.
+        /// The new weight.
         weight: Option<u32>,
-        /// Its data centre.
+        /// The new data centre.
         dc: Option<Arc<str>>,
-        /// Its rack.
+        /// The new rack.
         rack: Option<Arc<str>>,
     },
-    /// Each data centre keeps so many replicas.
+    /// Changes the replication factors.
     Replicate(Replication),
 }
 
@@ -113,7 +113,7 @@ impl From<LayoutError> for ChangeError {
             | LayoutError::Keyspace { .. }
             | LayoutError::Unsafe { .. } => ChangeErrorKind::Refused,
             LayoutError::Ring(kvorum_ring::Error::NoHolder) => {
-                let message = "no other node takes data: add one first".to_owned();
+                let message = "no other node can hold the data; add a node first".to_owned();
                 return Self { kind: ChangeErrorKind::Refused, message };
             }
             _ => ChangeErrorKind::Invalid,
@@ -122,12 +122,12 @@ impl From<LayoutError> for ChangeError {
     }
 }
 
-/// The layout that would follow on a request.
+/// The layout that a request would produce, for a dry run.
 pub(in crate::control) fn plan_layout(
     topo: Topology<'_>,
     request: &LayoutRequest,
 ) -> Result<Arc<Layout>, ChangeError> {
-    let no_layout = || refused("the cluster is not founded yet".to_owned());
+    let no_layout = || refused("the cluster is not bootstrapped yet".to_owned());
     let held = topo.held().filter(|held| held.layout.is_some()).ok_or_else(no_layout)?;
     let id = ChangeId { node: topo.me, ticket: 0 };
     with_request(topo, held, id, request)?.layout.ok_or_else(no_layout)
@@ -181,10 +181,10 @@ pub(in crate::control) fn with_request(
     })?)
 }
 
-/// What a change comes to, now that the nodes stand as they do.
+/// Resolves node names to ids, and checks the change against the current membership.
 ///
 /// # Errors
-/// Why it cannot be made.
+/// Fails if a node is unknown, or in the wrong state for the change.
 fn resolve(
     topo: Topology<'_>,
     held: &Cluster,
@@ -205,8 +205,8 @@ fn resolve(
             if topo.members.is_live(node) {
                 let has_failed = topo.members.meta_of(&node).is_some_and(|meta| meta.store_failed);
                 let remedy = match has_failed {
-                    true => "its store has failed: stop it, then say this again".to_owned(),
-                    false => format!("`kvctl node leave {name}` has it hand on what it holds"),
+                    true => "its store has failed; stop it, then repeat this command".to_owned(),
+                    false => format!("decommission it with `kvctl node leave {name}` instead"),
                 };
                 return Err(refused(format!("{name} is up: {remedy}")));
             }
@@ -217,14 +217,15 @@ fn resolve(
             let mut member = present(topo, held, new)?;
             if member.id == node {
                 return Err(refused(format!(
-                    "{old} cannot take its own place: name a node that is new, or see `kvctl \
-                     node leave {old}`"
+                    "{old} cannot replace itself: specify a new node, or see `kvctl node leave \
+                     {old}`"
                 )));
             }
             if held.members().iter().any(|placed| placed.id == member.id && placed.weight > 0) {
                 return Err(refused(format!(
-                    "{new} has a share of its own: name a node that was started with --join \
-                     manual. To go on without {old}, see `kvctl node leave` and `remove`"
+                    "{new} already has a share of the data: specify a node that was started with \
+                     --join manual. To remove {old} without a replacement, see `kvctl node leave` \
+                     and `kvctl node remove`"
                 )));
             }
             let before = held.members().iter().find(|member| member.id == node);
@@ -244,27 +245,26 @@ fn resolve(
     })
 }
 
-/// A node that can hand on what it holds.
+/// Resolves a node to decommission. It must be up to hand off its data.
 fn leaver(topo: Topology<'_>, held: &Cluster, name: &str) -> Result<NodeId, ChangeError> {
     let node = placed(held, name)?;
     if topo.members.is_live(node) {
         return Ok(node);
     }
     Err(refused(format!(
-        "{name} is down, and cannot hand on what it holds: start it, or see `kvctl node remove \
-         --lost`"
+        "{name} is down and cannot hand off its data: start it, or see `kvctl node remove --lost`"
     )))
 }
 
-/// A node that is up, as it may get a place.
+/// Resolves a live node to the layout member that it would become.
 fn present(topo: Topology<'_>, held: &Cluster, name: &str) -> Result<LayoutMember, ChangeError> {
     let mut up = topo.members.iter().filter(|(member, meta)| {
         member.state().is_live() && meta.is_whole() && &*meta.name == name
     });
     let Some((member, meta)) = up.next() else {
         let message = format!(
-            "no node called {name} is up: start it with --seeds first, and with --join \
-             manual if it is not to take a share by itself"
+            "no node called {name} is up: first start it with --seeds, and with --join manual if \
+             it should not take data automatically"
         );
         return Err(ChangeError { kind: ChangeErrorKind::Missing, message });
     };
@@ -275,7 +275,7 @@ fn present(topo: Topology<'_>, held: &Cluster, name: &str) -> Result<LayoutMembe
             other.address()
         )));
     }
-    // It may stand elsewhere by now than it was started.
+    // The layout's location wins: it may have been changed since the node was started.
     let placed = held.members().iter().find(|placed| placed.id == *member.id());
     let new = candidate(*member.id(), meta).member;
     Ok(placed.map_or(new.clone(), |placed| LayoutMember {
@@ -288,7 +288,7 @@ fn is_removed(held: &Cluster, node: NodeId) -> bool {
     held.layout.as_ref().is_some_and(|layout| layout.is_removed(node))
 }
 
-/// The member of that name.
+/// Resolves the name of a layout member.
 fn placed(held: &Cluster, name: &str) -> Result<NodeId, ChangeError> {
     let mut members = held.members().iter().filter(|member| !is_removed(held, member.id));
     let member = members.find(|member| &*member.name == name);

@@ -1,6 +1,6 @@
-//! What the cluster needs without being asked: its first layout, voters in place of those that are
-//! gone, and the newest protocol that all members speak. Any node may propose it. So that they do
-//! not all do it at once, each waits a little longer than those before it.
+//! Automatic changes: computing the first layout, replacing lost voters, and upgrading to the
+//! newest protocol that all members support. Any node may propose them. Proposals are staggered by
+//! node id to avoid conflicts.
 
 use core::time::Duration;
 
@@ -12,17 +12,17 @@ use crate::control::topology::Topology;
 use crate::control::{MemberMeta, Note};
 use crate::{Candidate, ChangeId, Cluster, LayoutChange, NodeId, Voter};
 
-/// How long a voter may be down before another one takes its place.
+/// How long a voter may be down before it is replaced.
 const GONE_AFTER: Duration = Duration::from_secs(10);
-/// How much longer each node waits than the one before it.
+/// Delay between the proposals of successive nodes.
 const TURN: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct Maintenance {
-    /// Since when something has been lacking.
+    /// Since when maintenance has been needed.
     lacking: Option<Duration>,
 
-    /// Why no first layout could be made as it was planned. Who comes later tries it again.
+    /// Why the planned first layout could not be computed. Nodes that start later try again.
     unplaceable: Option<String>,
 }
 
@@ -44,13 +44,13 @@ impl Maintenance {
         let before = topo.members.iter().filter(|(member, meta)| {
             member.state() == State::Up && *member.id() < topo.me && meta.version == held.version
         });
-        // Nobody else names this node anew.
+        // A voter that has lost its directory must propose its own re-election.
         let has_forgotten = held.voters.iter().any(|voter| voter.node == topo.me)
             && !held.has_voter(topo.me, topo.own().directory);
         if has_forgotten {
             return true;
         }
-        // Data waits for its layout, and nobody waits for the rest.
+        // The first layout is urgent, because requests wait for it. Other changes are not.
         let turn = before.count() + usize::from(held.layout.is_some());
         now >= since + TURN * u32::try_from(turn).unwrap_or(u32::MAX)
     }
@@ -100,7 +100,7 @@ impl Maintenance {
     }
 }
 
-/// The members that may vote. One that went away a moment ago is given time to come back.
+/// The members that are eligible to vote. One that has just gone down is given time to return.
 fn electable(topo: Topology<'_>, held: &Cluster) -> Vec<Candidate> {
     let now = topo.now;
     let is_known =
@@ -108,12 +108,12 @@ fn electable(topo: Topology<'_>, held: &Cluster) -> Vec<Candidate> {
     let is_young = now.saturating_sub(topo.members.started()) < GONE_AFTER;
     let members = topo.members.iter().filter(|(member, meta)| {
         let is_there = member.state().is_live() || member.heartbeat_age(now) < GONE_AFTER;
-        // Who leaves hands its vote on, too.
+        // A node that is being decommissioned also loses its vote.
         let mut placed = held.members().iter().filter(|placed| placed.weight > 0);
         let has_place = placed.any(|placed| placed.id == *member.id());
         is_there && has_place && meta.is_whole()
     });
-    // That it has lost its directory a member says itself: gossip may tell of a copy.
+    // Trust only a voter's own report of a new directory: gossip may describe a copy.
     let voting = |it: Candidate| {
         let voter = held.voters.iter().find(|voter| voter.node == it.member.id);
         let known = voter.filter(|voter| voter.node != topo.me).map(|voter| voter.directory);
@@ -125,7 +125,7 @@ fn electable(topo: Topology<'_>, held: &Cluster) -> Vec<Candidate> {
     let mut electable: Vec<Candidate> =
         members.map(|(member, meta)| voting(candidate(*member.id(), meta))).collect();
     if is_young {
-        // Who was not heard of yet may be there all the same.
+        // Shortly after startup, a voter that is not known yet may well be up.
         let unheard = held.voters.iter().filter(|voter| !is_known(voter));
         electable.extend(unheard.filter_map(|voter| {
             let member = held.members().iter().find(|member| member.id == voter.node)?;
@@ -135,7 +135,7 @@ fn electable(topo: Topology<'_>, held: &Cluster) -> Vec<Candidate> {
     electable
 }
 
-/// A member that has nothing left to hand on and was stopped.
+/// A decommissioned member that has handed off all its data and has been stopped.
 fn departed(topo: Topology<'_>, held: &Cluster) -> Option<NodeId> {
     let layout = held.layout.as_ref()?;
     let is_empty = |id: NodeId| layout.share(id) == 0;

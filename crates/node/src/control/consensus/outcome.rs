@@ -1,44 +1,44 @@
-//! What becomes of a change that an operator asks for.
+//! The outcome of a change requested by an operator.
 
 use crate::{CatalogError, Keyspace};
 
-/// A change that was made, or had been made before.
+/// A change that was applied, now or earlier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Changed {
-    /// The keyspace it was about, as it now is; a dropped one as it was. None if it was about
-    /// nodes.
+    /// The affected keyspace after the change, or before it if it was dropped. `None` for layout
+    /// changes.
     pub keyspace: Option<Keyspace>,
-    /// The version of the cluster's state that has it.
+    /// A cluster version that contains the change.
     pub version: u64,
 }
 
-/// Why a change was not made, or may not have been.
+/// Why a change was not applied, or may not have been.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeError {
-    /// Whose fault it is, and whether anything changed.
+    /// The cause, which also determines whether the change may have been applied.
     pub kind: ChangeErrorKind,
-    /// For people: what failed and what to do about it.
+    /// A message for the operator: the failure and its remedy.
     pub message: String,
 }
 
 /// The kinds of [`ChangeError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeErrorKind {
-    /// A name or a setting makes no sense. Nothing changed.
+    /// A name or a setting is invalid. Nothing changed.
     Invalid,
-    /// Another one has the name. Nothing changed.
+    /// The name is already in use. Nothing changed.
     Exists,
-    /// None has the name. Nothing changed.
+    /// There is no keyspace or node with that name. Nothing changed.
     Missing,
-    /// As things are it cannot be done. Nothing changed.
+    /// The cluster's current state does not allow the change. Nothing changed.
     Refused,
-    /// Who decides cannot be asked now. Certainly nothing changed.
+    /// The voters are unavailable, or too many changes are pending. Nothing changed.
     Rejected,
-    /// It may or may not have been made.
+    /// The change may or may not have been applied.
     Indeterminate,
 }
 
-/// What becomes of a change.
+/// The result of a requested change.
 pub type ChangeOutcome = Result<Changed, ChangeError>;
 
 impl From<CatalogError> for ChangeError {

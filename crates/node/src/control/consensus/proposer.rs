@@ -1,6 +1,6 @@
-//! This node as a proposer. Any node proposes the next state, and the voters of the present one
-//! decide. It first collects promises: then it knows that nothing newer was decided, and works out
-//! what to propose. If something may have been decided already, it proposes that.
+//! The Paxos proposer. Any node can propose the next state, and the voters of the current state
+//! decide. The proposer first collects promises, which prove that no newer state was decided, and
+//! only then computes its proposal. If a value may already have been chosen, it proposes that one.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -16,17 +16,17 @@ use crate::{
     ActorId, Address, Cluster, ClusterVersion, DirectoryId, NodeId, VoteAnswer, VoteRequest,
 };
 
-/// How long answers are awaited before voters are asked again.
+/// How long to wait for responses before resending a request.
 const ASK_AGAIN: Duration = Duration::from_millis(300);
-/// How long a proposer that was outbid waits at least, and how often that doubles.
+/// Minimum back-off after a proposal is outbid, and how many times the random part can double.
 const PAUSE: Duration = Duration::from_millis(10);
 const DOUBLINGS: u32 = 6;
 
-/// Somebody who can be asked for a vote.
+/// A node that can be asked for a vote.
 #[derive(Clone, Debug)]
 pub(in crate::control) struct Elector {
     pub(in crate::control) directory: DirectoryId,
-    /// None while nobody knows where it is.
+    /// `None` while the address is unknown.
     pub(in crate::control) address: Option<Address>,
 }
 
@@ -46,7 +46,7 @@ pub(super) struct Pending {
     pub(super) voters: Vec<(NodeId, DirectoryId, Address)>,
 }
 
-/// What the proposer is ready for.
+/// The proposer's next action.
 #[derive(Debug)]
 pub(super) enum Readiness {
     Wait,
@@ -76,21 +76,21 @@ struct Proposal {
 #[derive(Debug, Default)]
 pub(in crate::control) struct Proposer {
     proposal: Option<Proposal>,
-    /// The highest ballot that was heard of. They are named by processes: the next one of this node
-    /// does not remember which it has used.
+    /// The highest ballot seen. Ballots carry the actor id of the process, because a restarted node
+    /// does not remember which rounds it has used.
     highest: Option<Ballot<ActorId>>,
-    /// How often others were faster since this node last succeeded.
+    /// Number of times this node was outbid since its last success.
     outbid: u32,
     pause_until: Duration,
 }
 
 impl Proposer {
-    /// When it may propose again, if that is yet to come.
+    /// When the back-off ends, if that is in the future.
     pub(in crate::control) fn paused_until(&self, now: Duration) -> Option<Duration> {
         Some(self.pause_until).filter(|until| *until > now)
     }
 
-    /// Who was asked and has not answered.
+    /// The voters that have not responded to the current request.
     pub(in crate::control) fn silent(&self) -> Vec<NodeId> {
         let asked = self.proposal.iter().flat_map(|proposal| proposal.proposer.unanswered());
         asked.copied().collect()

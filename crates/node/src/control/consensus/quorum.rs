@@ -6,23 +6,23 @@ use kvorum_paxos::majority;
 use crate::Cluster;
 use crate::control::topology::Topology;
 
-/// Why nothing can be decided now, and what to do about it; none if it can, as far as is known
-/// here.
+/// Why no change can be decided now, and the remedy; `None` if a quorum appears to be available.
 pub(in crate::control) fn why_undecidable(topo: Topology<'_>) -> Option<(String, &'static str)> {
     let Some(held) = topo.held().filter(|held| held.layout.is_some()) else {
-        let why = "the cluster is not founded yet, or this node has not learned of it";
+        let why = "the cluster is not bootstrapped yet, or this node has not learned of it";
         return Some((why.to_owned(), "try again when it is ready"));
     };
     why_undecidable_by(topo, held)
 }
 
-/// Before data is laid out, too, by the voters of this state.
+/// Like [`why_undecidable`], for the voters of `held`. Also works before the first layout.
 pub(in crate::control) fn why_undecidable_by(
     topo: Topology<'_>,
     held: &Cluster,
 ) -> Option<(String, &'static str)> {
     if held.version.line == 0 {
-        let why = "the node that founded this cluster has not been started with this version yet";
+        let why =
+            "the node that bootstrapped this cluster has not been started with this version yet";
         return Some((why.to_owned(), "start it; if it is lost, see `kvctl cluster recover`"));
     }
     let (away, forgetful) = absent_voters(topo, held);
@@ -41,19 +41,22 @@ pub(in crate::control) fn why_undecidable_by(
     ];
     let mut reasons: Vec<String> = reasons.into_iter().flatten().collect();
     if away.is_empty() {
-        // Even one without a place: it had one perhaps in a state that the others have lost.
+        // Include members without replicas: they may have had some in a state that was lost.
         let missing = topo.members.iter().filter(|(member, _)| {
             !matches!(member.state(), State::Up | State::Suspect | State::Left)
         });
         let missing: Vec<String> = missing.map(|(_, meta)| meta.name.to_string()).collect();
-        let may_know = "is away and may know what they knew";
-        reasons.extend(clause(&missing, may_know, "are away and may know what they knew"));
+        let may_know = "is down and may have a newer cluster state";
+        reasons.extend(clause(&missing, may_know, "are down and may have a newer cluster state"));
     }
     let why = format!("{needed} of {voters} voters must agree, and {}", reasons.join(", and "));
-    Some((why, "start who is missing; if it is lost for good, see `kvctl cluster recover`"))
+    Some((
+        why,
+        "start the missing nodes; if they are permanently lost, see `kvctl cluster recover`",
+    ))
 }
 
-/// The names of the voters that are not up, and of those that have lost what they voted for.
+/// The names of the voters that are not up, and of those that have lost their votes.
 fn absent_voters(topo: Topology<'_>, held: &Cluster) -> (Vec<String>, Vec<String>) {
     let (mut away, mut forgetful) = (Vec::new(), Vec::new());
     for voter in &held.voters {

@@ -14,7 +14,7 @@ use crate::control::membership::Member;
 use crate::control::topology::Topology;
 use crate::{Cluster, NodeId, Secret, Voter};
 
-/// How long it takes until everybody has heard of the newest state.
+/// Time allowed for gossip to spread the newest version to all members.
 const HEARD_WITHIN: Duration = Duration::from_secs(2);
 
 /// Watches for a majority of voters that have lost their votes.
@@ -24,9 +24,9 @@ pub(super) struct LostVotes {
 }
 
 impl LostVotes {
-    /// Most of the voters have lost what they voted for: their directories, or they run on older
-    /// copies. When all members are there, everything is known that anybody knows, and the cluster
-    /// goes on from that by itself. The first of those that know the newest state sees to it.
+    /// Recovers automatically when a majority of voters have lost their votes, because their data
+    /// directories were lost or restored from older copies. Once all members are up, the newest
+    /// surviving state is known. The node with the lowest id among those that have it recovers.
     pub(super) fn renewed_state(
         &mut self,
         topo: Topology<'_>,
@@ -53,23 +53,27 @@ pub(super) fn recovered_state(
     cx: &mut Context,
 ) -> Result<Cluster, String> {
     let Some(held) = topo.held().cloned() else {
-        return Err("this node knows of no cluster that could be recovered".to_owned());
+        return Err(
+            "this node does not belong to a cluster, so there is nothing to recover".to_owned()
+        );
     };
     let Some((why, _)) = why_undecidable_by(topo, &held) else {
-        return Err("the voters of this cluster can decide; there is nothing to recover".into());
+        return Err("a majority of voters is available; there is nothing to recover".into());
     };
     let knows_more = |(member, meta): &(Member<'_>, &MemberMeta)| {
         member.state().is_live() && meta.version > held.version
     };
     if let Some((_, meta)) = topo.members.iter().find(knows_more) {
         let (name, me) = (&meta.name, &topo.own().name);
-        return Err(format!("{name} knows a newer state than {me}: recover on that node"));
+        return Err(format!(
+            "{name} has a newer cluster state than {me}; run the recovery on {name}"
+        ));
     }
     if !is_forced {
         return Err(format!(
-            "{why}. Start them if you can. If they are lost for good, --force has {} go on \
-             alone from version {}: what only the lost voters knew of changes is lost then, of \
-             keyspaces and of who holds what",
+            "{why}. Start them if you can. If they are permanently lost, pass --force to make {} \
+             the only voter and continue from version {}; keyspace and layout changes known only \
+             to the lost voters will be lost",
             topo.own().name,
             held.version
         ));
@@ -77,9 +81,10 @@ pub(super) fn recovered_state(
     Ok(held.recovered(cx.draw().max(2), secret, topo.own_voter()))
 }
 
-/// What a founder decided alone, as earlier versions had it, is voted on from now on. Only the
-/// founder begins with that, for others may have an older state; and it has an older one itself
-/// if its directory is a copy. So it first hears all members, or after a while most of them.
+/// Converts a state from a build that predates voters, which the initial member decided alone, into
+/// one with voters. Only that member does so, because others may have an older state. Its own state
+/// is also old if its directory is a copy, so it first waits to hear from all members, or from a
+/// majority after the grace period.
 pub(super) fn upgraded_state(topo: Topology<'_>) -> Option<Cluster> {
     let is_mine = |held: &&Arc<Cluster>| {
         held.version.line == 0 && held.voters.iter().any(|voter| voter.node == topo.me)
@@ -94,15 +99,15 @@ pub(super) fn upgraded_state(topo: Topology<'_>) -> Option<Cluster> {
     is_due.then(|| held.agreed(topo.own_voter()))
 }
 
-/// Whether too few voters remember what they voted for, all members are there, and this node is
-/// the first of those that know most.
+/// Whether fewer than a majority of voters still have their votes, all members are up, and this
+/// node has the lowest id among those with the newest state.
 fn votes_are_lost(topo: Topology<'_>, identity: &Identity, held: &Cluster) -> bool {
     let remembers = |voter: &&Voter| {
         topo.members.meta_of(&voter.node).is_some_and(|meta| meta.directory == voter.directory)
     };
     let remembering = held.voters.iter().filter(remembers).count();
-    // Before data is laid out nobody knows who else there is: so many must be there as are to
-    // share it. One that comes back alone may have missed the layout.
+    // Before the first layout there is no member list, so wait for the planned number of nodes. A
+    // node that returns alone may have missed the layout.
     let are_enough = held.layout.is_some() || topo.founders().len() >= held.plan.nodes as usize;
     are_enough
         && !identity.incarnation().may_be_behind(topo, held)

@@ -1,10 +1,10 @@
-//! The clock's durable ceiling: a time some seconds ahead of the wall clock, which rises on disk
-//! for as long as the node lives, whatever the clock does. Peers remember it, so a process that
-//! starts with a lower one knows that it runs on an older copy of its data directory
-//! (`incarnation.rs`). Hints are numbered above it, too (`ShardConfig::floor`).
+//! The clock high-water mark (`ceiling`): a durable timestamp a few seconds ahead of the wall
+//! clock. It keeps rising while the node runs, even if the clock goes back. Peers remember it, so a
+//! process that starts with a lower mark knows that it runs on an older copy of its data directory
+//! (`incarnation.rs`). Hint numbers also start above it (`ShardConfig::clock_floor`).
 //!
-//! It bounds no timestamp. Each process is an actor of its own, so versions need no ceiling to be
-//! told apart, and a clock that began at the last one would run ahead of all others.
+//! The mark does not bound timestamps. Each process is a distinct actor, so versions are unique
+//! without it, and a clock that started at the last mark would run ahead of all others.
 
 use core::time::Duration;
 
@@ -12,28 +12,28 @@ use kvorum_vclock::Timestamp;
 
 use crate::Now;
 
-/// How far ahead of the wall clock it is saved.
+/// How far the mark is ahead of the wall clock.
 const AHEAD: Duration = Duration::from_secs(10);
-/// How often it rises: the age from which on an old copy can be told.
+/// Interval between raises, and thus the minimum age at which an old copy is detectable.
 const EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(in crate::control) struct Ceiling {
     durable: Timestamp,
-    /// The highest that was ever asked to be saved. It may be on disk whatever came back.
+    /// The highest mark ever submitted. It may be on disk even if the save reported failure.
     asked: Timestamp,
     is_saving: bool,
-    /// When this process saved one last.
+    /// When this process last saved a mark.
     saved_at: Option<Duration>,
 }
 
 impl Ceiling {
-    /// The one that was found on disk.
+    /// Starts from the mark found on disk.
     pub(in crate::control) fn new(found: Timestamp) -> Self {
         Self { durable: found, asked: found, is_saving: false, saved_at: None }
     }
 
-    /// The ceiling to save now, if it is time to.
+    /// The mark to save now, if a raise is due.
     pub(in crate::control) fn due(&mut self, now: Now) -> Option<Timestamp> {
         let is_young = self.saved_at.is_some_and(|at| now.elapsed.saturating_sub(at) < EVERY);
         if self.is_saving || is_young {
@@ -45,14 +45,14 @@ impl Ceiling {
         Some(self.asked)
     }
 
-    /// It is on disk; the highest that is.
+    /// Records a successful save, and returns the highest durable mark.
     pub(in crate::control) fn saved(&mut self, ceiling: Timestamp, now: Duration) -> Timestamp {
         (self.is_saving, self.saved_at) = (false, Some(now));
         self.durable = self.durable.max(ceiling);
         self.durable
     }
 
-    /// It could not be saved; it is due again.
+    /// Records a failed save, which makes a raise due again.
     pub(in crate::control) fn save_failed(&mut self) {
         self.is_saving = false;
     }
@@ -76,7 +76,7 @@ mod tests {
         assert_eq!(ceiling.due(at(5_019, 6_019)), None);
         assert_eq!(ceiling.due(at(5_020, 6_020)).map(Timestamp::millis), Some(16_020));
         ceiling.save_failed();
-        assert!(ceiling.due(at(5_020, 6_020)).is_some(), "a failed save is tried again");
+        assert!(ceiling.due(at(5_020, 6_020)).is_some(), "a failed save is retried");
     }
 
     #[test]
@@ -96,8 +96,7 @@ mod tests {
     fn a_lower_ceiling_never_follows_a_higher_one_to_disk() {
         let mut ceiling = Ceiling::new(Timestamp::MIN);
         let high = ceiling.due(at(0, 30_000)).unwrap();
-        // That save is reported as failed, and succeeds all the same; then the wall clock goes
-        // back.
+        // The save is reported as failed but reaches the disk; then the wall clock goes back.
         ceiling.save_failed();
         assert!(ceiling.due(at(10, 1_000)).unwrap() > high);
     }

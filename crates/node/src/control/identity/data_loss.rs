@@ -1,14 +1,14 @@
-//! What this node may have lost of what it had acknowledged: its disk, or the last writes before
-//! its machine went down.
+//! Recovery from the possible loss of acknowledged writes, such as after a lost disk or a machine
+//! crash.
 //!
-//! 1. Before it serves anything, the cluster agrees that it may lack something: all its places are
-//!    silent from then on, and their rows have a new version (`shard/replica_sets.rs`). Until then
-//!    the reason stands in its identity, for it may be ended at any moment.
-//! 2. It takes writes, and fetches partition by partition what the others hold
+//! 1. Before the node serves requests, the cluster records the loss: its replicas are marked as
+//!    recovering, and their replica sets get a new version (`shard/replica_sets.rs`). Until then
+//!    the reason is kept in the identity file, since the process may be killed at any time.
+//! 2. The node accepts writes, and resyncs each partition from the other replicas
 //!    (`shard/repair/streaming.rs`).
-//! 3. The cluster agrees that these are whole again, many at a time. Their answers count.
+//! 3. The cluster records resynced partitions in batches, and they serve reads again.
 //!
-//! Who holds the only replica has nobody to ask: it goes on with what is there, and says so.
+//! A sole replica has no source to resync from: it keeps serving the data it has, and logs that.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,27 +25,28 @@ use crate::control::membership::Membership;
 use crate::control::topology::Topology;
 use crate::{ChangeId, Cluster, Layout, NodeId, PullProgress, RowVersion, ShardIndex};
 
-/// How long partitions that are whole again wait for others, to be agreed on together.
+/// How long resynced partitions wait so that they can be committed in one batch.
 const TOGETHER: Duration = Duration::from_secs(1);
-/// The same while there are requests. When the cluster has agreed on something, every node saves it
-/// and changes over to it within some milliseconds, and requests wait for that.
+/// The interval between such commits under load. Each new state makes all nodes save it and switch
+/// over, which delays requests by a few milliseconds.
 const SELDOM: Duration = Duration::from_secs(5);
-/// So many requests a second are some.
+/// Requests per second at which a member counts as being under load.
 const SOME_REQUESTS: u64 = 50;
 
-const STOPPED: &str = "it was stopped before it had fetched again what it may lack";
+const STOPPED: &str = "it was stopped before it had finished resyncing";
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct DataLoss {
-    /// Why this node may have lost something, while the cluster has not agreed on that.
+    /// The reason for a possible loss, until the cluster has recorded it.
     untold: Option<Arc<str>>,
-    /// How far each shard is, and what is whole again there.
+    /// Each shard's progress, and the partitions that it has resynced.
     fills: BTreeMap<ShardIndex, (PullProgress, Vec<(PartitionId, RowVersion)>)>,
-    /// Since when something is whole again and does not count.
+    /// Since when resynced partitions have been waiting to be committed.
     waiting: Option<Duration>,
-    /// When something that this node had fetched last came to count.
+    /// When this node last had resynced partitions committed.
     proposed: Option<Duration>,
-    /// How many losses the cluster has taken note of that this process found out about.
+    /// Number of this process's earlier losses that the cluster has recorded; keeps change ids
+    /// unique.
     told: u64,
     shards: usize,
 }
@@ -55,7 +56,7 @@ impl DataLoss {
         Self { untold, shards, ..Self::default() }
     }
 
-    /// Whether the cluster must agree on something before this node serves anything.
+    /// Whether the cluster must record a possible loss before this node can serve requests.
     pub(in crate::control) fn is_unrecorded(&self) -> bool {
         self.untold.is_some()
     }
@@ -65,7 +66,7 @@ impl DataLoss {
         self.untold.clone()
     }
 
-    /// This node may have lost something.
+    /// Starts recovery from a possible loss, unless this process has already reported one.
     pub(in crate::control) fn suspect(
         &mut self,
         why: &str,
@@ -81,16 +82,16 @@ impl DataLoss {
         }
     }
 
-    /// What a process has lost it had lost when it began: it is told once. But a recovery may go on
-    /// from a state of before.
+    /// The change id that records this process's loss. Any loss predates the process, so it is
+    /// reported once, unless a cluster recovery rolls back to an earlier state.
     fn loss(&self, members: &Membership) -> ChangeId {
         ChangeId { node: members.me(), ticket: members.own().actor.0.wrapping_add(self.told) }
     }
 
-    /// A newer state may say that this node has partitions which this process has not fetched, and
-    /// the one before did not know: its directory is a copy from before that, or a recovery went on
-    /// from an older state. Then it may lack them. Its identity says so before that state is saved.
-    /// Returns whether the identity must be saved.
+    /// Detects a newer state that lists this node as a full replica of partitions that it neither
+    /// had nor has streamed in this process. Either its directory is an older copy, or a cluster
+    /// recovery rolled the state back, so the data may be missing. Returns whether the identity
+    /// file must be saved, which has to happen before the new state is saved.
     pub(in crate::control) fn check_next_state(
         &mut self,
         topo: Topology<'_>,
@@ -113,7 +114,7 @@ impl DataLoss {
         lacks
     }
 
-    /// A shard tells how far it is with fetching what this node may lack.
+    /// Records a shard's resync progress.
     pub(in crate::control) fn pulled(
         &mut self,
         shard: ShardIndex,
@@ -135,7 +136,7 @@ impl DataLoss {
         }
     }
 
-    /// Whether the cluster is to agree on something about what this node has.
+    /// Whether this node should now propose to record a loss or resynced partitions.
     pub(in crate::control) fn wants_change(&mut self, topo: Topology<'_>) -> bool {
         let now = topo.now;
         let Some(layout) = topo.layout() else { return false };
@@ -149,20 +150,20 @@ impl DataLoss {
         }
         let waiting = *self.waiting.get_or_insert(now);
         let is_all = layout.to_fill(topo.me).count() == filled.len();
-        // Reads wait for replicas that are silent, and nobody for those that move.
+        // Recovering replicas affect reads, so they are urgent. Moves are not.
         let is_urgent = layout.silent(topo.me).next().is_some();
         (is_all || now >= waiting + TOGETHER) && (is_urgent || self.is_time_for_rows(topo))
     }
 
-    /// Something that this node has proposed is agreed on.
+    /// Records that a proposal of this node was chosen.
     pub(in crate::control) fn has_proposed(&mut self, now: Duration) {
         if self.waiting.take().is_some() {
             self.proposed = Some(now);
         }
     }
 
-    /// Whether it is time to have something agreed on that nobody waits for. While there are
-    /// requests nodes do that seldom, and one right after the other.
+    /// Whether a non-urgent commit may be proposed now. Under load, nodes commit rarely and in
+    /// quick succession, to disturb requests as little as possible.
     fn is_time_for_rows(&self, topo: Topology<'_>) -> bool {
         let now = topo.now;
         let has_requests = topo.members.iter().any(|(member, meta)| {
@@ -174,9 +175,8 @@ impl DataLoss {
         !has_requests || has_rested(since) || joins_others
     }
 
-    /// What is whole again and does not count yet, as far as all that are up have learned that it
-    /// was lost. Whoever coordinates, or stands in for a replica, counts no answer from before by
-    /// then.
+    /// The resynced partitions that can be committed: all live members have adopted their replica
+    /// set version, so no coordinator or fallback node still counts a response from before it.
     fn filled(&self, topo: Topology<'_>, layout: &Layout) -> BTreeSet<(PartitionId, RowVersion)> {
         let up =
             topo.members.iter().filter(|(it, meta)| it.state() == State::Up && meta.is_whole());
@@ -186,7 +186,7 @@ impl DataLoss {
         layout.to_fill(topo.me).filter(|row| told.contains(row)).collect()
     }
 
-    /// What to propose about what this node has.
+    /// The next state, which records a loss or resynced partitions.
     pub(in crate::control) fn next_state(
         &self,
         topo: Topology<'_>,
@@ -198,8 +198,8 @@ impl DataLoss {
         held.with_filled(topo.me, &self.filled(topo, held.layout.as_ref()?))
     }
 
-    /// What follows from what the cluster has agreed on.
-    /// Returns whether the identity must be saved.
+    /// Starts or ends recovery according to the cluster state. Returns whether the identity file
+    /// must be saved.
     pub(in crate::control) fn settle(
         &mut self,
         incarnation: &IncarnationGuard,
@@ -211,7 +211,7 @@ impl DataLoss {
             return false;
         };
         let Some(layout) = &held.layout else { return false };
-        // A newer state may name others, of which an old copy of the directory does not know.
+        // A newer state may list other replicas that an old copy of the directory does not know.
         let has_others = incarnation.may_be_behind(Topology::new(members, state, cx), held)
             || shares(layout, members.me());
         let is_resolved =
@@ -237,17 +237,17 @@ fn announce_recovery(why: &str, members: &mut Membership, cx: &mut Context) {
     cx.note(Note::InDoubt { why: why.to_owned() });
 }
 
-/// Whether a node holds a replica beside others.
+/// Whether `node` shares any partition with another replica.
 fn shares(layout: &Layout, node: NodeId) -> bool {
     let Some(me) = layout.index_of(node) else { return false };
     layout.table().rows().any(|(_, row)| row.len() > 1 && row.contains(&me))
 }
 
-/// Why a doubt is over.
+/// How a node's recovery from possible data loss ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DoubtEnd {
-    /// The node has fetched what it lacked.
+    /// The node has resynced from the other replicas.
     Pulled,
-    /// No other node holds what this one holds.
+    /// The node is the only replica of its partitions, so it had no source to resync from.
     Alone,
 }

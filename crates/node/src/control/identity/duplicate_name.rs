@@ -12,9 +12,9 @@ use crate::control::context::{Context, due};
 use crate::control::topology::Topology;
 use crate::{Address, Layout, NodeId};
 
-/// How long a member may be unknown after a start before another node takes its place.
+/// How long after startup a member that is unknown to gossip may be taken over.
 const UNHEARD: Duration = Duration::from_secs(6);
-/// How often the namesake is probed until it responds.
+/// How often the member with the same name is probed until it responds.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a name conflict is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
@@ -26,14 +26,14 @@ const HEARTBEATS_OF_PROOF: u64 = 25;
 pub(in crate::control) struct DuplicateName {
     /// Members with this node's name that were alive while this data directory existed.
     seen_alive: BTreeSet<NodeId>,
-    /// The first heartbeat known of the namesake's current incarnation.
+    /// The first known heartbeat of that member's current incarnation.
     first_heartbeat: Option<(Incarnation, u64)>,
     last_probe: Option<Duration>,
     last_warning: Option<Duration>,
     has_taken_over: bool,
 }
 
-/// What a name conflict requires of gossip.
+/// The action that a name conflict requires.
 #[derive(Debug)]
 pub(in crate::control) enum NameAction {
     /// Contact the node at this address to find out whether it is alive.
@@ -67,7 +67,7 @@ impl DuplicateName {
         }
     }
 
-    /// Finds out whether the namesake is alive, and takes over if it is not.
+    /// Checks whether the member with this node's name is alive, and takes over if it is not.
     pub(in crate::control) fn settle(
         &mut self,
         topo: Topology<'_>,
@@ -95,7 +95,7 @@ impl DuplicateName {
         Some(NameAction::TakeOver { id: namesake, boot })
     }
 
-    /// Asks the namesake for a direct response, and follows its heartbeat in case it is reachable
+    /// Asks the member for a direct response, and follows its heartbeat in case it is reachable
     /// only through other members.
     fn probe(&mut self, namesake: NodeId, topo: Topology<'_>) -> Option<NameAction> {
         let member = topo.members.get(&namesake)?;
@@ -114,7 +114,7 @@ impl DuplicateName {
     }
 
     /// Watches another node of this name while neither is known to be in the layout. It may turn
-    /// out to be the namesake when the layout arrives.
+    /// out to be a layout member when the layout arrives.
     fn watch_rival(&mut self, topo: Topology<'_>, cx: &mut Context) -> Option<NameAction> {
         if topo.layout().is_some_and(|layout| layout.index_of(topo.me).is_some()) {
             return None;

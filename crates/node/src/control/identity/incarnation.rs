@@ -1,24 +1,23 @@
-//! The tenure of this process: whether it may speak for its node, and what its peers remember of
-//! the processes before.
+//! Decides whether this process may act as its node, and tracks the incarnations of other nodes.
 //!
-//! **Comparing notes.** A process that is not its node's first asks its peers what they remember,
-//! before it serves. Members tell their clock's durable ceiling by gossip; a process that starts
-//! with a lower one than somebody remembers runs on an older copy of its data directory, and is in
-//! doubt. It raises its own ceiling only when it has compared, and asks those that could not be
-//! reached when they are up again: doubt may come late. Their answers also tell whether its clock
-//! is right, so that who is ready can write.
+//! **Startup check.** Before it serves, a restarted process asks its peers for their record of its
+//! node. Members gossip their clock high-water mark. A process that starts with a lower mark than a
+//! peer remembers runs on an older copy of its data directory, and must recover. It raises its own
+//! mark only after the check. Unreachable peers are asked when they come back, so recovery can
+//! start late. The responses also verify the clock, so that a ready node can coordinate writes.
 //!
-//! **Twins.** Two live processes with one id hear of each other as a `Superseded` gossip event.
-//! The *younger* of two is the one that began later ([`meta::Process`]); both sides can tell. The
-//! older contests: gossip outranks the younger with the next incarnation. The younger must find out
-//! whether the older is alive or only remembered. So each process begins with an incarnation that
-//! nobody can guess, the number of its start above a part of its actor. What lies right above that
-//! one was said by somebody who has heard it, and is alive: the younger stops for good. What lies
-//! elsewhere may be a memory of a life that the data directory does not know of: the younger is in
-//! doubt, claims an incarnation above it, as hard to guess, and waits for an answer to that.
+//! **Duplicates.** Two live processes with one id see each other as a `Superseded` gossip event.
+//! The *younger* one is the one that started later ([`meta::Process`]), which both can determine.
+//! The older one refutes the younger with the next incarnation number. The younger must find out
+//! whether the older is alive or only remembered. Each process therefore starts with an unguessable
+//! incarnation: its boot number, followed by bits of its random actor id. A number just above it
+//! can only come from a live process that has seen it, so the younger process fences itself
+//! permanently. Any other number may be the record of a run that the data directory predates. The
+//! younger process then starts recovery, claims a higher unguessable incarnation, and waits for a
+//! refutation.
 //!
-//! A twin stays up, silent, only to say so: ended, it would be started again by whoever looks after
-//! it, and speak up anew each time.
+//! A fenced duplicate keeps running, without sending messages, to report the problem. If it exited,
+//! a service manager would restart it, and it would disturb the cluster each time.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -34,45 +33,42 @@ use crate::control::topology::Topology;
 use crate::control::{MemberMeta, Note};
 use crate::{ActorId, Address, Bar, Cluster, ControlBody, NodeId};
 
-/// How long a process waits for what its peers remember. When all of them are down, nobody will
-/// ever answer.
+/// How long the startup check waits for peers, which may all be down.
 const NOTES_WITHIN: Duration = Duration::from_secs(3);
-/// How long it waits to be contested when its node was alive a moment ago: some rounds of gossip,
-/// there and back.
+/// How long to wait for a refutation if the node was recently alive: a few gossip round trips.
 const CONTEST_WITHIN: Duration = Duration::from_millis(800);
-/// A node that was not heard of for so long is not alive any more.
+/// A process whose last heartbeat is this old is presumed dead.
 const ALIVE_WITHIN: Duration = Duration::from_secs(1);
-/// How long a claim must stand.
+/// How long a claimed incarnation must go unrefuted.
 const CLAIM_STANDS: Duration = Duration::from_secs(2);
-/// Answers to an incarnation lie so close above it: each time it is contradicted or refuted it
-/// rises by one.
+/// The range above an incarnation in which refutations of it fall. Each one adds 1.
 const ANSWERS: u64 = 1024;
 /// How long a peer that has responded may take to gossip its cluster version.
 const SAID_WITHIN: Duration = Duration::from_secs(3);
 
-/// What a peer remembers of the processes of a node before the one that asks.
+/// A peer's record of a node's earlier processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Remembered {
-    /// The tenure that asked. An answer may come when its process is no more, and then tells of
-    /// later ones.
+    /// The actor id of the process that asked. The response may reach a later process, which must
+    /// ignore it.
     pub by: ActorId,
-    /// The highest durable ceiling of their clocks; none if it knows of none.
+    /// The highest clock high-water mark of the earlier processes; `None` if the peer knows none.
     pub ceiling: Option<Timestamp>,
-    /// How long ago the last of them was heard of, in milliseconds; none if that is not known.
+    /// Milliseconds since the last heartbeat of the latest of them; `None` if unknown.
     pub silent_ms: Option<u64>,
 }
 
-/// What this node remembers of another one's processes.
+/// This node's record of another node's processes.
 #[derive(Clone, Debug)]
 struct Memory {
     actor: ActorId,
     ceiling: Timestamp,
-    /// Of the processes before that.
+    /// The highest mark of the processes before `actor`.
     earlier: Option<Timestamp>,
-    /// Where it is reached, by peers and by clients.
+    /// The peer and client addresses.
     at: (Address, Address),
-    /// Where the process before was, and until when it is reached there: the new one may be a copy
-    /// that is about to give way, and answers meant for the original must not go astray.
+    /// The previous process's addresses, and until when they stay in use. The new process may be a
+    /// duplicate that is about to be fenced, and must not get responses meant for the original.
     until_then: Option<((Address, Address), Duration)>,
 }
 
@@ -83,10 +79,10 @@ pub(in crate::control) struct IncarnationGuard {
     stage: Stage,
     /// The highest boot number that this node has reached.
     boot: u64,
-    /// The incarnation that this process began with, or claimed last.
+    /// The incarnation that this process started with, or claimed last.
     claim: Incarnation,
     floor: Timestamp,
-    /// Who has answered, and whether all of them may have heard of another process a moment ago.
+    /// The peers' responses to the startup check.
     answers: BTreeMap<NodeId, Answer>,
     memories: BTreeMap<NodeId, Memory>,
 }
@@ -100,26 +96,27 @@ struct Answer {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The peers are asked what they remember.
+    /// The startup check is waiting for peers.
     Comparing,
-    /// A later life was remembered, and is claimed to be over.
+    /// Peers knew a later incarnation. This process has claimed a higher one, and awaits
+    /// refutation.
     Claiming { until: Duration },
-    /// It speaks for its node, and knew of no other member that could be asked.
+    /// This process acts as its node, but knows no other member to check with.
     Alone,
-    /// It speaks for its node.
+    /// This process acts as its node.
     Holding,
-    /// An older process does.
+    /// An older process acts as this node, so this one is fenced.
     Twin,
 }
 
-/// An incarnation above all of the boots before that nobody can guess.
+/// An unguessable incarnation above those of all earlier boots.
 fn claim(boot: u64, actor: ActorId) -> Incarnation {
-    // Below it there is room for answers within the same boot.
+    // Use only 31 random bits, to leave space for refutations within the same boot.
     Incarnation(boot << 32 | (actor.0 >> 33))
 }
 
 impl IncarnationGuard {
-    /// The node's first process has nothing to compare.
+    /// A node's first process skips the startup check.
     pub(in crate::control) fn new(
         boot: u64,
         actor: ActorId,
@@ -149,13 +146,13 @@ impl IncarnationGuard {
         }
     }
 
-    /// Whether it does not know yet what its peers remember. Who is alone may have peers that it
-    /// does not know of.
+    /// Whether the startup check is incomplete. A node that is alone may have peers it does not
+    /// know.
     pub(in crate::control) fn is_comparing(&self) -> bool {
         matches!(self.stage, Stage::Comparing | Stage::Alone)
     }
 
-    /// Who has told what it remembers, and when.
+    /// The peers that have responded to the startup check, and when.
     fn answered(&self) -> impl Iterator<Item = (&NodeId, Duration)> {
         self.answers.iter().map(|(id, answer)| (id, answer.at))
     }
@@ -164,7 +161,7 @@ impl IncarnationGuard {
         self.stage == Stage::Twin
     }
 
-    /// A member said this of itself.
+    /// Records a member's current process from its gossip metadata.
     pub(in crate::control) fn remember(
         &mut self,
         id: NodeId,
@@ -172,7 +169,7 @@ impl IncarnationGuard {
         meta: &MemberMeta,
         now: Duration,
     ) {
-        // It has not said yet who it is.
+        // The member's metadata is still incomplete.
         if meta.actor == ActorId(0) {
             return;
         }
@@ -197,12 +194,13 @@ impl IncarnationGuard {
         *memory = Memory { earlier, until_then, ..new };
     }
 
-    /// Where members are reached for a while yet, although a new process says otherwise.
+    /// The members whose previous addresses are still in use although a new process has announced
+    /// others.
     pub(in crate::control) fn held(&self) -> impl Iterator<Item = (NodeId, &(Address, Address))> {
         self.memories.iter().filter_map(|(id, memory)| Some((*id, &memory.until_then.as_ref()?.0)))
     }
 
-    /// Lets go of what has been held long enough; whether there was any.
+    /// Expires previous addresses. Returns whether any expired.
     fn release(&mut self, now: Duration) -> bool {
         let mut released = false;
         for memory in self.memories.values_mut() {
@@ -215,7 +213,7 @@ impl IncarnationGuard {
         self.memories.remove(&id);
     }
 
-    /// Whether what the peers remember has been compared.
+    /// Whether the startup check is complete.
     fn has_compared(&self, others: &[NodeId], knows_its_clock: bool, now: Duration) -> bool {
         let waited = now.saturating_sub(self.started);
         let mut answers = self.answers.values();
@@ -235,13 +233,12 @@ impl IncarnationGuard {
         self.claim
     }
 
-    /// Asks the peers that have not answered yet what they remember of this node.
+    /// Asks the peers that have not responded yet for their record of this node.
     pub(in crate::control) fn query_peers(&self, topo: Topology<'_>, cx: &mut Context) {
         if self.is_fenced() || !self.is_later_boot {
             return;
         }
-        // Who could not be reached at first is asked when it is up again: it may be the one that
-        // knows better.
+        // Ask an unreachable peer once it is back: it may be the only one with a later record.
         let asks = |id: &NodeId| {
             let is_live = || topo.members.get(id).is_some_and(|member| member.state().is_live());
             *id != topo.me
@@ -253,7 +250,7 @@ impl IncarnationGuard {
         }
     }
 
-    /// What this node remembers of another one's earlier processes.
+    /// This node's record of the processes of node `id` before `actor`.
     pub(in crate::control) fn recall(
         &self,
         id: NodeId,
@@ -266,7 +263,7 @@ impl IncarnationGuard {
         if memory.actor == actor {
             return Remembered { by: actor, ceiling: memory.earlier, silent_ms: None };
         }
-        // Of those that this node does not watch it hears by chance: a long silence tells nothing.
+        // Heartbeats of unmonitored members arrive irregularly, so their age proves nothing.
         let is_watched = topo.members.gossip().watched().any(|watched| *watched == id);
         let silent = topo.members.get(&id).map(|member| {
             if is_watched || !member.state().is_live() {
@@ -282,8 +279,8 @@ impl IncarnationGuard {
         }
     }
 
-    /// A peer tells what it remembers of this node.
-    /// Returns whether that shows the data directory to be an older copy.
+    /// Handles a peer's record of this node. Returns whether it shows that the data directory is an
+    /// older copy.
     pub(in crate::control) fn recalled(
         &mut self,
         from: NodeId,
@@ -306,7 +303,7 @@ impl IncarnationGuard {
         ceiling > Some(self.floor)
     }
 
-    /// What follows for the tenure as time passes.
+    /// Advances the startup check and the timers.
     pub(in crate::control) fn settle(
         &mut self,
         topo: Topology<'_>,
@@ -319,7 +316,7 @@ impl IncarnationGuard {
         }
         match self.stage {
             stage @ (Stage::Comparing | Stage::Alone) => {
-                // Before data is laid out there is nothing to remember.
+                // Without a cluster state there are no peers to check with.
                 let Some(held) = topo.held() else { return };
                 let others: Vec<NodeId> = held
                     .members()
@@ -328,7 +325,7 @@ impl IncarnationGuard {
                     .filter(|id| *id != topo.me)
                     .collect();
                 if stage == Stage::Alone && !others.is_empty() {
-                    // They may have joined after its directory was copied.
+                    // The others may have joined after this node's directory was copied.
                     self.started = now;
                 }
                 let next = if others.is_empty() {
@@ -351,21 +348,21 @@ impl IncarnationGuard {
         }
     }
 
-    /// Whether others may have agreed on more than this.
+    /// Whether peers may know a newer state than `held`.
     pub(in crate::control) fn may_be_behind(&self, topo: Topology<'_>, held: &Cluster) -> bool {
         topo.members.iter().any(|(_, meta)| meta.version > held.version)
             || self.awaits_versions(topo)
     }
 
-    /// Whether a member that has answered this new process is yet to say which version it knows.
+    /// Whether a peer that has responded to this process has yet to gossip its cluster version.
     pub(in crate::control) fn awaits_versions(&self, topo: Topology<'_>) -> bool {
         let has_said =
             |id: &NodeId| topo.members.meta_of(id).is_some_and(|meta| meta.version.number > 0);
         self.answered().any(|(id, at)| topo.now < at + SAID_WITHIN && !has_said(id))
     }
 
-    /// Somebody else speaks for this node's id, or did so once. Gossip has outranked it.
-    /// Returns whether that shows the data directory to be an older copy.
+    /// Handles another process, live or past, that uses this node's id. Gossip has already refuted
+    /// it. Returns whether it shows that the data directory is an older copy.
     pub(in crate::control) fn superseded(
         &mut self,
         foreign: Incarnation,
@@ -373,7 +370,7 @@ impl IncarnationGuard {
         members: &mut Membership,
         cx: &mut Context,
     ) -> bool {
-        // The next process must begin above whatever is remembered now.
+        // The next process must start above every incarnation that peers remember.
         self.boot = self.boot.max(foreign.0 >> 32);
         let other = record
             .and_then(|record| Some((meta::process(&record)?, Address::clone(record.address()))));

@@ -1,7 +1,7 @@
-//! A node that belongs to a cluster and does not know it, for it has lost its directory. Before it
-//! founds another one, members of its own speak to it. If these were out of reach, a node that
-//! founded alone has *strayed* when it hears of them later: it takes no more writes, and joins if
-//! it has stored nothing yet.
+//! Split-brain detection for a member that has lost its data directory, and with it the knowledge
+//! of its cluster. Normally its peers contact it before it bootstraps a new one. If they were
+//! unreachable and it bootstrapped alone, it detects the split brain when they reach it later. It
+//! then rejects writes, and rejoins its cluster if it has not stored any data.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use crate::control::topology::Topology;
 use crate::control::{ControlEffect, Note};
 use crate::{Address, ClusterId, ControlBody};
 
-/// How often a cluster is asked at most.
+/// Minimum interval between `Locate` requests.
 const ASK: Duration = Duration::from_millis(250);
-/// How long writes that were begun take at most.
+/// How long to wait for writes in flight to finish.
 const WRITES_END: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct SplitBrain {
     /// When a cluster was last asked whether it knows this node.
     asked: Option<Duration>,
-    /// The cluster that it belongs to, if it founded another; and when it found out, until the
-    /// shell has been told.
+    /// After a split brain: the cluster that this node belongs to, and the time of detection until
+    /// it has been reported to the I/O layer.
     found: Option<(ClusterId, Option<Duration>)>,
     foreign_messages: u64,
     last_warning: Option<Duration>,
@@ -37,8 +37,8 @@ impl SplitBrain {
         self.foreign_messages
     }
 
-    /// A member of another cluster speaks to this node, which may belong to that one if it founded
-    /// its own alone.
+    /// Handles a message from another cluster. If this node bootstrapped alone, it may belong
+    /// there.
     pub(in crate::control) fn foreign_message(
         &mut self,
         topo: Topology<'_>,
@@ -67,7 +67,8 @@ impl SplitBrain {
         }
     }
 
-    /// Once writes have ended, the shell looks whether there were any.
+    /// Once writes in flight have finished, asks the I/O layer to check whether any data was
+    /// stored.
     pub(in crate::control) fn settle(&mut self, now: Duration, cx: &mut Context) {
         if let Some((cluster, since)) = &mut self.found
             && since.take_if(|since| now >= *since + WRITES_END).is_some()
@@ -76,9 +77,9 @@ impl SplitBrain {
         }
     }
 
-    /// A member of a cluster speaks to this node, which did not ask it to. If the node is a member
-    /// that has lost its directory, that cluster knows one of its name at its address. Whether it
-    /// does.
+    /// Handles an unsolicited message from cluster `theirs`. Returns true once that cluster
+    /// confirms that it has a member with this node's name and address, which means that this node
+    /// has lost its data directory.
     pub(in crate::control) fn belongs_to(
         &mut self,
         topo: Topology<'_>,
@@ -100,7 +101,8 @@ impl SplitBrain {
     }
 }
 
-/// Tells where a member was last reached; or, without its name, that a seed is there.
+/// Responds with the last address of the named member. If there is none but the sender is a seed,
+/// responds with the sender's address and an empty name.
 pub(in crate::control) fn locate(
     topo: Topology<'_>,
     name: &Arc<str>,

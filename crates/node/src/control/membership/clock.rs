@@ -1,18 +1,18 @@
-//! Whether this node's wall clock can be trusted: it is compared with the median of its peers'
-//! clocks, which they tell with every message.
+//! Checks this node's wall clock against the median of its peers' clocks, which every control
+//! message carries.
 //!
-//! A replica takes a fresh write whose timestamp lies up to [`MAX_DRIFT`] ahead of its own wall
-//! clock. A node that is more than half of that away from the median of its peers coordinates no
-//! writes. Then no two nodes that both coordinate are more than the whole apart, if each has heard
-//! of all others: suppose `b` were more than 30 s ahead of `a`. With `p` the position of the middle
-//! among the clocks of a node's peers (of two middle ones the nearer counts), `a` coordinates only
-//! if at least `p` of the nodes other than both show at most 15 s more than `a`; `b` only if fewer
-//! than `p` of them do. Who has heard of some only, or of fewer than two, may judge wrongly; the
-//! replicas' bound still holds then.
+//! A replica accepts a new write whose timestamp is up to [`MAX_DRIFT`] ahead of its own wall
+//! clock. A node whose clock differs from its peers' median by more than half of that coordinates
+//! no writes. If every node has heard from all others, no two coordinators are then more than
+//! `MAX_DRIFT` apart. Proof: suppose `b` is more than 30 s ahead of `a`, and let `p` be the rank of
+//! the median among a node's peers (of two middle values, the nearer one counts). `a` coordinates
+//! only if at least `p` of the other nodes, excluding both, are at most 15 s ahead of `a`; `b`
+//! coordinates only if fewer than `p` are. A node that has heard from only some peers, or from
+//! fewer than two, may misjudge its clock, but the replicas still enforce their limit.
 //!
-//! What is kept of a peer is its clock against this node's *monotonic* time. So when the own wall
-//! clock leaps, all offsets change at once, before any peer has said anything. What a shard mints
-//! before that is judged is bounded by `shard/clock.rs`.
+//! Peer clocks are stored relative to this node's *monotonic* time. If the local wall clock jumps,
+//! all offsets therefore change immediately, without a new message. `shard/clock.rs` bounds the
+//! timestamps that a shard issues before the jump is detected.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -22,18 +22,17 @@ use crate::control::Note;
 use crate::control::context::Context;
 use crate::{Bar, ClockFault, Fitness, Layout, MAX_DRIFT, NodeId, Now};
 
-/// From this offset on a node coordinates no writes.
+/// The offset above which a node stops coordinating writes.
 const BOUND_MS: i64 = MAX_DRIFT.as_millis() as i64 / 2;
-/// Below this one it does so again: apart from the other, so that it does not change its mind all
-/// the time.
+/// The offset at which it resumes. The gap provides hysteresis.
 const MENDED_MS: i64 = BOUND_MS / 4 * 3;
-/// How long a peer's clock counts that was not heard of again.
+/// How long a peer's last clock sample stays valid.
 const COUNTS_FOR: Duration = Duration::from_secs(10);
-/// A message that makes a peer look further behind than one so long ago may only have been delayed.
+/// Within this window, a sample that makes a peer look further behind is attributed to delay.
 const DELAY: Duration = Duration::from_secs(2);
-/// With one peer there is nobody to say which of the two is wrong.
+/// With a single peer, it is impossible to tell which of the two clocks is wrong.
 const LEAST_PEERS: usize = 2;
-/// A fault is told anew when it has changed by so much: each time costs a view.
+/// The change in offset that is worth republishing, since each update costs a new view.
 const TOLD_AGAIN_MS: i64 = 1000;
 
 #[derive(Debug, Default)]
@@ -48,29 +47,28 @@ pub(in crate::control) struct PeerClocks {
 
 #[derive(Clone, Copy, Debug)]
 struct Heard {
-    /// What its wall clock would have shown when this node's monotonic time was 0, by the least
-    /// delayed message of late.
+    /// The peer's wall clock at this node's monotonic time 0, from the least delayed recent
+    /// message.
     at_zero_ms: i64,
-    /// When that one came, and when any did.
+    /// When that message arrived. `at` is when the latest message did.
     least_delayed: Duration,
     at: Duration,
 }
 
 impl PeerClocks {
-    /// A peer's clock showed this when it sent what has arrived now.
+    /// Records the wall clock in a message that has just arrived from a peer.
     pub(in crate::control) fn hear(&mut self, from: NodeId, unix_ms: u64, now: Now) {
         let (at_zero_ms, at) = (Now { unix_ms, ..now }.wall_at_zero_ms(), now.elapsed);
         let heard = self.heard.entry(from).or_insert(Heard { at_zero_ms, least_delayed: at, at });
         heard.at = at;
-        // On its way a message ages, and the clock in it with it: that makes a peer look behind,
-        // never ahead.
+        // Network delay can only make a peer look behind, never ahead.
         if at_zero_ms >= heard.at_zero_ms || at.saturating_sub(heard.least_delayed) > DELAY {
             (heard.at_zero_ms, heard.least_delayed) = (at_zero_ms, at);
         }
     }
 
-    /// How far this node's wall clock is ahead of its peers' median, in milliseconds; none if too
-    /// few were heard.
+    /// How far this node's wall clock is ahead of its peers' median, in milliseconds; `None` with
+    /// too few samples.
     pub(in crate::control) fn offset_ms(&self, now: Now) -> Option<i64> {
         let mine = now.wall_at_zero_ms();
         let counts = |heard: &&Heard| now.elapsed.saturating_sub(heard.at) <= COUNTS_FOR;
@@ -85,7 +83,7 @@ impl PeerClocks {
         Some(if lower.unsigned_abs() <= upper.unsigned_abs() { lower } else { upper })
     }
 
-    /// Whether a peer's clock shows about the same.
+    /// Whether at least one peer's clock is close to this node's.
     fn agrees_with_one(&self, now: Now) -> bool {
         let mine = now.wall_at_zero_ms();
         self.heard
@@ -93,19 +91,18 @@ impl PeerClocks {
             .any(|heard| mine.saturating_sub(heard.at_zero_ms).saturating_abs() <= MENDED_MS)
     }
 
-    /// Whether enough was heard to trust this node's clock, or not to.
+    /// Whether there are enough samples to judge this node's clock.
     pub(in crate::control) fn can_judge(&self, now: Now) -> bool {
         self.offset_ms(now).is_some() || self.agrees_with_one(now)
     }
 
-    /// What is wrong with the clock as things are now.
+    /// Re-evaluates the clock, and returns the current fault.
     pub(in crate::control) fn judge(&mut self, now: Now) -> Option<ClockFault> {
         self.heard.retain(|_, heard| now.elapsed.saturating_sub(heard.at) <= COUNTS_FOR);
         let was_off = self.fault.is_some();
         let bound = if was_off { MENDED_MS } else { BOUND_MS };
         let fault = match self.offset_ms(now) {
-            // A node that has lost sight of its peers is no better than it was, unless the one that
-            // is left agrees with it.
+            // With too few peers, a fault persists unless a remaining peer agrees with this clock.
             None if was_off && self.agrees_with_one(now) => None,
             None => self.fault,
             Some(by_ms) => (by_ms.saturating_abs() > bound).then_some(ClockFault::Off { by_ms }),
@@ -151,7 +148,7 @@ impl PeerClocks {
         members.update(cx, |own| own.clock_wrong = fault.is_some());
     }
 
-    /// Whether this node's clock can be judged, or nobody could say whether it is wrong.
+    /// Whether the clock can be judged, or the cluster is too small for that ever to be possible.
     pub(in crate::control) fn is_verifiable(&self, layout: Option<&Layout>, now: Now) -> bool {
         let has_judges = layout.is_some_and(|layout| layout.members().len() > LEAST_PEERS);
         !has_judges || self.can_judge(now)
@@ -190,7 +187,7 @@ mod tests {
     fn the_offset_is_from_the_median_and_of_two_middle_ones_from_the_nearer() {
         let offset = |offsets: &[i64]| heard(offsets).offset_ms(at(0, WALL));
         assert_eq!(offset(&[]), None);
-        assert_eq!(offset(&[60_000]), None, "nobody can say who is wrong");
+        assert_eq!(offset(&[60_000]), None, "one peer cannot show which clock is wrong");
         assert_eq!(offset(&[60_000, 5]), Some(-5));
         assert_eq!(offset(&[60_000, -70_000]), Some(-60_000));
         assert_eq!(offset(&[60_000, 4, 5]), Some(-5));
@@ -201,18 +198,18 @@ mod tests {
     fn a_clock_beyond_the_bound_is_off_until_it_is_well_within() {
         let mut clocks = heard(&[0, 0, 0]);
         assert_eq!(clocks.judge(at(10, WALL + 15_010)), None);
-        // The own clock leaps, and nobody has said anything since.
+        // The local clock jumps, with no new message from a peer.
         assert_eq!(clocks.judge(at(10, WALL + 15_011)), Some(ClockFault::Off { by_ms: 15_001 }));
         assert_eq!(
             clocks.judge(at(10, WALL + 15_500)),
             Some(ClockFault::Off { by_ms: 15_001 }),
-            "told seldom"
+            "small changes are not republished"
         );
         assert_eq!(clocks.judge(at(10, WALL + 16_011)), Some(ClockFault::Off { by_ms: 16_001 }));
         assert_eq!(clocks.judge(at(10, WALL + 12_000)), Some(ClockFault::Off { by_ms: 11_990 }));
         assert_eq!(clocks.judge(at(10, WALL + 11_000)), None, "well within");
         assert_eq!(clocks.judge(at(10, WALL - 20_000)), Some(ClockFault::Off { by_ms: -20_010 }));
-        // It has lost sight of its peers, and nothing tells that its clock was mended.
+        // All samples have expired, so there is no evidence that the clock was fixed.
         assert_eq!(
             clocks.judge(at(11_000, WALL + 11_000)),
             Some(ClockFault::Off { by_ms: -20_010 })
@@ -226,8 +223,8 @@ mod tests {
         for id in 0..2 {
             clocks.hear(NodeId(id), WALL, later);
         }
-        assert_eq!(clocks.offset_ms(later), Some(0), "sent when it was heard before");
-        // If it stays like that, it is the clock.
+        assert_eq!(clocks.offset_ms(later), Some(0), "the late message is attributed to delay");
+        // A lag that persists is attributed to the clock.
         let later = at(2_100, WALL + 2_100);
         for id in 0..2 {
             clocks.hear(NodeId(id), WALL + 100, later);
@@ -239,11 +236,11 @@ mod tests {
         assert_eq!(
             clocks.offset_ms(later),
             Some(0),
-            "a peer that looks less behind is believed at once"
+            "a sample that shows less lag is accepted immediately"
         );
     }
 
-    /// The rule that the module's documentation reasons about.
+    /// Checks the property that the module documentation proves.
     #[test]
     fn no_two_nodes_that_coordinate_are_further_apart_than_replicas_allow() {
         // Clocks of 3 to 5 nodes on a grid of 8 s.

@@ -1,5 +1,4 @@
-//! What has become of the members of late: counted by kind, and the last of it kept for those who
-//! watch.
+//! Membership events: counters by kind, and a log of the most recent events for watchers.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -8,52 +7,52 @@ use kvorum_gossip::State;
 
 use crate::NodeId;
 
-/// How many events are kept.
+/// Number of events kept in the log.
 const KEPT: usize = 256;
 
-/// Something that became of a member, as this node sees it.
+/// A change in a member's status, as this node sees it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MemberEvent {
-    /// Its place in the order of all events of this process; the first is 1.
+    /// The event's sequence number within this process, starting at 1.
     pub number: u64,
-    /// When, by this node's wall clock, in milliseconds since the Unix epoch.
+    /// The time of the event by this node's wall clock, in Unix milliseconds.
     pub at_ms: u64,
     /// The member.
     pub id: NodeId,
-    /// Its name at the time.
+    /// The member's name at the time.
     pub name: Arc<str>,
-    /// What became of that member.
+    /// The change.
     pub change: MemberChange,
 }
 
-/// What can become of a member.
+/// The kind of a [`MemberEvent`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberChange {
-    /// It was heard of for the first time, or again after it was forgotten.
+    /// The member was seen for the first time, or again after it was forgotten.
     Joined,
-    /// A new process speaks for it.
+    /// The member has a new process.
     Restarted,
-    /// Failure detection changed its mind, or it has left.
+    /// The failure detector changed the member's state, or the member left.
     State {
-        /// What it was.
+        /// The previous state.
         from: State,
-        /// What it is.
+        /// The new state.
         to: State,
     },
-    /// It was down or gone for so long that it is not a member any more.
+    /// The member was dropped after it had been down or gone for a long time.
     Forgotten,
 }
 
-/// The events of this process.
+/// The membership events seen by this process.
 #[derive(Debug, Default)]
 pub struct EventLog {
-    /// The number of the last one.
+    /// The number of the last event.
     last: u64,
     kept: VecDeque<MemberEvent>,
     counts: [u64; EVENT_KINDS.len()],
 }
 
-/// The kinds of events that are counted, in the words of metrics.
+/// The kinds of counted events, as metric label values.
 pub const EVENT_KINDS: [&str; 10] = [
     "joined",
     "restarted",
@@ -77,7 +76,7 @@ impl EventLog {
     /// The events after the one with this number, oldest first.
     ///
     /// # Errors
-    /// How many of them are not kept any more.
+    /// If some of them are no longer in the log, returns how many.
     pub fn after(&self, number: u64) -> Result<Vec<MemberEvent>, u64> {
         let first = self.last + 1 - self.kept.len() as u64;
         match first.saturating_sub(number.saturating_add(1)) {
@@ -86,7 +85,7 @@ impl EventLog {
         }
     }
 
-    /// How many there were of each [kind](EVENT_KINDS).
+    /// The number of events of each [kind](EVENT_KINDS).
     #[must_use]
     pub fn counts(&self) -> [u64; EVENT_KINDS.len()] {
         self.counts
@@ -119,12 +118,12 @@ impl EventLog {
         self.kept.push_back(MemberEvent { number: self.last, at_ms, id, name, change });
     }
 
-    /// This node was taken for dead, and has contradicted.
+    /// Counts a refutation: peers considered this node dead, and it corrected them.
     pub(in crate::control) fn refuted(&mut self) {
         self.count("refuted");
     }
 
-    /// Somebody else spoke for this node's id.
+    /// Counts a sighting of another process with this node's id.
     pub(in crate::control) fn superseded(&mut self) {
         self.count("superseded");
     }
@@ -181,6 +180,10 @@ mod tests {
         log.refuted();
         log.superseded();
         assert_eq!(log.counts(), [1; EVENT_KINDS.len()]);
-        assert_eq!(log.last(), 8, "what others did to this node is no event of a member");
+        assert_eq!(
+            log.last(),
+            8,
+            "refutations and superseding processes are counted but not logged"
+        );
     }
 }

@@ -1,9 +1,8 @@
-//! What a member says of itself, as entries of gossip: one key for each thing that changes by
-//! itself, so that a change spreads alone. Texts are UTF-8, numbers varints.
+//! Encodes member metadata as gossip entries. Each independently changing value has its own key, so
+//! that it spreads without the others. Strings are UTF-8, and numbers are varints.
 //!
-//! What others say is read defensively. An entry that makes no sense counts as absent, a key that
-//! is not known here is ignored, and so is what follows behind what is known in a value: a later
-//! version may have put it there.
+//! Decoding is defensive. An invalid entry counts as absent. Unknown keys and trailing bytes are
+//! ignored, because a later version may have added them.
 
 use std::sync::Arc;
 
@@ -17,12 +16,12 @@ const NAME: &str = "name";
 const CLIENT: &str = "client";
 const DC: &str = "dc";
 const RACK: &str = "rack";
-/// Weight, actor, beginning, and whether it joins: what never changes while a process lives.
+/// Weight, actor id, start time and join mode, which are normally fixed for a process.
 const ABOUT: &str = "about";
 const CEILING: &str = "ceiling";
-/// Of the cluster's state.
+/// The adopted cluster version.
 const VERSION: &str = "version";
-/// Its data directory, and the newest peer protocol that it speaks.
+/// The data directory's id, and the newest supported peer protocol.
 const DIRECTORY: &str = "dir";
 const DOUBT: &str = "doubt";
 const PULL: &str = "pull";
@@ -33,22 +32,22 @@ const CLOCK: &str = "clock";
 const OWES: &str = "owes";
 const LOAD: &str = "load";
 
-/// The longest name, data centre, rack or address that is believed.
+/// Maximum accepted length of a name, data centre, rack or address.
 const MAX_WORD_BYTES: usize = 255;
-/// The store's size is told anew when it has changed by one part in so many.
+/// The store size is announced again when it changes by more than one part in this many.
 const BYTES_PART: u64 = 20;
 
-/// Whether a view shows what that entry tells.
+/// Whether the entry with this key affects the view.
 pub(in crate::control) fn is_shown(key: &str) -> bool {
     !matches!(key, CEILING | PULL | BYTES | DISK_LOW | FAILED | CLOCK | OWES | LOAD)
 }
 
-/// Whether the store's size has changed by enough for the others to be told.
+/// Whether the store size has changed enough to be announced.
 pub(in crate::control) fn is_worth_telling(told: u64, bytes: u64) -> bool {
     told.abs_diff(bytes) > told / BYTES_PART
 }
 
-/// Whether a load differs by enough for the others to be told: by a quarter, or it has ended.
+/// Whether the load has changed enough to be announced: by about a quarter, or to zero.
 pub(in crate::control) fn is_other_load(told: Load, load: Load) -> bool {
     let differs = |told: u64, now: u64, least: u64| told.abs_diff(now) > (told / 4).max(least);
     differs(told.operations, load.operations, 50)
@@ -59,7 +58,7 @@ pub(in crate::control) fn is_other_load(told: Load, load: Load) -> bool {
         || differs(told.disk_bytes, load.disk_bytes, 0)
 }
 
-/// All entries; those without a value are not there.
+/// All gossip entries. A `None` value means that the key is absent.
 pub(in crate::control) fn entries(meta: &MemberMeta) -> [(&'static str, Option<Vec<u8>>); 16] {
     let load = meta.load;
     let (disk, memory) = (load.disk_permille.into(), load.memory_permille.into());
@@ -100,15 +99,15 @@ fn numbers<const N: usize>(numbers: [u64; N]) -> Vec<u8> {
     bytes
 }
 
-/// As much of it as an entry holds.
+/// Encodes a string, truncated to the maximum entry size.
 fn text(text: &str) -> Vec<u8> {
     text.as_bytes()[..text.floor_char_boundary(MAX_VALUE_BYTES)].to_vec()
 }
 
-/// What a member says of itself, as far as it is known.
+/// Decodes a member's metadata from the entries received so far.
 ///
-/// Who it is comes in several entries, and a part of them may come later. Until all are there it is
-/// called by its id, and is nobody's actor and takes no data.
+/// The member's identity spans several entries, which may arrive separately. Until all are present,
+/// it has actor id 0 and weight 0, and its id stands for a missing name.
 pub(in crate::control) fn read(id: NodeId, record: &Record<NodeId, Address>) -> MemberMeta {
     let get = |key: &str| record.get(key).map(|value| &**value);
     let word = |key: &str| get(key).and_then(word);
@@ -132,7 +131,7 @@ pub(in crate::control) fn read(id: NodeId, record: &Record<NodeId, Address>) -> 
         since_ms,
         began_ms,
         ceiling: Timestamp::from_bits(number(CEILING)),
-        // Why is for people; that it is in doubt counts, however it is said.
+        // The reason is only informational: the entry counts even if it is not valid UTF-8.
         in_doubt: get(DOUBT).map(|why| String::from_utf8_lossy(why).into()),
         version: get(VERSION).and_then(version).unwrap_or_default(),
         directory,
@@ -148,7 +147,7 @@ pub(in crate::control) fn read(id: NodeId, record: &Record<NodeId, Address>) -> 
     }
 }
 
-/// One process of a node. The larger of two is the younger.
+/// One process of a node. Ordered by start time, so the greater one is the younger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::control) struct Process {
     /// See [`MemberMeta::since_ms`].
@@ -157,13 +156,13 @@ pub(in crate::control) struct Process {
     pub(in crate::control) actor: ActorId,
 }
 
-/// The process that said it, and when that began; none if the record does not tell.
+/// The process that published the record; `None` if the record does not identify it.
 pub(in crate::control) fn process(record: &Record<NodeId, Address>) -> Option<Process> {
     record.get(ABOUT).and_then(|value| about(value)).map(|about| about.process)
 }
 
 impl MemberMeta {
-    /// The process that says it.
+    /// The process that announces this metadata.
     pub(in crate::control) fn process(&self) -> Process {
         let Self { since_ms, began_ms, actor, .. } = *self;
         Process { since_ms, began_ms, actor }
@@ -189,7 +188,7 @@ fn about(value: &[u8]) -> Option<About> {
     let weight = u32::try_from(reader.number().ok()?).ok()?;
     let actor = ActorId(u64::from_be_bytes(<[u8; 8]>::decode(&mut reader).ok()?));
     let (since_ms, began_ms) = (reader.number().ok()?, reader.number().ok()?);
-    // Earlier versions did not say it.
+    // Earlier versions omit this field.
     let joins = reader.number().is_ok_and(|joins| joins > 0);
     Some(About { weight, joins, process: Process { since_ms, began_ms, actor } })
 }
@@ -218,12 +217,12 @@ fn load(value: &[u8]) -> Option<Load> {
     let (operations, queue_us) = (next()?, next()?);
     let mut permille = || u32::try_from(next()?).ok().map(|permille| permille.min(1000));
     let (disk_permille, memory_permille) = (permille()?, permille()?);
-    // Earlier versions did not say it.
+    // Earlier versions omit this field.
     let disk_bytes = next().unwrap_or(0);
     Some(Load { operations, queue_us, disk_permille, memory_permille, disk_bytes })
 }
 
-/// It stands in logs and lists.
+/// Decodes a short string. Control characters are rejected because it appears in logs and tables.
 fn word(value: &[u8]) -> Option<Arc<str>> {
     let text = core::str::from_utf8(value).ok()?;
     let is_word = (1..=MAX_WORD_BYTES).contains(&text.len()) && !text.contains(char::is_control);
@@ -273,7 +272,7 @@ mod tests {
         }
     }
 
-    /// What others read of a member with these entries.
+    /// The metadata that peers decode from these entries.
     fn seen<'a>(entries: impl IntoIterator<Item = (&'a str, Vec<u8>)>) -> MemberMeta {
         let mut gossip =
             Gossip::new(Config::default(), Setup::new(ID, Address::from("p:1")), Duration::ZERO)
@@ -304,7 +303,7 @@ mod tests {
             load: Load::default(),
             ..full()
         };
-        assert_eq!(present(&plain).count(), 6, "what there is nothing to say of takes no room");
+        assert_eq!(present(&plain).count(), 6, "default values are omitted");
         for meta in [full(), plain] {
             assert_eq!(seen(present(&meta)), meta);
         }
@@ -328,14 +327,14 @@ mod tests {
                 };
                 let others = present(&full()).filter(|(other, _)| *other != key);
                 let read = seen(others.chain([(key, garbage)]));
-                assert!(!read.name.is_empty(), "a member is always called something");
+                assert!(!read.name.is_empty(), "a member always has a name");
                 let is_whole = read.actor != ActorId(0) && read.weight > 0;
                 assert!(
                     !is_whole
                         || !read.client.is_empty() && !read.dc.is_empty() && !read.rack.is_empty()
                 );
             }
-            // Cut short it never becomes something else.
+            // Truncated values must decode without a panic.
             for len in 0..value.len() {
                 let others = present(&full()).filter(|(other, _)| *other != key);
                 seen(others.chain([(key, value[..len].to_vec())]));
@@ -369,7 +368,7 @@ mod tests {
             present(&full())
                 .map(|(key, value)| (key, if key == NAME { b"a\nb".to_vec() } else { value })),
         );
-        assert_eq!(&*evil.name, "00000000000000ab", "no line of a log is forged");
+        assert_eq!(&*evil.name, "00000000000000ab", "a name cannot inject lines into a log");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! Only the node that fetches partitions or delivers hints can tell slow from stalled. The gossip
 //! entry exists only during a stall, so a healthy transfer adds no traffic, and a node of an
-//! earlier version is never taken for stalled.
+//! earlier version never appears stalled.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use super::Membership;
 use crate::{Layout, NodeId, PullProgress, RowVersion, ShardIndex};
 
-/// Three timeouts of a fetch: a single lost answer is not a stall.
+/// Three fetch timeouts: a single lost response is not a stall.
 pub(in crate::control) const STALLED_AFTER: Duration = Duration::from_secs(30);
 /// The gossip key. Its value is ignored.
 const STALLED: &str = "stalled";
@@ -68,7 +68,7 @@ impl Transfer {
             hints: if members.own().owes_hints { owed_hints } else { 0 },
         };
         if self.is_stalled(now, backlog) {
-            members.gossip.set(STALLED, vec![1]).expect("an entry keeps to the limits of gossip");
+            members.gossip.set(STALLED, vec![1]).expect("the entry is within gossip's size limits");
         } else {
             members.gossip.remove(STALLED);
         }

@@ -4,38 +4,38 @@ use super::Inspector;
 use crate::RepairProgress;
 use crate::control::{EVENT_KINDS, STATES};
 
-/// What a control part counts and measures.
+/// The control plane's counters and gauges.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Figures {
-    /// Writes that this node did not coordinate because of its clock.
+    /// Writes that this node declined to coordinate because its clock was wrong.
     pub clock_refusals: u64,
-    /// Writes of others that it refused as a replica because their timestamps lay too far ahead.
+    /// Writes that this node rejected as a replica because their timestamps were too far ahead.
     pub clock_drifts: u64,
-    /// How far its clock is ahead of its peers' median; none if too few were heard.
+    /// How far this node's clock is ahead of its peers' median; `None` with too few samples.
     pub clock_offset_ms: Option<i64>,
-    /// It may have lost acknowledged writes.
+    /// Whether this node is recovering from possible data loss.
     pub in_doubt: bool,
-    /// Of how many partitions it has pulled them, while it is in doubt.
+    /// Number of partitions resynced so far during recovery.
     pub pulled: u32,
-    /// And of how many it must.
+    /// Total number of partitions to resync during recovery.
     pub to_pull: u32,
-    /// How many hints it keeps for absent nodes.
+    /// Number of hints stored for other nodes.
     pub hints: u64,
-    /// The size of these hints.
+    /// Total size of the stored hints, in bytes.
     pub hint_bytes: u64,
-    /// How many of them stand in for a replica.
+    /// Number of stored hints that counted towards W.
     pub owed_hints: u64,
-    /// How many it has refused or dropped since it started.
+    /// Number of hints rejected or dropped since startup.
     pub dropped_hints: u64,
-    /// What it has compared with other replicas, and fetched.
+    /// Anti-entropy progress.
     pub repair: RepairProgress,
-    /// How many members there are in each of [`STATES`], this node included.
+    /// Number of members in each of [`STATES`], including this node.
     pub members: [u64; STATES.len()],
-    /// What has become of them since the start, by [kind](EVENT_KINDS).
+    /// Number of membership events since startup, by [kind](EVENT_KINDS).
     pub events: [u64; EVENT_KINDS.len()],
-    /// It hears nobody, and takes all others for unreachable.
+    /// Whether this node hears from no peer, and considers them all unreachable.
     pub isolated: bool,
-    /// Messages of other clusters, which it does not listen to.
+    /// Number of ignored messages from other clusters.
     pub foreign_messages: u64,
 }
 

@@ -2,7 +2,7 @@
 //! replication factor is not one.
 //!
 //! To add a check, add a [`ProblemKind`] and a line to [`Control::health`](crate::Control::health).
-//! Clients treat kinds as opaque strings, so nothing else has to change.
+//! Clients treat kinds as opaque strings, so they need no change.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,11 +32,11 @@ pub struct Health {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Problem {
-    /// Its category.
+    /// The problem's category.
     pub kind: ProblemKind,
     /// The name of the node to look at, if there is a single one.
     pub node: Option<String>,
-    /// A description for people.
+    /// A human-readable description.
     pub message: String,
 }
 
@@ -58,7 +58,7 @@ pub enum ProblemKind {
     DuplicateName,
     /// Two live nodes advertise the same peer address.
     DuplicateAddress,
-    /// There is no layout yet, or the answering node serves no data.
+    /// There is no layout yet, or the responding node serves no data.
     NotReady,
     /// Partitions have fewer replicas than the replication factor.
     UnderReplicated,
@@ -175,11 +175,15 @@ fn member_problem(layout: &Layout, member: &MemberStatus) -> Option<Problem> {
             (ProblemKind::NodeDown, &*format!("is {state}"))
         }
         _ if member.store_failed => {
-            (ProblemKind::StoreFailed, "serves nothing: its store has failed")
+            (ProblemKind::StoreFailed, "serves no data: its store has failed")
         }
-        _ if member.in_doubt => (ProblemKind::Recovering, "is in doubt and answers no reads"),
-        _ if member.disk_low => (ProblemKind::DiskFull, "takes no writes: its disk is almost full"),
-        _ if member.clock_wrong => (ProblemKind::ClockWrong, "takes no writes: its clock is wrong"),
+        _ if member.in_doubt => {
+            (ProblemKind::Recovering, "is recovering from possible data loss and serves no reads")
+        }
+        _ if member.disk_low => (ProblemKind::DiskFull, "rejects writes: its disk is almost full"),
+        _ if member.clock_wrong => {
+            (ProblemKind::ClockWrong, "coordinates no writes: its clock is wrong")
+        }
         _ => return None,
     };
     Some(Problem::new(kind, Some(&member.name), format!("{} {what}", member.name)))

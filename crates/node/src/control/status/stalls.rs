@@ -21,9 +21,9 @@ struct Condition {
     store_failed: bool,
     disk_full: bool,
     owes_hints: bool,
-    /// It reports no progress itself.
+    /// The member itself reports that it makes no progress.
     is_stalled: bool,
-    /// The version of the cluster state that it has stayed at for too long.
+    /// The outdated cluster version at which the member is stuck.
     lags_at: Option<u64>,
 }
 
@@ -67,7 +67,7 @@ struct Participants {
     /// Each node that fetches partitions, with the nodes that it fetches from.
     receivers: BTreeMap<NodeId, BTreeSet<NodeId>>,
     sources: BTreeSet<NodeId>,
-    /// The version of the cluster state in which the latest move began.
+    /// The cluster version in which the latest move started.
     version: u64,
 }
 
@@ -155,7 +155,7 @@ fn blocked_hints(layout: &Layout, members: &BTreeMap<NodeId, Condition>) -> Vec<
             stalls.push(stall(Some(name), &format!("{name} must deliver its hints, but {fault}")));
             continue;
         }
-        // Gossip does not say whom the hints are for: any replica that takes no writes may be it.
+        // Gossip does not carry hint targets, so any replica that rejects writes may be one.
         let targets = placed().filter(|id| layout.share(*id) > 0).map(|id| &members[&id]);
         let before = stalls.len();
         stalls.extend(targets.filter_map(|target| {
@@ -181,7 +181,7 @@ impl Condition {
         !self.is_down && !self.store_failed
     }
 
-    /// Why it stores nothing, and the remedy.
+    /// Why the member cannot store data, and the remedy.
     fn fault(&self) -> Option<String> {
         let name = &self.name;
         let remove = format!("`kvctl node remove --lost {name}`");

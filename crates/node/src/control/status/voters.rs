@@ -8,31 +8,31 @@ use crate::control::consensus::quorum::why_undecidable;
 use crate::control::{MemberMeta, MemberState};
 use crate::{Cluster, NodeId};
 
-/// What the nodes of a cluster have agreed on, and whether they can go on.
+/// The agreed cluster state, and whether further changes can be decided.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClusterStatus {
-    /// The state that this node knows; none before it belongs to a cluster.
+    /// This node's cluster state; `None` until it belongs to a cluster.
     pub cluster: Option<Arc<Cluster>>,
-    /// The members, by name.
+    /// The members, sorted by name.
     pub members: Vec<ClusterMember>,
-    /// Why nothing can be decided now; none if it can.
+    /// Why no change can be decided now; `None` if a majority of voters is available.
     pub undecidable: Option<String>,
 }
 
-/// One member in an [`ClusterStatus`].
+/// One member in a [`ClusterStatus`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClusterMember {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// The node.
+    /// The member's id.
     pub id: NodeId,
-    /// How it is.
+    /// The member's state.
     pub state: MemberState,
-    /// Whether it votes.
+    /// Whether the member is a voter.
     pub is_voter: bool,
-    /// The version that it knows; 0 when that was not heard yet.
+    /// The cluster version that the member has adopted; 0 if not known yet.
     pub version: u64,
-    /// The newest peer protocol that it speaks; 0 when that was not heard yet.
+    /// The newest peer protocol that the member supports; 0 if not known yet.
     pub protocol: u32,
 }
 

@@ -1,5 +1,5 @@
-//! Control parts on a bench: messages arrive at once unless their link is cut, saves succeed at
-//! once unless held.
+//! The test harness. Messages arrive immediately unless their link is partitioned, and saves
+//! succeed immediately unless they are held.
 
 pub(super) use std::collections::BTreeMap;
 use std::collections::{BTreeSet, VecDeque};
@@ -15,7 +15,7 @@ pub(super) use crate::{
     Report, Secret, ShardIndex, StoreError, View, ViewMember,
 };
 
-/// The wall clock when a bench is set up, in milliseconds.
+/// The initial wall clock, in milliseconds.
 pub(super) const WALL: u64 = 1_000_000;
 pub(super) const CLUSTER: ClusterId = ClusterId(0xc1);
 pub(super) const SECRET: Secret = Secret([0x5e; 32]);
@@ -51,7 +51,7 @@ pub(super) fn meta(n: u64) -> MemberMeta {
     }
 }
 
-/// A node that knows nothing and seeks the first.
+/// A new node with node 1 as its seed.
 pub(super) fn newcomer(n: u64) -> ControlConfig {
     ControlConfig {
         me: NodeId(n),
@@ -71,7 +71,7 @@ pub(super) fn newcomer(n: u64) -> ControlConfig {
     }
 }
 
-/// What a node brings to found a cluster with.
+/// The bootstrap parameters of node `n`.
 pub(super) fn founding(n: u64, nodes: u32) -> Founding {
     let plan = Plan {
         nodes,
@@ -82,33 +82,33 @@ pub(super) fn founding(n: u64, nodes: u32) -> Founding {
     Founding { cluster: ClusterId(CLUSTER.0 - 1 + n), secret: SECRET, plan }
 }
 
-/// A node that founds a cluster alone, and lays data out when so many are present.
+/// A node that bootstraps a cluster alone, and computes the layout once `nodes` are present.
 pub(super) fn founder(n: u64, nodes: u32) -> ControlConfig {
     ControlConfig { seeds: Vec::new(), founding: Some(founding(n, nodes)), ..newcomer(n) }
 }
 
-/// One control part, what it said, and its disk.
+/// One control plane, with its recorded output and its disk.
 pub(super) struct Process {
     pub(super) control: Control,
     pub(super) views: Vec<Arc<View>>,
-    /// What became of changes of the keyspaces, by ticket.
+    /// The outcomes of requested changes, by ticket.
     pub(super) outcomes: BTreeMap<u64, ChangeOutcome>,
     notes: Vec<Note>,
     /// Saves wait for [`Bench::finish_saves`].
     pub(super) hold_saves: bool,
     pub(super) saves: VecDeque<(u64, SavedState)>,
     pub(super) ceiling_saves: VecDeque<Timestamp>,
-    /// What is durable.
+    /// The durable state.
     pub(super) disk: SavedState,
     pub(super) disk_ceiling: Timestamp,
     pub(super) identity_saves: VecDeque<(u64, Option<Arc<str>>)>,
-    /// The boot and the doubt on disk.
+    /// The boot number and the data loss reason on disk.
     pub(super) disk_identity: (u64, Option<Arc<str>>),
-    /// What its directory was last said to be called.
+    /// The most recently saved directory id.
     pub(super) directory: DirectoryId,
-    /// The cluster that it belongs to, if it founded another.
+    /// After a split brain, the cluster that the node belongs to.
     pub(super) strayed: Option<ClusterId>,
-    /// Whose place it wants to take, and the last boot of that one.
+    /// The member that the node wants to take over, and that member's last boot number.
     pub(super) taken_over: Option<(NodeId, u64)>,
 }
 
@@ -117,14 +117,14 @@ impl Process {
         core::mem::take(&mut self.notes)
     }
 
-    /// Whether it knows that a node may lack something.
+    /// Whether this node's layout marks node `n` as recovering.
     pub(super) fn knows_in_doubt(&self, n: u64) -> bool {
         let layout = self.view().layout.as_ref().expect("there is a layout");
         layout.silent(NodeId(n)).next().is_some()
     }
 
     pub(super) fn view(&self) -> &View {
-        self.views.last().expect("a view is published at once")
+        self.views.last().expect("the first view is published immediately")
     }
 }
 
@@ -132,13 +132,13 @@ impl Process {
 pub(super) struct Bench {
     pub(super) elapsed: Duration,
     processes: BTreeMap<Address, Process>,
-    /// Who cannot reach whom.
+    /// The blocked links, as (sender, receiver).
     cuts: BTreeSet<(Address, Address)>,
     /// Which messages are lost.
     pub(super) loses: Option<fn(&ControlBody) -> bool>,
-    /// What was sent, for the tests that look at it: from whom, to whom, what.
+    /// All sent messages, as (sender, receiver, message).
     pub(super) wire: Vec<(Address, Address, ControlMessage)>,
-    /// How far wall clocks are off, in milliseconds.
+    /// The skew of each wall clock, in milliseconds.
     pub(super) skews: BTreeMap<Address, i64>,
     /// Whether all processes speak peer protocol 8 besides 7.
     pub(super) is_upgraded: bool,
@@ -152,7 +152,7 @@ impl Bench {
         }
     }
 
-    /// The time as a process has it.
+    /// The time on a process's clock.
     fn clock_of(&self, me: &Address) -> Now {
         let Now { elapsed, unix_ms } = self.now();
         Now {
@@ -165,7 +165,7 @@ impl Bench {
         self.start_with(config, false);
     }
 
-    /// Starts a process, whose saves may wait.
+    /// Starts a process, optionally holding its saves.
     pub(super) fn start_with(&mut self, mut config: ControlConfig, hold_saves: bool) {
         if self.is_upgraded {
             config.protocols = 7..=8;
@@ -195,24 +195,24 @@ impl Bench {
         self.perform(peer, effects);
     }
 
-    /// Ends a process, and gives what it leaves behind.
+    /// Kills a process, and returns it with its disk.
     pub(super) fn kill(&mut self, n: u64) -> Process {
-        self.processes.remove(&address(n)).expect("it runs")
+        self.processes.remove(&address(n)).expect("the process is running")
     }
 
-    /// Takes back what [`kill`](Self::kill) gave: it was never dead.
+    /// Resumes a process returned by [`kill`](Self::kill), as if it had only been paused.
     pub(super) fn resume(&mut self, n: u64, process: Process) {
         self.processes.insert(address(n), process);
     }
 
-    /// What a process leaves behind that has never done anything.
+    /// A process with an empty disk.
     pub(super) fn blank(&mut self, n: u64) -> Process {
         self.start(newcomer(n));
         self.kill(n)
     }
 
     pub(super) fn at(&mut self, n: u64) -> &mut Process {
-        self.processes.get_mut(&address(n)).expect("it runs")
+        self.processes.get_mut(&address(n)).expect("the process is running")
     }
 
     pub(super) fn cut(&mut self, from: u64, to: u64) {
@@ -227,7 +227,7 @@ impl Bench {
         self.give(address(n), input);
     }
 
-    /// Says something to a process as from another, of some cluster.
+    /// Delivers a message to node `n` as if node `from` of `cluster` had sent it.
     pub(super) fn say(&mut self, n: u64, from: u64, cluster: Option<ClusterId>, body: ControlBody) {
         let clock_ms = self.now().unix_ms;
         let message =
@@ -251,7 +251,7 @@ impl Bench {
     fn perform(&mut self, me: Address, effects: Vec<ControlEffect>) {
         let mut inputs = Vec::new();
         for effect in effects {
-            let process = self.processes.get_mut(&me).expect("it runs");
+            let process = self.processes.get_mut(&me).expect("the process is running");
             match effect {
                 ControlEffect::Send { to, message } => {
                     self.wire.push((Address::clone(&me), Address::clone(&to), message.clone()));
@@ -285,14 +285,14 @@ impl Bench {
         }
     }
 
-    /// Makes durable what waits for it.
+    /// Completes all pending saves.
     pub(super) fn finish_saves(&mut self, n: u64) {
         self.finish_saves_at(&address(n));
     }
 
     fn finish_saves_at(&mut self, me: &Address) {
         loop {
-            let process = self.processes.get_mut(me).expect("it runs");
+            let process = self.processes.get_mut(me).expect("the process is running");
             if let Some((version, state)) = process.saves.pop_front() {
                 process.disk = state;
                 self.give(Address::clone(me), ControlInput::Saved { version });
@@ -308,7 +308,7 @@ impl Bench {
         }
     }
 
-    /// Lets time pass.
+    /// Advances virtual time.
     pub(super) fn run(&mut self, span: Duration) {
         let end = self.elapsed + span;
         loop {
@@ -319,7 +319,11 @@ impl Bench {
             let Some((at, me)) = next.min().filter(|(at, _)| *at <= end) else { break };
             self.elapsed = self.elapsed.max(at);
             let (now, mut effects) = (self.clock_of(&me), Vec::new());
-            self.processes.get_mut(&me).expect("it runs").control.handle_timeout(now, &mut effects);
+            self.processes
+                .get_mut(&me)
+                .expect("the process is running")
+                .control
+                .handle_timeout(now, &mut effects);
             self.perform(me, effects);
         }
         self.elapsed = end;
@@ -330,12 +334,12 @@ pub(super) fn seconds(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
 }
 
-/// Three nodes that have founded a cluster.
+/// A bootstrapped cluster of three nodes.
 pub(super) fn founded() -> Bench {
     founded_on(Bench::default())
 }
 
-/// The same with peer protocol 8.
+/// The same, with peer protocol 8.
 pub(super) fn upgraded() -> Bench {
     founded_on(Bench { is_upgraded: true, ..Bench::default() })
 }
@@ -352,11 +356,11 @@ fn founded_on(mut bench: Bench) -> Bench {
     bench
 }
 
-/// The configuration of the next process of a node that has left this behind.
+/// The configuration for restarting node `n` from the disk of `left`.
 pub(super) fn again(n: u64, left: &Process) -> ControlConfig {
     let (boot, in_doubt) = left.disk_identity.clone();
     let again = newcomer(n);
-    // Actors are drawn anew for every process, and differ in their upper bits.
+    // Each process gets a new actor id, which differs in its upper bits.
     let actor = ActorId(again.meta.actor.0 | (boot + 1) << 40);
     ControlConfig {
         boot: boot + 1,

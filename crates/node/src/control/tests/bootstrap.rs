@@ -1,10 +1,10 @@
-//! Founding a cluster, joining it, and learning what it has agreed on.
+//! Tests of bootstrapping a cluster, joining it and fetching its state.
 
 use super::super::*;
 use super::bench::*;
 use crate::{Cluster, Voter};
 
-/// A node whose seeds are the same as everybody's.
+/// A node with the seed list `all`.
 fn one_of(n: u64, all: &[u64], nodes: u32) -> ControlConfig {
     let seeds = all.iter().map(|n| address(*n)).collect();
     ControlConfig { seeds, founding: Some(founding(n, nodes)), ..newcomer(n) }
@@ -29,7 +29,7 @@ fn data_is_laid_out_when_enough_nodes_are_present_and_not_earlier() {
     for n in 1..=2 {
         let process = bench.at(n);
         assert_eq!((process.control.epoch(), process.control.is_ready()), (0, false));
-        assert!(process.control.is_serving(), "it can say why it serves no data");
+        assert!(process.control.is_serving(), "the node can report why it serves no data");
         let why = process.view().not_ready_because();
         assert!(why.contains("2 of 3"), "{why}");
     }
@@ -80,7 +80,7 @@ fn nodes_with_one_configuration_found_one_cluster_however_they_start() {
                 bench.start(one_of(n, &[1, 2, 3], nodes));
                 bench.run(Duration::from_millis(pause));
                 if n < 3 {
-                    assert!(held(&mut bench, n).is_none(), "all of them must vote");
+                    assert!(held(&mut bench, n).is_none(), "all seeds must vote");
                 }
             }
             bench.run(seconds(4));
@@ -157,13 +157,14 @@ fn one_that_comes_back_alone_to_a_cluster_without_data_renews_no_votes() {
     let mut bench = Bench::default();
     (1..=2).for_each(|n| bench.start(one_of(n, &[1, 2], 3)));
     bench.run(seconds(5));
-    let before = held(&mut bench, 2).expect("it is founded, and waits for a third");
+    let before =
+        held(&mut bench, 2).expect("the cluster is bootstrapped, and waits for a third node");
     assert!(before.layout.is_none());
     let left = bench.kill(2);
     bench.start(newcomer(3));
     bench.start(newcomer(4));
     bench.run(seconds(15));
-    // It hears nobody for a while.
+    // Node 2 restarts in a network partition.
     let others = [1, 3, 4];
     others.iter().for_each(|n| {
         bench.cut(2, *n);
@@ -188,7 +189,7 @@ fn all_seeds_come_back_without_their_directories_and_found_no_second_cluster() {
     (1..=5).for_each(|n| bench.start(one_of(n, &seeds, 5)));
     bench.run(seconds(8));
     assert_eq!(clusters(&mut bench, &[1, 2, 3, 4, 5]), [Some(CLUSTER)]);
-    // Somebody left earlier, and is remembered.
+    // A node that stopped earlier is still known to gossip.
     bench.start(newcomer(6));
     bench.run(seconds(3));
     let somebody = bench.kill(6);
@@ -203,7 +204,7 @@ fn all_seeds_come_back_without_their_directories_and_found_no_second_cluster() {
             founding: Some(brings),
             ..one_of(n, &seeds, 5)
         });
-        // A lane that broke is tried again within a second.
+        // A broken connection is retried within a second.
         [4, 5].into_iter().for_each(|alive| bench.cut(alive, n));
     }
     bench.run(seconds(1));
@@ -213,17 +214,21 @@ fn all_seeds_come_back_without_their_directories_and_found_no_second_cluster() {
     bench.run(seconds(30));
     assert_eq!(clusters(&mut bench, &[1, 2, 3, 4, 5]), [Some(CLUSTER)]);
     for n in seeds {
-        assert_eq!(bench.at(n).taken_over.map(|(id, _)| id), Some(NodeId(n)), "its place");
+        assert_eq!(
+            bench.at(n).taken_over.map(|(id, _)| id),
+            Some(NodeId(n)),
+            "each seed takes over its old id"
+        );
         let left = bench.kill(n);
         bench.start(ControlConfig { directory: DirectoryId(0x70 + n), ..again(n, &left) });
     }
     bench.run(seconds(30));
     let undecidable = |bench: &mut Bench| bench.at(4).control.cluster_status().undecidable;
-    let why = undecidable(&mut bench).expect("most votes are lost");
-    assert!(why.contains("n6 is away and may know what they knew"), "{why}");
+    let why = undecidable(&mut bench).expect("a majority of votes is lost");
+    assert!(why.contains("n6 is down and may have a newer cluster state"), "{why}");
     bench.start(again(6, &somebody));
     bench.run(seconds(10));
-    assert_eq!(undecidable(&mut bench), None, "all is known that anybody knows");
+    assert_eq!(undecidable(&mut bench), None, "all members are up, so recovery is automatic");
 }
 
 #[test]
@@ -243,7 +248,7 @@ fn a_member_that_founded_a_cluster_of_its_own_finds_out_where_it_belongs() {
         bench.mend(n, 1);
     }
     bench.run(seconds(2));
-    assert!(!bench.at(1).control.is_ready(), "it takes no more writes");
+    assert!(!bench.at(1).control.is_ready(), "the node rejects writes");
     assert_eq!(bench.at(1).view().fitness().bar, Some(crate::Bar::Strayed));
     bench.run(seconds(3));
     assert_eq!(bench.at(1).strayed, Some(CLUSTER));
@@ -254,7 +259,7 @@ fn a_node_without_seeds_joins_no_cluster_that_does_not_know_it() {
     let mut bench = founded();
     bench.kill(3);
     bench.run(seconds(5));
-    // Somebody else's node is started where the third one was.
+    // An unrelated node starts at the address of n3.
     let stranger = founder(3, 1);
     let meta = MemberMeta { name: "other".into(), ..stranger.meta.clone() };
     bench.start(ControlConfig { me: NodeId(80), meta, ..stranger });
@@ -273,7 +278,7 @@ fn members_without_a_share_and_second_ones_of_a_name_get_no_place() {
         meta: MemberMeta { weight: 0, ..weightless.meta.clone() },
         ..weightless
     });
-    // It has the founder's name, and the smaller id.
+    // This node has the initial member's name, and a smaller id.
     let double = seeking(3);
     bench.start(ControlConfig {
         meta: MemberMeta { name: "n9".into(), ..double.meta.clone() },
@@ -294,11 +299,11 @@ fn members_without_a_share_and_second_ones_of_a_name_get_no_place() {
 fn a_joiner_adopts_the_cluster_and_fetches_and_saves_its_state() {
     let mut bench = founded();
     bench.start_with(newcomer(4), true);
-    assert!(!bench.at(4).control.is_serving(), "it belongs nowhere yet");
+    assert!(!bench.at(4).control.is_serving(), "the node has no cluster yet");
     bench.run(seconds(5));
     assert!(bench.at(4).notes().contains(&Note::Joined { cluster: CLUSTER }));
-    assert_eq!(bench.at(4).control.epoch(), 0, "it is not saved");
-    assert!(!bench.at(4).control.is_serving(), "there is a layout, but not here");
+    assert_eq!(bench.at(4).control.epoch(), 0, "the state is not saved yet");
+    assert!(!bench.at(4).control.is_serving(), "the node has not adopted the layout yet");
     bench.at(4).hold_saves = false;
     bench.finish_saves(4);
     bench.run(seconds(5));
@@ -325,11 +330,11 @@ fn a_state_is_told_only_to_who_has_an_older_one() {
 #[test]
 fn a_state_is_asked_for_until_somebody_answers() {
     let mut bench = founded();
-    // The first that could be asked is known only from what the others tell.
+    // The first member that it would ask is known only through gossip, and unreachable.
     bench.cut(4, 1);
     bench.start(ControlConfig { seeds: vec![address(2), address(3)], ..newcomer(4) });
     bench.run(seconds(10));
-    assert!(bench.at(4).control.is_ready(), "it was asked of another");
+    assert!(bench.at(4).control.is_ready(), "the state was fetched from another member");
 }
 
 #[test]
@@ -341,7 +346,7 @@ fn nodes_of_another_cluster_are_not_listened_to() {
     }
     let notes = bench.at(1).notes();
     let told = Note::ForeignCluster { address: address(66), theirs };
-    assert_eq!(notes, [told], "told once a second");
+    assert_eq!(notes, [told], "the warning is logged once a second");
 }
 
 #[test]
@@ -378,9 +383,9 @@ fn a_founder_that_forgets_its_vote_meets_one_that_does_not() {
     for n in [2, 3] {
         bench.start(one_of(n, &all, 3));
     }
-    // They listen first.
+    // Wait out the listening period.
     bench.run(Duration::from_millis(1500));
-    // Its promise is saved, and what it accepts is not: the others have voted for its proposal.
+    // Node 1 saves its promise but not its accepted value, while the others accept its proposal.
     while let Some((version, state)) = bench.at(1).saves.pop_front() {
         bench.tell(1, ControlInput::Saved { version });
         if state.votes.is_some_and(|votes| votes.acceptor().promised().is_some()) {
@@ -403,7 +408,7 @@ fn a_founder_that_forgets_its_vote_meets_one_that_does_not() {
         ..one_of(1, &all, 3)
     });
     bench.run(seconds(10));
-    assert_eq!(clusters(&mut bench, &all), [Some(CLUSTER)], "the others remember");
+    assert_eq!(clusters(&mut bench, &all), [Some(CLUSTER)], "the others remember their votes");
 }
 
 #[test]
@@ -421,7 +426,7 @@ fn a_dead_voter_is_replaced_and_one_that_lost_its_directory_is_named_anew() {
     let now = held(&mut bench, alive).unwrap().voters.clone();
     assert_eq!(now.len(), 3);
     assert!(now.iter().all(|voter| voter.node != dead), "{now:?}");
-    // Another one votes on from a new directory.
+    // Another voter restarts with a new directory.
     let other = now[0].node.0;
     let empty = bench.kill(other);
     let again = again(other, &empty);
@@ -433,7 +438,7 @@ fn a_dead_voter_is_replaced_and_one_that_lost_its_directory_is_named_anew() {
     drop(left);
 }
 
-/// What a node of an earlier build leaves behind, whose founder is the first one.
+/// The saved state of a build that predates voters, with node 1 as the initial member.
 fn by_founder(left: &Process) -> SavedState {
     let held = left.disk.cluster.as_ref().unwrap();
     let founder = Voter { node: NodeId(1), directory: DirectoryId(0) };
@@ -452,7 +457,7 @@ fn what_a_founder_decided_alone_is_voted_on_from_its_next_start_on() {
             let left = &left[n as usize - 1];
             bench.start(ControlConfig { saved: by_founder(left), ..again(n, left) });
             bench.run(seconds(5));
-            assert!(bench.at(n).control.is_ready(), "data is served without the founder");
+            assert!(bench.at(n).control.is_ready(), "data is served without the initial member");
         }
         bench.run(seconds(15));
         for n in 1..=3 {
@@ -501,7 +506,7 @@ fn the_only_voter_goes_on_without_its_memory_when_all_members_are_there() {
     let seeds = vec![address(2)];
     bench.start(ControlConfig { saved, seeds, directory: DirectoryId(0xabc), ..config });
     bench.run(seconds(10));
-    assert_eq!(held(&mut bench, 1), None, "the other one may know what was decided");
+    assert_eq!(held(&mut bench, 1), None, "n2 may know a later decision");
     bench.start(again(2, &two));
     bench.run(seconds(10));
     for n in [1, 2] {
@@ -517,7 +522,7 @@ fn founders_are_not_swallowed_by_a_cluster_that_remembers_one_of_their_addresses
     let mut bench = founded();
     bench.kill(3);
     bench.run(seconds(5));
-    // Nodes 1 and 2 still speak to that address, at which somebody begins a cluster with another.
+    // Nodes 1 and 2 still contact this address, where an unrelated cluster is now bootstrapping.
     for n in [3, 8] {
         let config = one_of(n, &[3, 8], 2);
         let meta = MemberMeta { name: format!("other{n}").into(), ..config.meta.clone() };
@@ -564,13 +569,13 @@ fn a_first_layout_that_cannot_be_made_says_why_and_is_tried_again_with_others() 
     bench.start(ControlConfig { meta: MemberMeta { dc: "far".into(), ..far.meta.clone() }, ..far });
     bench.run(seconds(5));
     assert!(bench.at(1).control.is_ready());
-    // One that would found its cluster alone with such a layout has none at all.
+    // A node that would bootstrap alone with such a layout gets no cluster at all.
     let mut alone = founder(7, 1);
     alone.founding.as_mut().unwrap().plan.replication = Replication::Centres(elsewhere);
     bench.start(alone);
     bench.run(seconds(5));
     let why = bench.at(7).control.not_ready_because().unwrap();
-    assert!(why.contains("correct its settings"), "{why}");
+    assert!(why.contains("correct them and restart"), "{why}");
 }
 
 #[test]

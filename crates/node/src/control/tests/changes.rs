@@ -1,5 +1,4 @@
-//! Changes of the keyspaces: through which node they go, how everybody learns them, and what is
-//! answered when something is lost.
+//! Tests of keyspace changes: proposing through any node, propagation, and outcomes after failures.
 
 use super::super::*;
 use super::bench::*;
@@ -22,12 +21,12 @@ fn outcome(bench: &mut Bench, n: u64, ticket: u64) -> Option<ChangeOutcome> {
 }
 
 fn error(bench: &mut Bench, n: u64, ticket: u64) -> ChangeError {
-    outcome(bench, n, ticket).expect("it was answered").expect_err("it was refused")
+    outcome(bench, n, ticket).expect("the change has completed").expect_err("the change failed")
 }
 
 fn id_of(bench: &mut Bench, n: u64, ticket: u64) -> u32 {
-    let made = outcome(bench, n, ticket).expect("it was answered").expect("it was made");
-    made.keyspace.expect("it was about one").id.0
+    let made = outcome(bench, n, ticket).expect("the change has completed").expect("it succeeded");
+    made.keyspace.expect("the change concerns a keyspace").id.0
 }
 
 /// The names of the keyspaces in force at a node.
@@ -51,7 +50,7 @@ fn a_change_through_any_node_is_known_to_all_and_kept() {
         let held = process.disk.cluster.clone().unwrap();
         assert_eq!(held.catalog, process.view().catalog);
         let known = |member: &ViewMember| member.catalog == held.version.number;
-        assert!(process.view().members.values().all(known), "everybody says that it has it");
+        assert!(process.view().members.values().all(known), "all members announce the new version");
         let adopted = |note: &Note| matches!(note, Note::CatalogAdopted { keyspaces: 4, .. });
         assert_eq!(process.notes().iter().filter(|note| adopted(note)).count(), 1);
     }
@@ -67,8 +66,8 @@ fn what_cannot_be_made_is_refused_with_the_reason() {
     for (ticket, change, kind, says) in [
         (2, drop_of("default"), ChangeErrorKind::Refused, "cannot be dropped"),
         (3, drop_of("nobody"), ChangeErrorKind::Missing, "no keyspace `nobody`"),
-        (4, create("carts", Mode::Causal), ChangeErrorKind::Exists, "exists already"),
-        (5, too_high, ChangeErrorKind::Invalid, "min_w 4 is more than the 3 replicas"),
+        (4, create("carts", Mode::Causal), ChangeErrorKind::Exists, "already exists"),
+        (5, too_high, ChangeErrorKind::Invalid, "min_w 4 exceeds the number of replicas (3)"),
     ] {
         ask(&mut bench, 3, ticket, change);
         bench.run(seconds(1));
@@ -76,7 +75,7 @@ fn what_cannot_be_made_is_refused_with_the_reason() {
         assert_eq!(error.kind, kind);
         assert!(error.message.contains(says), "{}", error.message);
     }
-    // Each of two alterations would be right by itself.
+    // Each of the two alterations is valid alone.
     let alter = |alteration| CatalogChange::Alter { name: "carts".into(), alteration };
     let one = Some(Some("one".parse().unwrap()));
     ask(&mut bench, 2, 6, alter(Alteration { write: one, ..Alteration::default() }));
@@ -104,7 +103,7 @@ fn a_vote_is_saved_before_it_is_told_and_a_state_before_it_is_used() {
     bench.run(seconds(2));
     assert!(bench.wire.iter().any(|(_, _, message)| is_vote(&message.body)));
     assert_eq!(names(&mut bench, 2), ["default", "carts"], "two of three have decided");
-    assert_eq!(names(&mut bench, 1), ["default"], "it is not saved here");
+    assert_eq!(names(&mut bench, 1), ["default"], "the state is not saved on n1");
     assert_eq!(outcome(&mut bench, 1, 1), None);
     bench.at(1).hold_saves = false;
     bench.finish_saves(1);
@@ -118,20 +117,23 @@ fn without_a_majority_a_change_is_refused_and_says_who_must_be_started() {
     bench.run(seconds(10));
     ask(&mut bench, 2, 1, create("carts", Mode::Lww));
     bench.run(seconds(1));
-    assert_eq!(id_of(&mut bench, 2, 1), 2, "whoever founded the cluster");
+    assert_eq!(id_of(&mut bench, 2, 1), 2, "the initial member is not needed");
     let left = bench.kill(3);
     bench.run(seconds(10));
     bench.wire.clear();
     ask(&mut bench, 2, 2, create("users", Mode::Lww));
     let refused = error(&mut bench, 2, 2);
-    assert_eq!(refused.kind, ChangeErrorKind::Rejected, "at once");
+    assert_eq!(refused.kind, ChangeErrorKind::Rejected, "the change is rejected immediately");
     assert!(
         refused.message.contains("2 of 3 voters must agree, and n1 and n3 are not up; start"),
         "{}",
         refused.message
     );
     let asked = |body: &ControlBody| matches!(body, ControlBody::AskVote { .. });
-    assert!(bench.wire.iter().all(|(_, _, message)| !asked(&message.body)), "nobody was asked");
+    assert!(
+        bench.wire.iter().all(|(_, _, message)| !asked(&message.body)),
+        "no vote was requested"
+    );
     bench.start(again(3, &left));
     bench.run(seconds(3));
     ask(&mut bench, 2, 3, create("users", Mode::Lww));
@@ -142,7 +144,7 @@ fn without_a_majority_a_change_is_refused_and_says_who_must_be_started() {
 #[test]
 fn without_answers_nobody_knows_whether_it_was_made() {
     let mut bench = founded();
-    // Promises come, and then nothing.
+    // One change succeeds; then two voters stop saving, so they send no promises.
     ask(&mut bench, 1, 1, create("carts", Mode::Lww));
     bench.run(seconds(1));
     for n in [1, 3] {
@@ -151,14 +153,14 @@ fn without_answers_nobody_knows_whether_it_was_made() {
     ask(&mut bench, 2, 1, create("users", Mode::Lww));
     bench.run(seconds(6));
     let refused = error(&mut bench, 2, 1);
-    assert_eq!(refused.kind, ChangeErrorKind::Rejected, "nobody has promised anything");
-    assert!(refused.message.contains("no answer from n1 and n3 in time"), "{}", refused.message);
+    assert_eq!(refused.kind, ChangeErrorKind::Rejected, "no voter has promised");
+    assert!(refused.message.contains("no response from n1 and n3 in time"), "{}", refused.message);
     for n in [1, 3] {
         bench.at(n).hold_saves = false;
         bench.finish_saves(n);
     }
     bench.run(seconds(1));
-    // The promises arrive, and what follows does not.
+    // The promises arrive, but the later responses do not.
     bench.at(2).hold_saves = true;
     ask(&mut bench, 2, 2, create("users", Mode::Lww));
     for n in [1, 3] {
@@ -187,7 +189,8 @@ fn changes_at_the_same_time_end_in_one_order() {
     }
     bench.run(seconds(5));
     for ticket in 0..10 {
-        let made = [1, 2, 3].map(|n| outcome(&mut bench, n, ticket).expect("it was answered"));
+        let made =
+            [1, 2, 3].map(|n| outcome(&mut bench, n, ticket).expect("the change has completed"));
         let ids: Vec<KeyspaceId> =
             made.iter().flatten().flat_map(|it| &it.keyspace).map(|it| it.id).collect();
         assert!(!ids.is_empty() && ids.iter().all(|id| *id == ids[0]), "{made:?}");
@@ -241,8 +244,8 @@ fn an_older_state_never_replaces_a_newer_one_nor_does_another_cluster_s() {
     }
 }
 
-/// What the third node can decide with a second one that comes back without its votes, while the
-/// first one, with which that had voted, is away.
+/// Nodes 1 and 2 decide a change. Node 1 then goes down, and node 2 restarts on `directory` without
+/// its votes. Returns the decided version, and the outcome of a new change on node 3.
 fn decided_without_memory(directory: DirectoryId) -> (ClusterVersion, Option<ChangeOutcome>) {
     let mut bench = founded();
     let before = bench.at(2).disk.clone();
@@ -268,8 +271,8 @@ fn decided_without_memory(directory: DirectoryId) -> (ClusterVersion, Option<Cha
 #[test]
 fn a_voter_without_its_memory_must_not_vote() {
     let (decided, outcome) = decided_without_memory(DirectoryId(0xabc));
-    assert!(outcome.unwrap().is_err(), "who remembers is away");
-    // If it votes under its old name, one version has two contents.
+    assert!(outcome.unwrap().is_err(), "the only voter that remembers the vote is down");
+    // If it votes under its old directory id, the same version is decided twice.
     let (_, outcome) = decided_without_memory(DirectoryId(0xd2));
     assert_eq!(outcome.unwrap().unwrap().version, decided.number);
 }
@@ -285,7 +288,7 @@ fn strangers_learn_no_secret_and_have_no_vote() {
     }
     let told = |body: &ControlBody| matches!(body, ControlBody::Cluster(_));
     assert!(bench.wire.iter().all(|(_, _, message)| !told(&message.body)));
-    // A voter that has lost its directory is not asked by its old name.
+    // A voter ignores requests addressed to a different directory id.
     let version = bench.at(1).disk.cluster.as_ref().unwrap().version.next();
     let ballot = kvorum_paxos::Ballot { round: 1, by: ActorId(9) };
     let request = crate::VoteRequest::Prepare(ballot);
@@ -330,7 +333,7 @@ fn a_node_with_an_older_copy_of_its_data_gives_no_number_twice() {
     bench.run(seconds(5));
     ask(&mut bench, 1, 11, create("orders", Mode::Lww));
     bench.run(seconds(1));
-    assert_eq!(error(&mut bench, 1, 11).kind, ChangeErrorKind::Rejected, "it is alone");
+    assert_eq!(error(&mut bench, 1, 11).kind, ChangeErrorKind::Rejected, "n1 has no majority");
     bench.start(again(2, &two));
     bench.start(again(3, &three));
     bench.run(seconds(10));
@@ -361,14 +364,14 @@ fn a_newcomer_has_the_default_keyspace_until_it_learns_the_others() {
     bench.run(seconds(3));
     bench.start_with(newcomer(4), true);
     bench.run(seconds(3));
-    assert_eq!(names(&mut bench, 4), ["default"], "it is not saved");
+    assert_eq!(names(&mut bench, 4), ["default"], "the state is not saved yet");
     bench.at(4).hold_saves = false;
     bench.finish_saves(4);
     bench.run(seconds(3));
     assert_eq!(names(&mut bench, 4), ["default", "carts"]);
     ask(&mut bench, 4, 1, create("users", Mode::Lww));
     bench.run(seconds(1));
-    assert_eq!(id_of(&mut bench, 4, 1), 3, "it proposes, though it has no vote");
+    assert_eq!(id_of(&mut bench, 4, 1), 3, "a non-voter can propose");
 }
 
 #[test]
@@ -385,7 +388,7 @@ fn only_so_many_changes_may_be_under_way() {
     assert_eq!(error(&mut bench, 2, 64).kind, ChangeErrorKind::Rejected);
 }
 
-/// The copy is younger than the last raise of the clock's ceiling, so that nobody can tell it.
+/// The copy is newer than the last raise of the clock high-water mark, so peers cannot detect it.
 #[test]
 fn a_young_copy_of_the_only_voter_decides_nothing_before_it_has_caught_up() {
     let gossip: fn(&ControlBody) -> bool = |body| matches!(body, ControlBody::Gossip(_));

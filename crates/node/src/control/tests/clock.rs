@@ -1,4 +1,4 @@
-//! Wrong wall clocks.
+//! Tests of wall clock checks.
 
 use super::super::*;
 use super::bench::*;
@@ -15,7 +15,10 @@ fn a_clock_beyond_the_bound_is_noticed_told_and_mended() {
     assert!(matches!(fault(&mut bench, 2), Some(ClockFault::Off { by_ms: 59_000..61_000 })));
     assert_eq!((fault(&mut bench, 1), fault(&mut bench, 3)), (None, None));
     let notes = bench.at(2).notes();
-    assert!(matches!(notes[..], [Note::ClockOff(ClockFault::Off { .. })]), "told once: {notes:?}");
+    assert!(
+        matches!(notes[..], [Note::ClockOff(ClockFault::Off { .. })]),
+        "logged once: {notes:?}"
+    );
     let figures = bench.at(2).control.figures();
     assert!(
         figures.clock_offset_ms.is_some_and(|offset| (59_000..61_000).contains(&offset)),
@@ -45,9 +48,9 @@ fn a_node_that_starts_again_is_ready_only_when_its_clock_is_judged() {
         for _ in 0..400 {
             bench.run(Duration::from_millis(10));
             let may_write = bench.at(2).control.is_ready() && fault(&mut bench, 2).is_none();
-            assert!(!may_write || !is_wrong, "it would coordinate writes by a wrong clock");
+            assert!(!may_write || !is_wrong, "the node would coordinate writes with a wrong clock");
         }
-        assert!(bench.at(2).control.is_ready(), "it serves reads at least");
+        assert!(bench.at(2).control.is_ready(), "the node still serves reads");
         assert_eq!(fault(&mut bench, 2).is_some(), is_wrong);
     }
 }

@@ -1,10 +1,10 @@
-//! Nodes that may have lost something.
+//! Tests of recovery from possible data loss.
 
 use super::super::*;
 use super::bench::*;
 use crate::{PullProgress, RowVersion};
 
-/// A shard's word of how far it is with fetching, and what is whole again.
+/// A shard's report of its resync progress and its resynced partitions.
 fn pulled(shard: u16, pulled: u32, filled: &[(PartitionId, RowVersion)]) -> ControlInput {
     let progress = PullProgress { pulled, of: 4, bytes: 0 };
     let (shard, filled) = (ShardIndex(shard), filled.to_vec());
@@ -15,7 +15,7 @@ fn doubtful(n: u64, left: &Process) -> ControlConfig {
     ControlConfig { in_doubt: Some("its store is gone".into()), ..again(n, left) }
 }
 
-/// What a node may lack, as another one knows it.
+/// The partitions for which node `n` is recovering, according to node 1.
 fn silent(bench: &mut Bench, n: u64) -> Vec<(PartitionId, RowVersion)> {
     let layout = bench.at(1).view().layout.clone().expect("there is a layout");
     layout.silent(NodeId(n)).collect()
@@ -33,8 +33,8 @@ fn a_loss_is_agreed_on_first_and_ends_partition_by_partition() {
     bench.start(doubtful(2, &left));
     bench.run(seconds(10));
     assert!(is_in_doubt(&mut bench, 2));
-    assert!(bench.at(2).control.is_ready(), "it takes writes");
-    assert_eq!(bench.at(2).disk_identity.1, None, "the cluster knows it");
+    assert!(bench.at(2).control.is_ready(), "the node accepts writes");
+    assert_eq!(bench.at(2).disk_identity.1, None, "the cluster has recorded the loss");
     let lacking = silent(&mut bench, 2);
     assert!(lacking.len() > 1 && lacking.iter().all(|(_, row)| *row > before));
     let status = bench.at(3).control.status(seconds(15));
@@ -42,12 +42,15 @@ fn a_loss_is_agreed_on_first_and_ends_partition_by_partition() {
         |status: &Status| status.members.iter().map(|it| it.in_doubt).collect::<Vec<_>>();
     assert_eq!(in_doubt(&status), [false, true, false]);
     let warns = |status: &Status, how: fn(&str) -> bool| status.warnings.iter().any(|it| how(it));
-    assert!(warns(&status, |it| it.starts_with("n2 is in doubt: its store is gone")), "{status:?}");
+    assert!(
+        warns(&status, |it| it.starts_with("n2 is recovering: its store is gone")),
+        "{status:?}"
+    );
 
     bench.tell(2, pulled(0, 4, &lacking[..1]));
     bench.tell(2, pulled(1, 3, &[]));
     bench.run(seconds(2));
-    assert_eq!(silent(&mut bench, 2), lacking[1..], "the first counts again");
+    assert_eq!(silent(&mut bench, 2), lacking[1..], "the first partition serves reads again");
     let status = bench.at(3).control.status(seconds(15));
     assert_eq!((status.members[1].pulled, status.members[1].to_pull), (7, 8));
     assert!(warns(&status, |it| it.ends_with("7 of 8 partitions are done")), "{status:?}");
@@ -71,7 +74,7 @@ fn until_the_loss_is_agreed_on_the_node_serves_nothing_and_its_next_process_know
     bench.run(seconds(5));
     assert!(!bench.at(2).control.is_ready());
     let why = bench.at(2).control.not_ready_because().unwrap();
-    assert!(why.contains("voters have not taken note"), "{why}");
+    assert!(why.contains("waiting for the voters to record"), "{why}");
     let left = bench.kill(2);
     assert!(left.disk_identity.1.is_some());
     bench.mend(2, 1);
@@ -94,7 +97,7 @@ fn what_was_not_fetched_yet_is_known_after_a_restart() {
     bench.start(again(2, &left));
     bench.run(seconds(3));
     assert!(is_in_doubt(&mut bench, 2));
-    assert_eq!(silent(&mut bench, 2), lacking[..1], "and nothing else");
+    assert_eq!(silent(&mut bench, 2), lacking[..1], "only the remaining partition is recovering");
 }
 
 #[test]

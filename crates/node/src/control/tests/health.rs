@@ -210,7 +210,7 @@ fn a_shared_client_address_is_a_warning_and_a_shared_peer_address_a_problem() {
     bench.start(ControlConfig { meta: copied, ..newcomer(4) });
     bench.run(seconds(3));
     assert!(warnings(&mut bench).contains("n2 and n4 advertise the same client address host2:2"));
-    assert_eq!(problems(&mut bench), [], "it may be a load balancer");
+    assert_eq!(problems(&mut bench), [], "the address may be a load balancer's");
 
     bench.start(ControlConfig { peer: address(3), ..newcomer(5) });
     let is_reported = (0..50).any(|_| {

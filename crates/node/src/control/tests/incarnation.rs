@@ -1,4 +1,4 @@
-//! Whether a process may speak for its node: notes, copies, twins, and who takes the place of whom.
+//! Tests of node identity: the startup check, copied directories, duplicates and takeovers.
 
 use super::super::*;
 use super::bench::*;
@@ -34,14 +34,14 @@ fn a_copy_of_a_running_node_gives_way_and_the_original_goes_on() {
     for _ in 0..50 {
         bench.run(Duration::from_millis(100));
         assert!(bench.at(2).control.is_ready(), "the original is never disturbed");
-        assert!(!bench.at(22).control.is_ready(), "and the copy never serves");
+        assert!(!bench.at(22).control.is_ready(), "the copy never serves");
         for n in [1, 3] {
             assert!(
                 bench.at(n).views.iter().all(|view| view
                     .members
                     .get(&NodeId(2))
                     .is_none_or(|it| it.peer == address(2))),
-                "nor is asked"
+                "peers never route to the copy"
             );
         }
     }
@@ -57,16 +57,16 @@ fn a_copy_of_a_running_node_gives_way_and_the_original_goes_on() {
     assert!(!bench.at(2).control.figures().in_doubt);
     assert!(
         bench.at(2).disk_identity.0 >= 2,
-        "its next process must begin above what the copy has said"
+        "the next process must start above the copy's incarnation"
     );
-    // It has nothing more to say, whatever it is told.
+    // The fenced copy sends no more messages, even in response to requests.
     bench.wire.clear();
     bench.say(22, 1, Some(CLUSTER), ControlBody::FetchCluster { have: ClusterVersion::default() });
     bench.run(seconds(5));
     assert!(bench.wire.iter().all(|(from, ..)| *from != address(22)));
     let status = bench.at(22).control.status(seconds(9));
     assert!(
-        status.warnings.iter().any(|warning| warning.contains("copy of its data directory")),
+        status.warnings.iter().any(|warning| warning.contains("copy of the same data directory")),
         "{status:?}"
     );
 }
@@ -106,7 +106,7 @@ fn an_older_boot_than_its_peers_remember_is_claimed_above_and_in_doubt() {
     assert!(bench.at(2).control.is_ready());
     assert!(bench.at(2).control.figures().in_doubt);
     assert!(bench.at(2).disk_identity.0 > 3);
-    assert!(bench.at(1).knows_in_doubt(2), "the others know");
+    assert!(bench.at(1).knows_in_doubt(2), "peers know that n2 is recovering");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_copy_older_than_the_clock_ceiling_that_peers_remember_is_in_doubt() {
     bench.start(again(2, &old));
     bench.run(seconds(2));
     assert!(bench.at(2).control.is_ready());
-    assert!(bench.at(2).control.figures().in_doubt, "its number of starts would not have told");
+    assert!(bench.at(2).control.figures().in_doubt, "the boot number alone would not show this");
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a_node_whose_peers_are_all_down_serves_when_it_has_waited_long_enough() {
     bench.start(again(2, &left));
     bench.run(Duration::from_millis(2_900));
     assert_eq!(bar(&mut bench, 2), Some(Bar::ComparingNotes));
-    assert!(bench.at(2).view().not_ready_because().contains("comparing notes"));
+    assert!(bench.at(2).view().not_ready_because().contains("checking with peers"));
     bench.run(Duration::from_millis(400));
     assert_eq!(bar(&mut bench, 2), None);
 }
@@ -172,19 +172,19 @@ fn a_new_node_with_the_name_of_one_that_is_down_takes_its_place() {
     };
     bench.start(named_2());
     bench.run(Duration::from_millis(1_500));
-    assert_eq!(bench.at(7).taken_over, None, "it is not down yet");
+    assert_eq!(bench.at(7).taken_over, None, "n2 is not marked down yet");
     assert_eq!(bar(&mut bench, 7), Some(Bar::NameTaken));
     bench.run(seconds(8));
     assert_eq!(bench.at(7).taken_over, Some((NodeId(2), 1)));
     assert_eq!(
         bench.at(1).view().members[&NodeId(7)].state,
         State::Left,
-        "its own id was a name tag"
+        "the temporary id has left"
     );
     let shown = bench.at(1).control.status(seconds(20)).members;
     assert_eq!(shown.iter().map(|member| member.id.0).collect::<Vec<_>>(), [1, 2, 3]);
 
-    // It starts anew as that node.
+    // The node restarts as n2.
     let left = bench.kill(7);
     let new = ControlConfig {
         me: NodeId(2),
@@ -249,13 +249,16 @@ fn an_older_copy_whose_peers_could_not_be_reached_at_its_start_is_in_doubt_when_
     bench.run(seconds(1));
     bench.start(again(2, &old));
     bench.run(seconds(4));
-    assert!(bench.at(2).control.is_ready(), "nobody could be asked");
+    assert!(bench.at(2).control.is_ready(), "no peer was reachable");
     for n in [1, 3] {
         bench.mend(2, n);
         bench.mend(n, 2);
     }
     bench.run(seconds(20));
-    assert!(bench.at(2).control.figures().in_doubt, "it would serve reads from an older copy");
+    assert!(
+        bench.at(2).control.figures().in_doubt,
+        "the node would serve reads from an older copy"
+    );
 }
 
 #[test]
@@ -275,13 +278,13 @@ fn a_copy_from_before_the_others_joined_is_in_doubt_when_it_hears_of_them() {
     fill(&mut bench, 2);
     fill(&mut bench, 3);
     let holds = |n| bench.at(2).view().layout.as_ref().map_or(0, |layout| layout.share(NodeId(n)));
-    assert!([2, 3].map(holds).iter().all(|share| *share > 0), "others hold the same by now");
+    assert!([2, 3].map(holds).iter().all(|share| *share > 0), "the other nodes now hold replicas");
     let mut old = bench.kill(1);
     (old.disk, old.disk_ceiling, old.disk_identity) = copy;
     bench.run(seconds(5));
     let config = again(1, &old);
     let meta = MemberMeta { actor: ActorId(0xc0_0000_0000), ..config.meta.clone() };
-    // What the others remember arrives before the newer state.
+    // The peers' responses to the startup check arrive before the newer state.
     bench.loses = Some(|body| matches!(body, ControlBody::Cluster(_)));
     bench.start(ControlConfig { meta, ..config });
     bench.run(seconds(2));
@@ -290,7 +293,7 @@ fn a_copy_from_before_the_others_joined_is_in_doubt_when_it_hears_of_them() {
     assert!(bench.at(1).control.figures().in_doubt);
 }
 
-/// It knows where they are, and hears what they remember before it hears what they know.
+/// The copy knows its peers' addresses, and gets their startup responses before their versions.
 #[test]
 fn a_copy_from_before_others_got_places_is_in_doubt_too() {
     let mut bench = Bench::default();
@@ -335,7 +338,7 @@ fn a_process_that_has_not_compared_raises_no_ceiling() {
         let process = bench.at(2);
         assert!(
             process.control.is_ready() || process.disk_ceiling == before,
-            "what its peers remember may be higher"
+            "peers may remember a higher mark"
         );
     }
     bench.run(seconds(2));

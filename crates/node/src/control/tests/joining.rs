@@ -57,7 +57,7 @@ fn a_node_in_an_unknown_data_centre_waits_until_the_replication_names_it() {
     bench.start(joiner(5, "dc"));
     bench.run(seconds(10));
     assert_eq!(layout(&mut bench, 1).index_of(NodeId(4)), None);
-    assert!(target_share(&mut bench, 5) > 0, "it holds up no other node");
+    assert!(target_share(&mut bench, 5) > 0, "the waiting node does not block other joins");
     let why = bench.at(4).control.not_admitted_because().unwrap();
     assert!(why.ends_with("`kvctl layout replicate dc=3,rome=3`"), "{why}");
     assert!(ask(&mut bench, 1, NodeChange::Replicate("dc=3,rome=3".parse().unwrap())).is_ok());

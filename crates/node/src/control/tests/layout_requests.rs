@@ -1,4 +1,4 @@
-//! Nodes that come and go: by themselves, or because an operator asks for it.
+//! Tests of automatic joins and of layout changes requested by operators.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::super::*;
 use super::bench::*;
 use crate::Layout;
 
-/// A node that takes its share by itself.
+/// A node that joins automatically.
 fn comer(n: u64) -> ControlConfig {
     let config = newcomer(n);
     ControlConfig { meta: MemberMeta { joins: true, ..config.meta.clone() }, ..config }
@@ -30,10 +30,10 @@ pub(super) fn leave(names: &[&str]) -> NodeChange {
 pub(super) fn ask(bench: &mut Bench, ticket: u64, change: NodeChange) -> ChangeOutcome {
     bench.tell(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
     bench.run(seconds(2));
-    bench.at(1).outcomes.get(&ticket).cloned().expect("it was answered")
+    bench.at(1).outcomes.get(&ticket).cloned().expect("the change has completed")
 }
 
-/// Shards tell that all is there which this node is to fetch now. Whether it is anything.
+/// Reports that node `n` has streamed all its pending partitions. Returns whether there were any.
 fn has_fetched(bench: &mut Bench, n: u64) -> bool {
     let filled: Vec<_> = layout(bench, n).to_fill(NodeId(n)).collect();
     for shard in [0, 1] {
@@ -45,7 +45,7 @@ fn has_fetched(bench: &mut Bench, n: u64) -> bool {
     !filled.is_empty()
 }
 
-/// The same until it has nothing to fetch.
+/// Repeats that until the node has no more partitions to stream.
 pub(super) fn fill(bench: &mut Bench, n: u64) {
     for _ in 0..8 {
         if !has_fetched(bench, n) {
@@ -63,7 +63,7 @@ fn nodes_that_come_together_take_their_share_together() {
     bench.run(seconds(5));
     assert_eq!(shares(&mut bench, 1..=5).iter().map(|(_, wanted)| wanted).sum::<usize>(), 24);
     assert!(shares(&mut bench, 4..=5).iter().all(|(has, wanted)| *has == 0 && *wanted >= 4));
-    assert_eq!(layout(&mut bench, 1).epoch(), 2, "it was one change");
+    assert_eq!(layout(&mut bench, 1).epoch(), 2, "both nodes joined in one change");
     fill(&mut bench, 4);
     fill(&mut bench, 5);
     assert!(shares(&mut bench, 1..=5).iter().all(|(has, wanted)| has == wanted));
@@ -85,7 +85,7 @@ fn while_there_are_requests_rows_change_seldom_and_those_of_all_nodes_at_the_sam
     assert!(has_fetched(&mut bench, 4) && has_fetched(&mut bench, 5));
     let held = |bench: &mut Bench| shares(bench, 4..=5).iter().filter(|(has, _)| *has > 0).count();
     bench.run(seconds(2));
-    assert_eq!(held(&mut bench), 0, "something was agreed on a moment ago");
+    assert_eq!(held(&mut bench), 0, "the previous commit is too recent");
     bench.run(seconds(2));
     assert_eq!(held(&mut bench), 2);
 }
@@ -99,7 +99,7 @@ fn a_node_that_was_started_to_wait_gets_its_share_when_an_operator_says_so() {
     let add = |name: &str| NodeChange::Add { name: name.into(), weight: Some(2) };
     assert!(ask(&mut bench, 1, add("n4")).is_ok());
     let (_, wanted) = shares(&mut bench, 4..=4)[0];
-    assert!(wanted >= 7, "it takes twice as much as others, and no partition twice: {wanted}");
+    assert!(wanted >= 7, "double weight, capped at one replica per partition: {wanted}");
     let missing = ask(&mut bench, 2, add("n9")).unwrap_err();
     assert_eq!(missing.kind, ChangeErrorKind::Missing);
 }
@@ -113,7 +113,7 @@ fn a_node_that_has_handed_on_all_it_held_is_a_member_until_it_is_stopped() {
     let left = ask(&mut bench, 1, leave(&["n2"]));
     assert!(left.is_ok());
     let (has, wanted) = shares(&mut bench, 2..=2)[0];
-    assert!(has > 0 && wanted == 0, "it serves until others have its data");
+    assert!(has > 0 && wanted == 0, "n2 keeps its replicas until they are handed off");
     for n in [1, 3, 4] {
         fill(&mut bench, n);
     }
@@ -129,14 +129,14 @@ fn a_node_that_has_handed_on_all_it_held_is_a_member_until_it_is_stopped() {
         bench.run(seconds(1));
         let left = MemberState::Detected(State::Left);
         let others: Vec<_> = troubled(&mut bench).into_iter().filter(|it| it.1 != left).collect();
-        assert_eq!(others, [], "nobody misses it");
+        assert_eq!(others, [], "a decommissioned node is not reported as down");
     }
-    assert!(!is_member(&mut bench), "it is forgotten");
+    assert!(!is_member(&mut bench), "n2 is dropped from the layout");
     assert_eq!(troubled(&mut bench), []);
-    assert_eq!(voters(&mut bench), [1, 3, 4].map(NodeId).into(), "another one has its vote");
+    assert_eq!(voters(&mut bench), [1, 3, 4].map(NodeId).into(), "n4 has replaced n2 as a voter");
 }
 
-/// The members that are not up, as n1 tells.
+/// The members that n1 does not report as up.
 fn troubled(bench: &mut Bench) -> Vec<(String, MemberState)> {
     let now = bench.elapsed;
     let members = bench.at(1).control.status(now).members;
@@ -163,7 +163,7 @@ fn a_node_that_never_got_a_place_is_not_missed() {
     bench.run(seconds(40));
     assert_eq!(troubled(&mut bench), []);
     assert_eq!(bench.at(1).control.figures().members, [3, 0, 0, 0, 2]);
-    // One with a place is.
+    // A layout member, in contrast, is reported as down.
     bench.kill(3);
     bench.run(seconds(40));
     assert_eq!(troubled(&mut bench), [("n3".to_owned(), MemberState::Detected(State::Down))]);
@@ -182,13 +182,13 @@ fn settings_that_do_not_count_are_told_once() {
             })
             .collect()
     };
-    assert_eq!(told(&mut bench, 2), [[""; 0]; 0], "they are the same");
+    assert_eq!(told(&mut bench, 2), [[""; 0]; 0], "the settings match the layout");
     let left = bench.kill(2);
     let config = again(2, &left);
     let meta = MemberMeta { rack: "r7".into(), weight: 9, ..config.meta.clone() };
     bench.start(ControlConfig { meta, ..config });
     bench.run(seconds(5));
-    let [differences] = &told(&mut bench, 2)[..] else { panic!("it is told once") };
+    let [differences] = &told(&mut bench, 2)[..] else { panic!("expected exactly one note") };
     assert!(differences[0].ends_with("not r7") && differences[1] == "weight: 1, not 9");
 }
 
@@ -204,7 +204,7 @@ fn who_is_up_is_not_given_up_and_who_is_down_hands_nothing_on() {
     assert!(refused.message.contains("n3 is down"), "{}", refused.message);
     assert!(ask(&mut bench, 3, remove()).is_ok());
     assert!(layout(&mut bench, 2).is_removed(NodeId(3)));
-    // Who takes its name is somebody else.
+    // A new node that reuses the name is a different member.
     bench.start(ControlConfig {
         meta: MemberMeta { name: "n3".into(), ..comer(7).meta },
         ..comer(7)
@@ -229,7 +229,7 @@ fn a_change_is_planned_without_being_made() {
     assert_eq!(bench.at(1).control.plan(&thinning).err(), ask(&mut bench, 1, thinning).err());
     let last = leave(&["n1", "n2", "n3"]);
     let refused = bench.at(1).control.plan(&last).unwrap_err();
-    assert!(refused.message.contains("no other node takes data"), "{}", refused.message);
+    assert!(refused.message.contains("no other node can hold the data"), "{}", refused.message);
 }
 
 #[test]
@@ -277,7 +277,7 @@ fn a_node_with_a_share_replaces_nobody() {
     let mut bench = founded();
     let before = layout(&mut bench, 1);
     let refused = ask(&mut bench, 1, NodeChange::Replace { old: "n3".into(), new: "n2".into() });
-    assert!(refused.unwrap_err().message.starts_with("n2 has a share of its own"));
+    assert!(refused.unwrap_err().message.starts_with("n2 already has a share of the data"));
     assert_eq!(layout(&mut bench, 1), before);
 }
 
@@ -292,11 +292,11 @@ fn a_data_centre_keeps_its_replicas_or_goes_as_a_whole_unless_that_is_forced() {
     }
     bench.run(seconds(5));
     let refused = ask(&mut bench, 1, leave(&["n4"])).unwrap_err();
-    let why = "of 2 replicas of each partition in far, 1 would be left";
+    let why = "the replicas of each partition in far would drop from 2 to 1";
     assert!(refused.message.starts_with(why), "{}", refused.message);
     let set = |weight| NodeChange::Set { name: "n4".into(), weight, dc: None, rack: None };
-    assert!(ask(&mut bench, 5, set(Some(0))).is_err(), "it is the same");
-    assert!(ask(&mut bench, 2, leave(&["n4", "n5"])).is_ok(), "all of it");
+    assert!(ask(&mut bench, 5, set(Some(0))).is_err(), "weight 0 is equivalent to a decommission");
+    assert!(ask(&mut bench, 2, leave(&["n4", "n5"])).is_ok(), "a whole data centre may leave");
     let NodeChange::Leave { names, .. } = leave(&["n3"]) else { unreachable!() };
     assert!(ask(&mut bench, 3, leave(&["n3"])).is_err());
     assert!(ask(&mut bench, 4, NodeChange::Leave { names, is_forced: true }).is_ok());

@@ -1,4 +1,4 @@
-//! What is known of the members, what becomes of them, and what that must not touch.
+//! Tests of membership events and failure detection, which must never change the layout.
 
 use super::super::*;
 use super::bench::*;
@@ -18,7 +18,7 @@ fn in_state(bench: &mut Bench, n: u64, state: State) -> u64 {
     STATES.iter().zip(members).find(|(it, _)| **it == state).unwrap().1
 }
 
-/// How long it takes until a node sees another in this state, in steps of 50 ms.
+/// How long it takes until node `n` sees `other` in this state, in steps of 50 ms.
 fn until(bench: &mut Bench, n: u64, other: u64, state: State) -> Duration {
     let start = bench.elapsed;
     while bench.at(n).view().members[&NodeId(other)].state != state {
@@ -78,7 +78,7 @@ fn failures_change_no_layout_and_forget_no_member_of_it() {
     bench.start(with(founder(1, 3)));
     (2..=3).for_each(|n| bench.start(with(newcomer(n))));
     bench.run(seconds(5));
-    // It came later, and has no place in the layout.
+    // This node starts after the bootstrap, and is not in the layout.
     bench.start(with(newcomer(4)));
     bench.run(seconds(3));
     let layout = bench.at(1).view().layout.clone();
@@ -87,10 +87,14 @@ fn failures_change_no_layout_and_forget_no_member_of_it() {
     bench.run(seconds(60));
     for n in [1, 2] {
         assert_eq!(bench.at(n).view().layout, layout);
-        assert_eq!(bench.at(n).view().members[&NodeId(3)].state, State::Down, "it is kept");
+        assert_eq!(
+            bench.at(n).view().members[&NodeId(3)].state,
+            State::Down,
+            "a layout member is kept"
+        );
         assert!(
             !bench.at(n).view().members.contains_key(&NodeId(4)),
-            "who has no place is forgotten"
+            "a node outside the layout is forgotten"
         );
         assert_eq!(changes(&mut bench, n, 4).last(), Some(&MemberChange::Forgotten));
         assert!(!bench.at(n).disk.known.contains_key(&NodeId(4)));
@@ -135,7 +139,7 @@ fn a_member_that_was_down_is_contacted_at_once_when_its_lane_is_there_again() {
         bench.wire.clear();
         bench.tell(1, ControlInput::LaneUp(lane));
         let to_3 = bench.wire.iter().filter(|(_, to, _)| *to == address(3)).count();
-        assert_eq!(to_3, contacts, "only who was down is news");
+        assert_eq!(to_3, contacts, "only a member that was down is contacted");
     }
 }
 
@@ -167,5 +171,5 @@ fn messages_of_another_cluster_are_counted() {
         );
     }
     assert_eq!(bench.at(1).control.figures().foreign_messages, 5);
-    assert_eq!(bench.at(1).notes().len(), 1, "and told now and then");
+    assert_eq!(bench.at(1).notes().len(), 1, "the warning is rate-limited");
 }

@@ -1,4 +1,4 @@
-//! Starting again with what was saved.
+//! Tests of restarts from saved state.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ fn a_node_that_starts_again_serves_soon_and_finds_the_others_where_they_were() {
     bench.start(again(2, &left));
     let process = bench.at(2);
     assert!(!process.control.is_ready() && !process.control.is_serving());
-    assert!(process.view().layout.is_some(), "the first view is out at once");
+    assert!(process.view().layout.is_some(), "the first view is published immediately");
     bench.run(seconds(1));
     let process = bench.at(2);
     assert!(process.control.is_ready() && process.control.is_serving());
@@ -39,7 +39,7 @@ fn members_of_the_layout_that_are_not_heard_of_get_a_grace_and_are_then_down() {
     let left = bench.kill(2);
     bench.kill(1);
     bench.kill(3);
-    // One of them is not even known by address.
+    // Not even the address of n3 is known.
     let mut config = again(2, &left);
     config.saved.known.remove(&NodeId(3));
     bench.start(config);
@@ -50,7 +50,7 @@ fn members_of_the_layout_that_are_not_heard_of_get_a_grace_and_are_then_down() {
     assert_eq!(states(&mut bench), (State::Up, State::Down));
     bench.run(Duration::from_millis(400));
     assert_eq!(states(&mut bench), (State::Down, State::Down));
-    assert!(bench.at(2).control.is_ready(), "it still serves what it can alone");
+    assert!(bench.at(2).control.is_ready(), "the node serves requests without its peers");
     let now = bench.elapsed;
     let status = bench.at(2).control.status(now);
     let shown: Vec<_> =

@@ -1,4 +1,4 @@
-//! What is saved, when, and what happens when it cannot be.
+//! Tests of when state is saved, and of failed saves.
 
 use super::super::*;
 use super::bench::*;
@@ -35,7 +35,7 @@ fn what_could_not_be_saved_is_tried_again() {
             bench.tell(1, ControlInput::SaveFailed { version, error: "no space".to_owned() });
             assert_eq!(bench.at(1).notes(), [Note::SaveFailed { error: "no space".to_owned() }]);
         }
-        assert!(bench.at(1).saves.is_empty(), "not at once: the disk may be full for a while");
+        assert!(bench.at(1).saves.is_empty(), "no immediate retry: the disk may still be full");
         bench.run(seconds(1));
         assert_eq!((bench.at(1).saves.len(), bench.at(1).ceiling_saves.len()), (1, 1));
         assert!(!bench.at(1).control.is_ready());
@@ -51,12 +51,13 @@ fn an_older_save_says_nothing_of_a_state_that_came_later() {
     let cluster = bench.at(1).disk.cluster.clone().unwrap();
     bench.start_with(newcomer(4), true);
     bench.run(seconds(1));
-    let (first, state) = bench.at(4).saves.pop_front().expect("the others are to be remembered");
+    let (first, state) =
+        bench.at(4).saves.pop_front().expect("the peers' addresses are being saved");
     assert_eq!(state.cluster, None);
     bench.say(4, 1, Some(CLUSTER), ControlBody::Cluster(cluster));
     bench.tell(4, ControlInput::Saved { version: first });
-    assert!(!bench.at(4).control.is_ready(), "that save did not hold the state");
-    let (second, state) = bench.at(4).saves.pop_front().expect("now it is to be saved");
+    assert!(!bench.at(4).control.is_ready(), "that save did not contain the state");
+    let (second, state) = bench.at(4).saves.pop_front().expect("the state is being saved");
     assert!(second > first && state.cluster.is_some());
     bench.tell(4, ControlInput::Saved { version: second });
     assert!(bench.at(4).control.is_ready());

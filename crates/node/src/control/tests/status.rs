@@ -1,4 +1,4 @@
-//! What an operator is told.
+//! Tests of the status and warnings shown to operators.
 
 use super::super::*;
 use super::bench::*;
@@ -18,7 +18,7 @@ fn before_there_is_a_layout_members_are_joining() {
     assert_eq!(members, [("n1", MemberState::Joining), ("n2", MemberState::Joining)]);
     assert_eq!(
         status.warnings,
-        ["not ready: the cluster is still being founded: 2 of 3 nodes are present"]
+        ["not ready: the cluster is still bootstrapping: 2 of 3 nodes are present"]
     );
 }
 
@@ -35,10 +35,10 @@ fn a_member_that_cannot_take_over_what_was_agreed_on_is_named() {
     let is_named = |bench: &mut Bench| {
         let now = bench.elapsed;
         let warnings = bench.at(1).control.status(now).warnings;
-        warnings.iter().any(|it| it.starts_with("n3 is up and does not take over"))
+        warnings.iter().any(|it| it.starts_with("n3 is up but has not adopted"))
     };
     bench.run(seconds(5));
-    assert!(!is_named(&mut bench), "it may take some time");
+    assert!(!is_named(&mut bench), "a short delay is tolerated");
     bench.run(seconds(10));
     assert!(is_named(&mut bench));
     bench.at(3).hold_saves = false;
@@ -80,7 +80,7 @@ fn too_few_replicas_and_members_without_a_share_are_warned_of() {
     let warnings = bench.at(2).control.status(now).warnings;
     assert_eq!(warnings.len(), 2, "{warnings:?}");
     assert!(
-        warnings[0].contains("have 2 replicas, fewer than the replication factor 3"),
+        warnings[0].contains("have only 2 of 3 replicas (the replication factor)"),
         "{warnings:?}"
     );
     assert!(warnings[1].contains("n3 holds no data"), "{warnings:?}");
@@ -136,7 +136,7 @@ fn a_node_that_serves_nothing_though_its_store_is_well_says_the_true_reason() {
     let control = &bench.at(4).control;
     assert!(control.epoch() > 0 && !control.is_ready());
     let why = control.not_ready_because().unwrap();
-    assert!(why.contains("its name belongs to another member") && !why.contains("store"), "{why}");
+    assert!(why.contains("name belongs to another member") && !why.contains("store"), "{why}");
 }
 
 #[test]
@@ -173,10 +173,10 @@ fn a_taken_name_is_told_even_while_foreigners_knock() {
         let taken = Note::NameTaken { name: "n2".into(), by: NodeId(2), address: address(2) };
         told += bench.at(4).notes().iter().filter(|note| **note == taken).count();
     }
-    assert!((2..=3).contains(&told), "every five seconds, not {told} times in ten");
+    assert!((2..=3).contains(&told), "expected a warning every 5 s, got {told} in 10 s");
     assert!(
         !bench.at(2).notes().iter().any(|note| matches!(note, Note::NameTaken { .. })),
-        "whose name it is"
+        "the name's owner logs no warning"
     );
 }
 

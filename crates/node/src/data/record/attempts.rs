@@ -1,7 +1,7 @@
-//! Attempts that a record remembers: which dots were minted for writes that their clients may ask
-//! for again. They stay with the record when the versions have been replaced, so that an attempt
-//! that comes late finds that its write has taken effect. One that is forgotten cannot be confirmed
-//! any more; it is not carried out again for that.
+//! Write attempts stored in a record: the dots that were issued for writes that clients may retry.
+//! They remain after their versions are replaced, so that a late retry finds that its write was
+//! applied. Once an attempt is forgotten, a retry can no longer be confirmed, but it is not applied
+//! again either.
 //!
 //! ```text
 //! 4 | count | { id (8, BE) | timestamp (8, BE) | actor (8, BE) }, newest first | the record, of
@@ -17,27 +17,27 @@ use super::{BadRecord, Record};
 use crate::ActorId;
 
 pub(super) const ATTEMPTED: u8 = 4;
-/// How many attempts a record remembers.
+/// Maximum number of attempts in a record.
 pub(super) const ATTEMPTS: usize = 32;
-/// How long it does: those this much older than its newest version are forgotten.
+/// Attempts this much older than the record's newest version are dropped.
 pub(super) const ATTEMPTS_KEPT_MS: u64 = 10 * 60 * 1000;
 
 const HEADER: usize = 2;
 const PAIR: usize = 3 * 8;
 
-/// A version, and the write it was minted for.
+/// The id of a retryable write, and the dot that was issued for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Attempted {
     pub(crate) dot: Dot<ActorId>,
     pub(crate) id: u64,
 }
 
-/// Where the record itself begins.
+/// The offset of the inner record.
 pub(super) fn body(bytes: &[u8]) -> usize {
     if bytes[0] == ATTEMPTED { HEADER + usize::from(bytes[1]) * PAIR } else { 0 }
 }
 
-/// Where it begins in bytes from elsewhere.
+/// Validates the list of attempts in untrusted bytes, and returns the offset of the inner record.
 pub(super) fn check(bytes: &[u8]) -> Result<usize, BadRecord> {
     let truncated = BadRecord::Truncated { len: bytes.len() };
     let count = *bytes.get(1).ok_or(truncated)?;
@@ -53,12 +53,12 @@ pub(super) fn check(bytes: &[u8]) -> Result<usize, BadRecord> {
 }
 
 impl Record {
-    /// The attempts it remembers, newest first.
+    /// The stored attempts, newest first.
     pub(crate) fn attempts(&self) -> impl Iterator<Item = Attempted> + '_ {
         let pairs = if self.0[0] == ATTEMPTED { &self.0[HEADER..body(&self.0)] } else { &[] };
         pairs.chunks_exact(PAIR).map(|pair| {
             let word = |at: usize| {
-                u64::from_be_bytes(pair[at..at + 8].try_into().expect("eight bytes are a word"))
+                u64::from_be_bytes(pair[at..at + 8].try_into().expect("the slice has eight bytes"))
             };
             Attempted {
                 id: word(0),
@@ -67,7 +67,7 @@ impl Record {
         })
     }
 
-    /// Remembers these attempts and no others; of too many and too old ones the newest.
+    /// A copy with exactly these attempts, limited to the newest by count and by age.
     pub(crate) fn remembering(&self, attempts: impl Iterator<Item = Attempted>) -> Self {
         let record = &self.0[body(&self.0)..];
         let mut kept: Vec<Attempted> = attempts.collect();
@@ -92,7 +92,7 @@ impl Record {
         Self(Bytes::from(bytes))
     }
 
-    /// The version that was minted for a write, if the record remembers one.
+    /// The dot that was issued for the write `id`, if the record still has it.
     pub(crate) fn attempt(&self, id: u64) -> Option<Dot<ActorId>> {
         self.attempts().find(|attempt| attempt.id == id).map(|attempt| attempt.dot)
     }

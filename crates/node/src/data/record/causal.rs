@@ -1,11 +1,10 @@
-//! Records of `causal` keyspaces: concurrent versions are kept as siblings, until a write with a
-//! context that covers them replaces them (design of `kvorum_vclock::Siblings`).
+//! Records of `causal` keyspaces. Concurrent versions are kept as siblings until a write whose
+//! context covers them replaces them (see `kvorum_vclock::Siblings`).
 //!
-//! What a record remembers of discarded versions is bounded: when a version is minted and when
-//! records are merged, the oldest discards beyond [`CONTEXT_ENTRIES`] are pruned. (Were it done
-//! only while minting, replicas that others write through would remember without bound.) The price:
-//! a replica that still holds a version which was overwritten long ago may bring it back, as a
-//! sibling. No write is lost by it.
+//! The context entries for replaced versions are bounded: on every write and merge, the oldest
+//! beyond [`CONTEXT_ENTRIES`] are pruned. (Pruning only on writes would let them grow without bound
+//! on replicas that never coordinate.) As a result, a replica that still holds a version
+//! overwritten long ago can resurrect it as a sibling. Pruning never loses a write.
 
 use core::cmp::Reverse;
 use core::convert::Infallible;
@@ -17,37 +16,36 @@ use super::cell::{Cell, EXPIRES, TOMBSTONE};
 use super::{BadRecord, CAUSAL, Pruned, Record, Version};
 use crate::ActorId;
 
-/// How many concurrent versions a key may have before another one is refused. Merging replicas may
-/// exceed it.
+/// Maximum number of siblings that a write may leave. Merging replicas can exceed it.
 pub const MAX_SIBLINGS: usize = 100;
-/// How many discards a record keeps. With its siblings' own actors that bounds its context: it has
-/// at most this many entries and one for each sibling.
+/// Maximum number of context entries for replaced versions in a record. A record's context has at
+/// most this many entries, plus one for each sibling.
 pub const CONTEXT_ENTRIES: usize = 32;
 
 /// Why no version can be added to a causal record. Nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unwritable {
-    /// It would have more concurrent versions than a key may have.
+    /// The write would exceed the limit on the number or total size of siblings.
     #[error(
-        "the key has {count} concurrent versions ({bytes} bytes) and takes no more without a \
-         context: read it, and write with the context of that read, which replaces them"
+        "the key has {count} siblings ({bytes} bytes) and accepts no more without a context: read \
+         the key, then write with that read's context to replace them"
     )]
     TooManySiblings {
-        /// How many it has.
+        /// The current number of siblings.
         count: usize,
-        /// The size of its record.
+        /// The current size of the record, in bytes.
         bytes: usize,
     },
-    /// The dot is not newer than what its actor is said to have written: the record or the context
-    /// was made up, for an actor's clock never goes back.
+    /// The dot is not newer than its actor's entry in the record or the context. One of them is
+    /// forged, because an actor's clock never goes back.
     #[error("the key's record cannot be written to: {0}")]
     Dot(#[from] kvorum_vclock::Error),
 }
 
 /// The siblings of a record, each with the bytes of its cell.
 pub(super) fn siblings(record: &Record) -> Siblings<u64, &[u8]> {
-    Siblings::decode(&record.body()[1..]).expect("checked when the record was made")
+    Siblings::decode(&record.body()[1..]).expect("validated when the record was created")
 }
 
 pub(super) fn check(encoded: &[u8]) -> Result<(), BadRecord> {
@@ -61,7 +59,7 @@ fn parse_cell(bytes: &[u8]) -> Result<Cell<'_>, BadRecord> {
 }
 
 fn cell(bytes: &[u8]) -> Cell<'_> {
-    parse_cell(bytes).expect("checked when the record was made")
+    parse_cell(bytes).expect("validated when the record was created")
 }
 
 fn encode_cell(cell: Cell<'_>) -> Vec<u8> {
@@ -97,7 +95,7 @@ pub(super) fn versions(record: &Record) -> Vec<Version> {
     versions
 }
 
-/// Drops the oldest discards beyond [`CONTEXT_ENTRIES`], and returns them.
+/// Drops the oldest context entries beyond [`CONTEXT_ENTRIES`], and returns them.
 fn prune<V>(siblings: &mut Siblings<u64, V>) -> Pruned {
     let excess = siblings.discards().count().saturating_sub(CONTEXT_ENTRIES);
     if excess == 0 {
@@ -111,7 +109,7 @@ fn prune<V>(siblings: &mut Siblings<u64, V>) -> Pruned {
     pruned
 }
 
-/// The merged record, and the discards that were pruned.
+/// The merged record, and the context entries that were pruned.
 pub(super) fn merge(a: &Record, b: &Record) -> (Record, Pruned) {
     if a == b {
         return (a.clone(), Pruned::new());
@@ -119,8 +117,8 @@ pub(super) fn merge(a: &Record, b: &Record) -> (Record, Pruned) {
     let theirs = siblings(b);
     let mut merged = siblings(a);
     merged.merge(&theirs);
-    // A replica may have taken an expired value away already, and the other not: the tombstone
-    // wins, as in `lww` records, so that all agree whomever they hear first.
+    // One replica may already have dropped an expired value. The tombstone wins, as in `lww`
+    // records, so that the result does not depend on the merge order.
     let stripped: Vec<(Dot<u64>, &[u8])> = theirs
         .values()
         .filter(|(_, bytes)| bytes[0] == TOMBSTONE | EXPIRES)
@@ -149,16 +147,16 @@ pub(super) fn map_cells<'a>(
 }
 
 impl Record {
-    /// The record after a write: the versions that `context` covers are replaced by a new one,
-    /// `None` being a tombstone; the others stay as its siblings. Also the discards that were
-    /// pruned.
+    /// Applies a write to a causal record. The new version, a tombstone if `value` is `None`,
+    /// replaces the versions that `context` covers; the others remain as siblings. Also returns the
+    /// pruned context entries.
     ///
-    /// `dot` must be newer than anything of its actor in the stored record and the context: the
-    /// caller's clock never goes back, and its actor is its own.
+    /// `dot` must be newer than every entry of its actor in the stored record and the context. This
+    /// holds if the caller's clock never goes back and no other process uses its actor id.
     ///
     /// # Errors
-    /// [`Unwritable::TooManySiblings`] if that left more than [`MAX_SIBLINGS`] versions or more
-    /// than `max_bytes`, and more than there are now; [`Unwritable::Dot`] if the dot is not newer.
+    /// [`Unwritable::TooManySiblings`] if the write adds a sibling and the result exceeds
+    /// [`MAX_SIBLINGS`] versions or `max_bytes`; [`Unwritable::Dot`] if the dot is not newer.
     pub fn causal(
         stored: Option<&Record>,
         context: &Context<u64>,

@@ -1,7 +1,6 @@
-//! A cell: the value of one version or its deletion, with its absolute expiry. Which version it
-//! belongs to is not its business.
+//! A cell: the value or tombstone of one version, with its absolute expiry time but not its dot.
 //!
-//! Expiry is part of the cell, so that a later write that names no lifetime does not inherit one.
+//! Expiry is part of the cell, so that a later write without a TTL does not inherit one.
 
 use bytes::{Buf, BufMut, Bytes};
 use kvorum_vclock::Dot;
@@ -26,7 +25,7 @@ impl<'a> Cell<'a> {
         tombstone | expires
     }
 
-    /// What follows the flags.
+    /// Encodes the part after the flags.
     pub(super) fn put_content(&self, out: &mut impl BufMut) {
         if let Some(at) = self.expires_at_ms {
             out.put_u64(at);
@@ -34,7 +33,7 @@ impl<'a> Cell<'a> {
         out.put_slice(self.value.unwrap_or_default());
     }
 
-    /// How many bytes flags and content take.
+    /// The encoded length of the flags and content.
     pub(super) fn len(&self) -> usize {
         1 + if self.expires_at_ms.is_some() { 8 } else { 0 } + self.value.map_or(0, <[u8]>::len)
     }
@@ -54,7 +53,7 @@ impl<'a> Cell<'a> {
         Ok(Self { value: (!is_tombstone).then_some(content), expires_at_ms })
     }
 
-    /// The version it makes under a dot; its value is a slice of the record it was found in.
+    /// The cell as a version with this dot. The value is a zero-copy slice of `record`.
     pub(super) fn version(&self, dot: Dot<ActorId>, record: &Bytes) -> Version {
         let value = self
             .value

@@ -1,5 +1,4 @@
-//! What a version tells of itself without its value. People who ask what is kept where need no
-//! more, and it is small however large the values are.
+//! Version metadata without the value, for diagnostics. Its size is independent of the value's.
 
 use kvorum_vclock::Dot;
 
@@ -8,16 +7,16 @@ use crate::{ActorId, Version};
 /// A version without its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outline {
-    /// When and by whom it was written.
+    /// The timestamp and actor of the write.
     pub dot: Dot<ActorId>,
-    /// The size of its value; none in a tombstone.
+    /// The size of the value; `None` for a tombstone.
     pub bytes: Option<u64>,
-    /// When the value ends, in milliseconds since the Unix epoch.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub expires_at_ms: Option<u64>,
 }
 
 impl Outline {
-    /// Whether its time is up, as [`Version::is_expired`].
+    /// Whether the version has expired; see [`Version::is_expired`].
     #[must_use]
     pub fn is_expired(&self, unix_ms: u64) -> bool {
         self.expires_at_ms.is_some_and(|at| at <= unix_ms)

@@ -1,4 +1,4 @@
-//! Records: encoding, laws, expiry.
+//! Tests of record encoding, merge laws and expiry.
 
 mod attempted;
 
@@ -44,7 +44,7 @@ fn an_expired_value_is_not_seen() {
     assert_eq!(values(&record, 100), [""; 0]);
 }
 
-/// A cell, and when it was written by whom; some expire, some are deletions.
+/// A write's actor, time, value and expiry. Some writes expire, and some are tombstones.
 fn write() -> impl Strategy<Value = (u64, u64, Option<Vec<u8>>, Option<u64>)> {
     (
         0u64..3,
@@ -54,14 +54,14 @@ fn write() -> impl Strategy<Value = (u64, u64, Option<Vec<u8>>, Option<u64>)> {
     )
 }
 
-/// What replicas may come to hold: each write has seen what was there or nothing, replicas merge
-/// now and then, and expired values are taken away at some and not yet at others.
+/// Reachable replica states. Each write is either blind or has read its replica, replicas merge at
+/// random, and some have dropped expired values while others have not.
 fn histories() -> impl Strategy<Value = Vec<Record>> {
     let step = (0usize..3, write(), any::<bool>(), 0usize..3, any::<bool>());
     prop::collection::vec(step, 1..12).prop_map(|steps| {
         let mut replicas: Vec<Option<Record>> = vec![None; 3];
         for (n, (at, (_, _, value, expires), sees, from, strips)) in (1u64..).zip(steps) {
-            // An actor of its own for each replica, whose clock goes on.
+            // Each replica is a distinct actor with a monotonic clock.
             let dot = Dot { time: Timestamp::from_bits(n), actor: ActorId(at as u64) };
             let seen =
                 replicas[at].as_ref().filter(|_| sees).map(Record::context).unwrap_or_default();
@@ -112,7 +112,7 @@ fn an_expired_sibling_is_not_seen_and_the_others_are() {
     );
     assert!(
         stripped.covers(&record) && !record.covers(&stripped),
-        "what is taken away does not come back"
+        "a dropped value is not resurrected"
     );
     assert_eq!(merge(Some(record.clone()), Some(stripped.clone())), Some(stripped.clone()));
     assert_eq!(merge(Some(stripped.clone()), Some(record)), Some(stripped));

@@ -41,11 +41,11 @@ fn changes_that_reduce_the_number_or_spread_of_replicas_are_refused() {
         (TWO_CENTRES, replicate("paris=2,roma=2"), "rome would lose all its replicas"),
         (TWO_CENTRES, replicate("paris=2"), "rome would lose all its replicas"),
         (TWO_CENTRES, replicate("paris=2,rome=0"), "rome would lose all its replicas"),
-        (TWO_CENTRES, replicate("1"), "of 2 replicas of each partition in paris, 1 would"),
-        (TWO_CENTRES, leave(&[3]), "in rome, 1 would be left"),
-        (TWO_CENTRES, set(3, Some("paris"), None), "in rome, 1 would be left"),
-        (TWO_CENTRES, replace(3, "paris"), "in rome, 1 would be left"),
-        (("3", "paris paris paris rome"), leave(&[1, 2, 3]), "in paris, 0 would be left"),
+        (TWO_CENTRES, replicate("1"), "in paris would drop from 2 to 1"),
+        (TWO_CENTRES, leave(&[3]), "in rome would drop from 2 to 1"),
+        (TWO_CENTRES, set(3, Some("paris"), None), "in rome would drop from 2 to 1"),
+        (TWO_CENTRES, replace(3, "paris"), "in rome would drop from 2 to 1"),
+        (("3", "paris paris paris rome"), leave(&[1, 2, 3]), "in paris would drop from 3 to 0"),
         (THREE_RACKS, set(1, Some("cd"), None), "no data centre cd"),
         (THREE_RACKS, replace(1, "cd/a"), "no data centre cd"),
         (THREE_RACKS, leave(&[5, 6]), "2 of 3 racks"),
@@ -88,5 +88,5 @@ fn a_rack_that_distorts_the_shares_is_reported_with_the_fix() {
     }
     let heavy = LayoutChange::Set { node: NodeId(1), weight: Some(100), dc: None, rack: None };
     let weighted = layout("3", "dc dc dc dc dc").changed(&heavy, RowVersion(2)).unwrap();
-    assert_eq!(weighted.rack_warnings(), [""; 0], "weights are no mistake");
+    assert_eq!(weighted.rack_warnings(), [""; 0], "uneven weights alone do not trigger a warning");
 }

@@ -1,4 +1,4 @@
-//! Records that remember attempts: encoding, laws, bounds, and bytes from elsewhere.
+//! Tests of records with attempts: encoding, merge laws, limits and untrusted input.
 
 use proptest::prelude::*;
 
@@ -13,7 +13,7 @@ fn attempted(ms: u64, actor: u64, id: u64) -> Attempted {
     Attempted { dot: dot(ms, actor), id }
 }
 
-/// What is left of these attempts in a record whose own version is of that time.
+/// The attempts that survive in a record whose version has timestamp `ms`.
 fn kept(ms: u64, attempts: &[Attempted]) -> Vec<Attempted> {
     Record::lww(dot(ms, 1), Some(b"v"), None)
         .remembering(attempts.iter().copied())
@@ -21,7 +21,7 @@ fn kept(ms: u64, attempts: &[Attempted]) -> Vec<Attempted> {
         .collect()
 }
 
-/// Has every accessor look at a record, and merges it with another.
+/// Calls every accessor of `record`, and merges it with `other`.
 fn look_at(record: &Record, other: &Record) {
     let versions: Vec<Version> = record.versions().collect();
     assert!(record.live_versions(5).count() <= versions.len());
@@ -53,11 +53,7 @@ fn the_encoding_is_pinned() {
     assert_eq!(remembering.as_bytes().as_ref(), [&pair[..], record.as_bytes()].concat());
     assert_eq!(Record::parse(remembering.as_bytes().clone()), Ok(remembering.clone()));
     assert_eq!(remembering.versions().next(), record.versions().next());
-    assert_ne!(
-        remembering.digest(),
-        record.digest(),
-        "who has forgotten it does not hold the same"
-    );
+    assert_ne!(remembering.digest(), record.digest(), "the digest covers the attempts");
 }
 
 #[test]
@@ -87,7 +83,7 @@ fn the_newest_attempts_are_kept_and_none_that_is_long_over() {
     let (old, edge) = (attempted(999, 1, 1), attempted(1000, 1, 2));
     assert_eq!(kept(1000 + ATTEMPTS_KEPT_MS, &[old, edge]), [edge]);
     assert_eq!(kept(1000 + ATTEMPTS_KEPT_MS + 1, &[old, edge]), []);
-    assert_eq!(kept(0, &[edge, edge, edge]), [edge], "each once");
+    assert_eq!(kept(0, &[edge, edge, edge]), [edge], "duplicates are dropped");
     let plain = Record::lww(dot(u64::MAX >> 16, 1), None, None);
     assert_eq!(plain.remembering([edge].into_iter()), plain);
 }
@@ -118,7 +114,7 @@ fn attempts_survive_expiry_merging_and_being_replaced() {
     assert_eq!(
         (merged.attempt(7), merged.versions().count()),
         (Some(dot(1, 1)), 1),
-        "replaced, not forgotten"
+        "the version is replaced, but its attempt is kept"
     );
     assert_eq!(sibling.without_expired(5).unwrap().attempt(7), Some(dot(1, 1)));
 }
@@ -139,7 +135,7 @@ fn remembered() -> impl Strategy<Value = Record> {
     })
 }
 
-/// What replicas may come to hold of a key with siblings, each with attempts that it remembers.
+/// Reachable replica states of a causal key, each with some attempts.
 fn siblings() -> impl Strategy<Value = Vec<Record>> {
     let attempt = (0u64..4, 0u64..3, 0u64..3)
         .prop_map(|(n, actor, id)| attempted(n * ATTEMPTS_KEPT_MS / 2, actor, id));
@@ -150,7 +146,7 @@ fn siblings() -> impl Strategy<Value = Vec<Record>> {
     })
 }
 
-/// Records as they are, with some bytes changed, cut off or made up.
+/// Valid records with some bytes changed or truncated, and random bytes.
 fn hostile() -> impl Strategy<Value = Vec<u8>> {
     let change = prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..3);
     let any_record = prop_oneof![
