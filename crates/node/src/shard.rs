@@ -1,11 +1,11 @@
-//! A shard: the data half of a node. It owns the partitions `p` with `p mod K` its number, shares
-//! nothing, and is told everything that happens as an [`Input`]; what it wants done it hands back
-//! as [`Effect`]s.
+//! A shard: the data plane of a node. Shard `i` of K owns the partitions `p` with `p mod K = i` and
+//! shares no state. It receives every event as an [`Input`] and returns the I/O to perform as
+//! [`Effect`]s.
 //!
-//! This file hands each input to whom it concerns. An operation in flight is a type with its own
-//! code (`in_flight`): `coordinator` runs client requests, `replica` serves other coordinators,
-//! `store` merges and persists records, and `hints` and `repair` restore missed writes. They share
-//! `common`. The shard performs no I/O and reads no clock.
+//! This file dispatches the inputs. Each kind of operation has its own type (`in_flight`):
+//! `coordinator` runs client requests, `replica` serves other coordinators, `store` merges and
+//! persists records, and `hints` and `repair` restore missed writes. They share `common`. The shard
+//! performs no I/O and reads no clock.
 
 mod admission;
 mod clock;
@@ -48,26 +48,26 @@ use coordinator::{forward, get, put, scan, why};
 use in_flight::{InFlight, Pending};
 use replica::{ReplicaRead, ReplicaScan};
 
-/// What helps when nobody can tell whether a write took effect.
+/// Advice appended to the error of an indeterminate write.
 const READ_FIRST: &str = "Read the key before you write it again";
 
-/// The data half of a node, see the module's documentation.
+/// The data plane of a node: a state machine that turns [`Input`]s into [`Effect`]s.
 #[derive(Debug)]
 pub struct Shard {
     common: Common,
     ops: Slab<Pending>,
-    /// Those among them that nobody has asked for: hints are delivered, what may be lost is pulled.
+    /// Number of background operations in `ops`, such as hint delivery and resync.
     background: usize,
-    /// Whether it was told that the store is open.
+    /// Whether [`Input::Started`] has signalled that the store is open.
     is_started: bool,
     hints: hints::HintStore,
     repair: repair::Repair,
-    /// What waits until this node has learned of a change that others know.
+    /// Peer requests parked until this node learns of their newer replica set version.
     early: Vec<replica_sets::Early>,
 }
 
 impl Shard {
-    /// A shard that knows no layout yet: it refuses requests until it is handed a view with one.
+    /// Creates a shard. It rejects requests until it has a view with a layout.
     #[must_use]
     pub fn new(config: ShardConfig, view: Arc<View>) -> Self {
         Self {
@@ -81,54 +81,54 @@ impl Shard {
         }
     }
 
-    /// The cluster as this shard was last told.
+    /// The shard's current view of the cluster.
     #[must_use]
     pub fn view(&self) -> &Arc<View> {
         &self.common.view
     }
 
-    /// Operations in flight, without writes that are answered and without what nobody has asked
-    /// for.
+    /// Number of operations in flight, excluding background operations and writes that have already
+    /// responded.
     #[must_use]
     pub fn operations(&self) -> usize {
         self.ops.len() - self.common.settling - self.background
     }
 
-    /// The requests that have come since the start, of clients and of other coordinators.
+    /// Number of requests received from clients and other coordinators since startup.
     #[must_use]
     pub fn served(&self) -> u64 {
         self.common.served
     }
 
-    /// How long the parts of requests took; the shell adds what it sees itself.
+    /// Latencies of the request phases. The I/O layer adds its own measurements.
     pub fn phases(&mut self) -> &mut Phases {
         &mut self.common.phases
     }
 
-    /// Writes that are answered, and kept until it is known who has missed them.
+    /// Number of writes that have responded and still wait to learn which replicas need a hint.
     #[must_use]
     pub fn settling(&self) -> usize {
         self.common.settling
     }
 
-    /// Keys whose newest record is not durable yet, or whose stored record is being read.
+    /// Number of keys whose newest record is not yet durable, or whose stored record is being read.
     #[must_use]
     pub fn overlaid_keys(&self) -> usize {
         self.common.overlay.len()
     }
 
-    /// Bytes of keys and records that were appended and are not durable yet.
+    /// Bytes of keys and records that have been appended but are not yet durable.
     #[must_use]
     pub fn undurable_bytes(&self) -> usize {
         self.common.log.undurable_bytes()
     }
 
-    /// Takes one input; what is to be done about it is added to `out`.
+    /// Handles one input and appends the resulting effects to `out`.
     pub fn handle(&mut self, now: Now, input: Input, out: &mut impl Extend<Effect>) {
         self.common.now = now;
         match input {
             Input::Client { from, request } => self.request(Origin::Client(from), request),
-            // Who asked has given up.
+            // The request has expired.
             Input::Peer { until, .. } if until <= now.elapsed => {}
             Input::Peer { from, row, until, message } => self.peer(from, row, until, message),
             Input::Loaded { op, result } => match self.ops.get_mut(op) {
@@ -170,7 +170,7 @@ impl Shard {
         all.chain(self.repair.next_timeout()).chain(self.early_until()).min()
     }
 
-    /// Ends or hedges the operations whose moment has come.
+    /// Fires all due timers, which time out or hedge operations.
     pub fn handle_timeout(&mut self, now: Now, out: &mut impl Extend<Effect>) {
         self.common.now = now;
         self.hints.is_due(&mut self.common);
@@ -184,7 +184,7 @@ impl Shard {
         self.go_on(out);
     }
 
-    /// Does what operations have left to be done, until there is nothing more.
+    /// Runs queued tasks until none remain, then flushes the effects to `out`.
     fn go_on(&mut self, out: &mut impl Extend<Effect>) {
         while let Some(next) = self.common.next() {
             match next {
@@ -203,8 +203,8 @@ impl Shard {
         out.extend(self.common.effects());
     }
 
-    /// This node's word to itself, as one of the replicas that it asks. When its log has failed it
-    /// stores nothing any more, whoever asks.
+    /// Handles a message that this shard sent to itself as a replica. After a WAL failure, local
+    /// writes are rejected just like those from peers.
     fn own(&mut self, until: Duration, message: Message) {
         let is_write = matches!(message, Message::Write { .. });
         let message = match self.common.log.failure().filter(|_| is_write) {
@@ -218,14 +218,13 @@ impl Shard {
         self.receive(self.common.me, until, message);
     }
 
-    /// Begins an operation.
     fn begin(&mut self, pending: Pending) {
         self.background += usize::from(pending.is_background());
         let op = self.ops.insert(pending);
         self.tell(op, |it, common| it.begin(common, op));
     }
 
-    /// Has an operation told something, if it is still in flight.
+    /// Delivers an event to `op`; ignored if it has finished.
     fn tell(&mut self, mut op: Op, what: impl FnOnce(&mut dyn InFlight, &mut Common)) {
         let Some(pending) = self.ops.get_mut(op) else { return };
         what(pending.operation(), &mut self.common);
@@ -245,7 +244,7 @@ impl Shard {
         self.background -= usize::from(ended.is_some_and(|ended| ended.is_background()));
     }
 
-    /// A request of a client of this node, or of one that forwarded it.
+    /// Handles a client request, received directly or forwarded by a peer.
     fn request(&mut self, origin: Origin, mut request: Request) {
         self.common.served += 1;
         self.common.trace(Some(origin), TraceEvent::Begun, self.common.me.node);
@@ -271,11 +270,11 @@ impl Shard {
         }
     }
 
-    /// Carries out a request here.
+    /// Coordinates a request on this node.
     fn coordinate(&mut self, Coordinated { origin, place, request, deadline }: Coordinated) {
         let common = &mut self.common;
         let Request { keyspace, operation, .. } = request;
-        // It may have been on its way to another node since it was admitted.
+        // The keyspace may have been dropped since admission, during an attempt to forward.
         if let Err(failure) = common.admit_keyspace(keyspace) {
             return common.answer(origin, Response::Failed(failure));
         }
@@ -352,7 +351,7 @@ impl Shard {
         }
     }
 
-    /// A message of another node's shard, which waits until then if it asks for something.
+    /// Handles a message from another node's shard. For a request, `until` is the deadline.
     fn peer(&mut self, from: PeerShard, row: RowVersion, until: Duration, message: Message) {
         self.common.served += u64::from(message.is_request() && message.lane() == Lane::Requests);
         let coordinator = match &message {
@@ -380,8 +379,7 @@ impl Shard {
         let row = partition.map_or(RowVersion::default(), |it| common.view.row_version(it));
         let asker = Asker { shard: from, op: message.op(), row };
         match message {
-            // Who may have been asked to hand it on is taken for lost, as if it had not come at
-            // all.
+            // The write is not relayed either. The coordinator treats the relay as failed.
             Message::Write { op, .. } if common.disk_is_low => {
                 let failure = common.disk_low();
                 common.send(from, Message::Refused { op, failure });
@@ -440,7 +438,8 @@ impl Shard {
         }
     }
 
-    /// What was sent to a node and not answered never will be. Who has not asked it yet still may.
+    /// Fails the outstanding requests to `node`. Operations that have not contacted it yet may
+    /// still do so.
     fn peer_lost(&mut self, node: NodeId) {
         let waiting = self
             .ops
@@ -452,8 +451,8 @@ impl Shard {
     }
 }
 
-/// The partition a message belongs to, for the shell to find the shard that owns it; none for
-/// answers, which go to the shard they name.
+/// The partition of a message, which the I/O layer uses to route it to the owning shard. Returns
+/// `None` for responses, which name their shard.
 #[must_use]
 pub fn partition_of_message(message: &Message, view: &View) -> Option<PartitionId> {
     match message {
@@ -470,7 +469,7 @@ pub fn partition_of_message(message: &Message, view: &View) -> Option<PartitionI
     }
 }
 
-/// The partition a request belongs to, once there is a layout.
+/// The partition of a request, or `None` if that needs a layout and there is none yet.
 #[must_use]
 pub fn partition_of_request(request: &Request, view: &View) -> Option<PartitionId> {
     match &request.operation {

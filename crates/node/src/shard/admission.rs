@@ -1,22 +1,21 @@
-//! What a shard takes on, and what it refuses before anything is done about it.
+//! Admission control: the checks that reject a request before any work is done on it.
 
 use super::{Common, Shard};
 use crate::{Bar, Failure, FailureKind, KeyspaceId, Operation, Request};
 
-/// Why a node takes no writes that has little room left, and what to do.
-pub const DISK_LOW: &str = "its disk is almost full, so it takes no writes and serves reads; make \
-                            room there, and it goes on by itself";
+/// The reason and remedy reported when a node rejects writes for lack of disk space.
+pub const DISK_LOW: &str = "its disk is almost full, so it rejects writes but still serves reads; free up space there and writes resume automatically";
 
 impl Shard {
-    /// Whether there is as much to do as this shard takes on: operations in flight, and writes and
-    /// answers of other coordinators that wait for the disk.
+    /// Whether the operation limit is reached. Besides operations in flight, this counts replica
+    /// writes and responses that are waiting for the disk.
     fn is_busy(&self) -> bool {
         let (waiting_writes, _) = self.common.overlay.waiting();
         let others = waiting_writes + self.common.log.answers();
         self.operations() + others >= self.common.operations_limit()
     }
 
-    /// What is refused before anything is done about it.
+    /// Admission control for client requests.
     pub(super) fn admit(&self, request: &Request) -> Result<(), Failure> {
         let refuse = |kind, message| Err(Failure::new(kind, message));
         let common = &self.common;
@@ -50,24 +49,24 @@ impl Shard {
             return refuse(FailureKind::Invalid, message);
         }
         if request.timeout.is_zero() {
-            let message = "the request's time was up before this node saw it".to_owned();
+            let message = "the request's deadline passed before this node received it".to_owned();
             return refuse(FailureKind::Rejected, message);
         }
         if self.is_busy() {
             let message = format!(
-                "this node has {} operations in flight and takes no more; slow down and retry",
+                "this node is at its limit of {} operations in flight; slow down and retry",
                 self.operations()
             );
             return refuse(FailureKind::Overloaded, message);
         }
         if request.operation.is_write() && common.is_full() {
-            let message = "this node's disk does not keep up with its writes; slow down and retry";
+            let message = "this node's disk cannot keep up with writes; slow down and retry";
             return refuse(FailureKind::Overloaded, message.to_owned());
         }
         Ok(())
     }
 
-    /// What is refused of another shard's requests.
+    /// Admission control for requests from other coordinators.
     pub(super) fn admit_peer(&self) -> Result<(), Failure> {
         let common = &self.common;
         let (kind, why) = if let Some(error) = common.log.failure() {
@@ -84,35 +83,36 @@ impl Shard {
 }
 
 impl Common {
-    /// How many operations this shard takes on: each may hold a whole pair.
+    /// Maximum number of operations in flight, given that each may hold an entry of the maximum
+    /// size.
     pub(super) fn operations_limit(&self) -> usize {
         let layout = self.view.layout.as_ref();
         let pair_bytes = layout.map_or(1, |layout| layout.pair_bytes() as usize);
         self.limits.operations.min((self.limits.operation_bytes / pair_bytes).max(1))
     }
 
-    /// Whether as many bytes were taken in and are not durable yet as this shard takes on.
+    /// Whether the limit on accepted but not yet durable bytes is reached.
     fn is_full(&self) -> bool {
         let (_, waiting_bytes) = self.overlay.waiting();
         self.log.undurable_bytes() + waiting_bytes >= self.limits.undurable_bytes
     }
 
-    /// Why nothing may be stored now that can as well be stored later, or elsewhere.
+    /// The reason to turn down writes that can be stored later or elsewhere, if there is one.
     pub(super) fn no_room(&self) -> Option<&'static str> {
         match () {
             () if self.disk_is_low => Some(DISK_LOW),
-            () if self.is_full() => Some("its disk does not keep up"),
+            () if self.is_full() => Some("its disk cannot keep up"),
             () => None,
         }
     }
 
-    /// What those are told who want something stored here.
+    /// The error for writes while disk space is low.
     pub(super) fn disk_low(&self) -> Failure {
         let message = format!("{}: {DISK_LOW}; write through another node", self.my_name());
         Failure::new(FailureKind::Rejected, message)
     }
 
-    /// Whether there is such a keyspace, as far as this node knows.
+    /// Checks that the keyspace exists in this node's catalog.
     pub(super) fn admit_keyspace(&self, keyspace: KeyspaceId) -> Result<(), Failure> {
         let catalog = &self.view.catalog;
         if catalog.by_id(keyspace).is_some() {
@@ -120,7 +120,7 @@ impl Common {
         }
         Err(if keyspace.0 >= catalog.next_id() {
             let name = self.my_name();
-            let message = format!("{name} has not heard of keyspace {} yet; retry", keyspace.0);
+            let message = format!("{name} does not know keyspace {} yet; retry", keyspace.0);
             Failure::new(FailureKind::Rejected, message)
         } else {
             Failure::new(FailureKind::Invalid, format!("keyspace {} was dropped", keyspace.0))
@@ -135,14 +135,12 @@ fn check_pair(
     value: usize,
 ) -> Result<(), Failure> {
     let message = if key == 0 {
-        "the key is empty; a key has at least one byte".to_owned()
+        "the key is empty; a key must have at least one byte".to_owned()
     } else if key > key_limit {
         format!("the key has {key} bytes; at most {key_limit} are allowed")
     } else if key + value > pair_limit {
         format!(
-            "key and value together have {} bytes; at most {pair_limit} are allowed (--max-pair, \
-             given \
-             when the cluster was founded)",
+            "key and value together have {} bytes; at most {pair_limit} are allowed (--max-pair, set when the cluster was bootstrapped)",
             key + value
         )
     } else {

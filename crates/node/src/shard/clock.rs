@@ -1,24 +1,24 @@
-//! The name of a new version. Its timestamp is above all that it is to replace, and not below the
-//! wall clock; its actor is this process.
+//! Generates the dots of new versions. The timestamp is above every version being replaced and not
+//! below the wall clock. The actor identifies this process.
 //!
-//! Where the stored version lies so far ahead that others would refuse one above it, its writer's
-//! clock was wrong. The new version then lies right above that one, and is no *fresh* one: replicas
-//! take it as they take what was written before, and no clock follows it. So a key that was written
-//! in the future can be written again at once.
+//! If the stored version is so far in the future that peers would reject a higher timestamp, its
+//! writer's clock was wrong. The new version then takes the very next timestamp and is not marked
+//! *fresh*: replicas skip the drift check, as they do for old records, and no clock advances to it.
+//! A key with a future timestamp can therefore be overwritten immediately.
 
 use kvorum_vclock::{Dot, Error, Hlc, Timestamp};
 
 use crate::{ActorId, Digest, Mode, Now, Record};
 
-/// A wall clock that was set ahead by more than this is judged before anything is minted by it.
-/// Well below the drift that peers accept.
+/// After a larger forward jump of the wall clock, no timestamps are issued until the clock has been
+/// checked against the peers. Well below the drift that peers accept.
 const LEAP_MS: i64 = 10_000;
 
 #[derive(Debug)]
 pub(super) struct Clock {
     hlc: Hlc,
     max_drift_ms: u64,
-    /// From here on actors of one write each are drawn; no other process has drawn them.
+    /// Seed for single-use actor ids, unique to this process.
     seed: u64,
     drawn: u64,
 }
@@ -27,7 +27,7 @@ pub(super) struct Clock {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Minted {
     pub(super) time: Timestamp,
-    /// Whether replicas hold it against their clocks.
+    /// Whether replicas check the timestamp against their own clocks.
     pub(super) is_fresh: bool,
 }
 
@@ -37,16 +37,16 @@ impl Clock {
         Self { hlc, max_drift_ms, seed: actor.0 ^ seed, drawn: 0 }
     }
 
-    /// Follows a timestamp that another node has minted, unless it is too far ahead.
+    /// Advances the clock to a timestamp from another node, unless that is too far ahead.
     pub(super) fn observe(&mut self, time: Timestamp, unix_ms: u64) -> Result<(), Error> {
         self.hlc.observe(time, unix_ms)
     }
 
-    /// A timestamp above another; `judged` is what the wall clock would have shown at monotonic
-    /// time 0 when it was last compared with its peers'.
+    /// Issues a timestamp higher than `above`. `judged` is the wall-clock time at monotonic time 0,
+    /// as of the last clock check against the peers.
     ///
     /// # Errors
-    /// Why there can be none now.
+    /// The reason why no timestamp can be issued now.
     pub(super) fn mint(
         &mut self,
         now: Now,
@@ -58,37 +58,38 @@ impl Clock {
         if leap_ms > LEAP_MS {
             let seconds = leap_ms as f64 / 1000.0;
             return Err(format!(
-                "it was just set {seconds:.1} s ahead, and is being compared with its peers'; retry"
+                "it just jumped {seconds:.1} s ahead and is being checked against its peers; retry"
             ));
         }
         if self.hlc.last().millis() > now.unix_ms.saturating_add(self.max_drift_ms) {
-            // The wall clock was ahead and is mended: others would refuse whatever comes behind
-            // that.
+            // The wall clock was ahead and has been corrected. Reset the HLC, or peers would reject
+            // all further timestamps.
             self.hlc = Hlc::new(Timestamp::MIN, Timestamp::MAX, self.max_drift_ms);
         }
         let minted = match (self.hlc.mint_above(above, now.unix_ms), mode) {
             (Err(Error::ClockDrift { .. }), Mode::Lww) if above < Timestamp::MAX => {
                 return Ok(Minted { time: above.next(), is_fresh: false });
             }
-            // Siblings are told apart by their dots alone: one from the future is nothing to stand
-            // above.
+            // Siblings are distinguished by their dots, so there is no need to exceed a future
+            // timestamp.
             (Err(Error::ClockDrift { .. }), Mode::Causal) => self.hlc.mint(now.unix_ms),
             (minted, _) => minted,
         };
         minted.map(|time| Minted { time, is_fresh: true }).map_err(|error| error.to_string())
     }
 
-    /// The name of a version with that time, by the actor that this process is there. Who holds a
-    /// dot of an actor has absorbed all that it wrote to the key before. So where it has written
-    /// later ones, by a clock that was ahead, the write is an actor of its own; and so is each
-    /// write of a node that holds no replica, which does not know what it has written.
+    /// Builds the dot for `time`, normally with `actor`. A record that contains an actor's dot must
+    /// cover all of that actor's earlier writes to the key (the prefix rule). The write therefore
+    /// gets a single-use actor if `actor` has already used a later timestamp, because its clock was
+    /// ahead. So does every write by a non-replica (`actor` is `None`), which does not know its
+    /// earlier writes.
     pub(super) fn name(
         &mut self,
         time: Timestamp,
         stored: Option<&Record>,
         actor: Option<ActorId>,
     ) -> Dot<ActorId> {
-        // In `lww` the time lies above that of the stored version.
+        // In `lww` mode, `time` always exceeds the stored timestamp.
         let siblings = stored.filter(|stored| stored.is_causal());
         let written_later =
             |actor: &ActorId| siblings.is_some_and(|stored| stored.context().get(&actor.0) >= time);
@@ -96,7 +97,7 @@ impl Clock {
         Dot { time, actor: actor.unwrap_or_else(|| self.draw()) }
     }
 
-    /// An actor that no process has been.
+    /// Generates an actor id that no process has used.
     pub(super) fn draw(&mut self) -> ActorId {
         self.drawn += 1;
         let parts = [&self.seed.to_be_bytes()[..], &self.drawn.to_be_bytes()[..]];

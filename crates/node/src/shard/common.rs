@@ -1,6 +1,6 @@
-//! What the operations of a shard have in common: the cluster as they see it, the store, the clock,
-//! what is known of the peers. An operation reaches this and itself. What concerns others it leaves
-//! here as [`Next`], and the shard does that as soon as the operation is through.
+//! State shared by a shard's operations: the cluster view, the store, the clock and peer
+//! statistics. An operation can access only this and itself. It queues all other work as a
+//! [`Next`], which the shard runs as soon as the operation's handler returns.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -32,51 +32,51 @@ use crate::{
 
 #[derive(Debug)]
 pub(super) struct Common {
-    /// The moment of the input that is being handled.
+    /// The time of the current input.
     pub(super) now: Now,
     pub(super) me: PeerShard,
-    /// How many shards this node has.
+    /// Number of shards on this node.
     pub(super) shards: usize,
-    /// This process, in the timestamps it mints.
+    /// The actor id of this process, used in its dots.
     pub(super) actor: ActorId,
     pub(super) limits: Limits,
     pub(super) view: Arc<View>,
-    /// The partitions that this process held once, and then no more: what it wrote there it does
-    /// not know any more, so it is another actor there from then on.
+    /// Replacement actor ids for partitions that this process once replicated and then lost. It no
+    /// longer knows its earlier writes there, so it must write as a different actor.
     pub(super) left: BTreeMap<PartitionId, ActorId>,
-    /// When the control part was last told that others know a newer row.
+    /// When a peer's newer replica set version was last reported to the control plane.
     pub(super) row_told: Duration,
     pub(super) peers: Peers,
     pub(super) deadlines: Deadlines,
     pub(super) begun: Begun,
-    /// Writes that are answered, and wait only to know who has missed them.
+    /// Number of writes that have responded and still wait to learn which replicas need a hint.
     pub(super) settling: usize,
-    /// The bytes of their records.
+    /// Total size of the settling writes' records.
     pub(super) settling_bytes: usize,
-    /// Whether the disk is almost full: nothing is taken on that has to be stored.
+    /// Whether the disk is almost full, in which case writes are rejected.
     pub(super) disk_is_low: bool,
     pub(super) clock: Clock,
-    /// Both belong to `store.rs`, which keeps them in step.
+    /// `store.rs` keeps `overlay` and `log` in sync.
     pub(super) overlay: Overlay,
     pub(super) log: Log,
     pub(super) trees: Trees,
-    /// How many requests have come, of clients and of other coordinators.
+    /// Number of requests received from clients and other coordinators.
     pub(super) served: u64,
-    /// How long they have taken.
+    /// Latencies of the request phases.
     pub(super) phases: Phases,
     pub(super) traces: Traces,
-    /// How much one step of repair fetches.
+    /// Number of bytes fetched by one repair step.
     pub(super) repair_page: u32,
-    /// What is drawn next.
+    /// PRNG state.
     random: u64,
-    /// Where the decisions of a quorum are collected; kept to spare an allocation.
+    /// Reusable buffer for quorum decisions, to avoid an allocation.
     decisions: Vec<quorum::Effect>,
     fate: Fate,
     next: VecDeque<Next>,
     out: Vec<Effect>,
 }
 
-/// What becomes of the operation that is being told something.
+/// What happens to the current operation once its handler returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) enum Fate {
     #[default]
@@ -85,32 +85,32 @@ pub(super) enum Fate {
     Ends,
 }
 
-/// What the shard does next, because an operation wants it.
+/// A task that an operation has queued for the shard.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// This shard says something to itself, as who stands in for others does.
+    /// Deliver a message from this shard to itself, for example as a fallback.
     Message { until: Duration, message: Box<Message> },
-    /// Another operation begins.
+    /// Start another operation.
     Begin(Box<Pending>),
-    /// A stored record is read that others wait for.
+    /// Load a stored record on behalf of its waiters.
     Load(BaseLoad),
-    /// A request is carried out here, though this node holds no replica.
+    /// Coordinate a request here, although this node is not a replica.
     Coordinate(Box<Coordinated>),
-    /// One operation tells another.
+    /// Pass a notification from one operation to another.
     Tell(Op, Told),
-    /// What waited to be durable is.
+    /// Run an action whose append has become durable.
     Due(AfterDurable),
-    /// A write is kept for a replica that missed it.
+    /// Store a hint for a replica that missed a write.
     KeepHint(Missed),
-    /// Something happened to hints that are kept.
+    /// Pass an event to the hint store.
     Hints(kvorum_hints::Input<NodeId, PartitionId>),
-    /// A page of the hints that an earlier process kept is read, or cannot be.
+    /// Handle the result of reading a page of an earlier process's hints.
     HintsRecovered(Result<Page, StoreError>),
-    /// A step of repair is done, or something is to be repaired.
+    /// Handle a completed repair step or a request for repair.
     Repair(repair::Outcome),
 }
 
-/// A request on its way to who carries it out.
+/// A request that is ready to be coordinated.
 #[derive(Debug)]
 pub(super) struct Coordinated {
     pub(super) origin: Origin,
@@ -119,32 +119,32 @@ pub(super) struct Coordinated {
     pub(super) deadline: Duration,
 }
 
-/// Who is to be answered.
+/// The recipient of an operation's result.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Origin {
     Client(ClientRef),
     /// A node that forwarded its client's request.
     Peer(Asker),
-    /// A write of this shard that reads first.
+    /// A write on this shard, for its pre-read.
     Write(Op),
 }
 
-/// An operation of a shard, perhaps this one, that waits for an answer.
+/// An operation that awaits a response. It may belong to this shard.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Asker {
     pub(super) shard: PeerShard,
     pub(super) op: Op,
-    /// Under which version of the partition's row.
+    /// The replica set version under which the request is handled.
     pub(super) row: RowVersion,
 }
 
-/// Why a node will not answer.
+/// The reason why a node will not respond.
 #[derive(Clone, Debug)]
 pub(super) enum NoAnswer {
     Refused(Failure),
-    /// It was never asked: the question did not leave this node.
+    /// The request never left this node.
     Unsent,
-    /// The connection broke after it was asked.
+    /// The connection broke after the request was sent.
     Lost,
 }
 
@@ -183,9 +183,9 @@ impl Common {
         }
     }
 
-    /// A number that differs each time; nobody need be unable to foresee it.
+    /// Returns a pseudo-random number. Not cryptographically secure.
     pub(super) fn draw(&mut self) -> u64 {
-        // Knuth's constants; the lower bits of what they give repeat soon.
+        // An LCG with Knuth's constants. Its low bits have a short period, hence the rotation.
         self.random = self
             .random
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -193,18 +193,18 @@ impl Common {
         self.random.rotate_left(32)
     }
 
-    /// Ends the operation that is being told something, as soon as it is through.
+    /// Ends the current operation once its handler returns.
     pub(super) fn end(&mut self) {
         self.fate = Fate::Ends;
     }
 
-    /// Has that operation begin anew, under another name: what still answers the old one is
+    /// Restarts the current operation under a new id, so that late responses to the old id are
     /// ignored.
     pub(super) fn begin_anew(&mut self) {
         self.fate = Fate::BeginsAnew;
     }
 
-    /// Whether that operation goes on as it was.
+    /// Whether the current operation has neither ended nor asked to restart.
     pub(super) fn goes_on(&self) -> bool {
         self.fate == Fate::GoesOn
     }
@@ -233,12 +233,12 @@ impl Common {
         self.emit(Effect::Report(report));
     }
 
-    /// Everything that is wanted of the shell.
+    /// Drains the effects for the I/O layer.
     pub(super) fn effects(&mut self) -> std::vec::Drain<'_, Effect> {
         self.out.drain(..)
     }
 
-    /// An empty list for the decisions of a quorum, to be given back.
+    /// Takes the empty decision buffer. Return it with `keep_decisions`.
     pub(super) fn decisions(&mut self) -> Vec<quorum::Effect> {
         core::mem::take(&mut self.decisions)
     }
@@ -254,19 +254,19 @@ impl Common {
             Origin::Peer(Asker { shard, op, .. }) => {
                 self.send(shard, Message::ForwardReply { op, response });
             }
-            Origin::Write(_) => unreachable!("a write that reads first is told what was found"),
+            Origin::Write(_) => unreachable!("a pre-read passes its result to the write"),
         }
     }
 
-    /// Sends an answer.
+    /// Sends a response.
     pub(super) fn send(&mut self, to: PeerShard, message: Message) {
         debug_assert!(!message.is_request());
         self.send_or_tell(to, RowVersion::default(), Duration::MAX, message);
     }
 
-    /// Sends a request to a node, under the version of the row by which it was chosen; which of its
-    /// shards takes it is decided there, by the key. Until then it is waited for: a write always,
-    /// for what does not reach a replica now must later.
+    /// Sends a request, tagged with the replica set version that selected `node`. The receiver
+    /// picks the shard by key. `until` is the deadline. Writes have none, because a replica that
+    /// misses a write needs it later anyway.
     pub(super) fn ask(&mut self, node: NodeId, row: RowVersion, until: Duration, message: Message) {
         let to = PeerShard { node, shard: self.me.shard };
         self.send_or_tell(to, row, until, message);
@@ -285,22 +285,22 @@ impl Common {
         self.send(asker.shard, Message::Refused { op: asker.op, failure });
     }
 
-    /// Tells what the record of a key has forgotten, if it has.
+    /// Reports the causal context entries that were pruned from a key's record, if any.
     pub(super) fn report_pruned(&mut self, key: &StoredKey, discards: Pruned) {
         if !discards.is_empty() {
             self.report(Report::Pruned { key: key.detached(), discards });
         }
     }
 
-    /// Tells the control part that a node failed a request; seldom, for one word about it says as
-    /// much as many.
+    /// Reports to the control plane that a request to `node` failed. Rate-limited, because repeats
+    /// add no information.
     pub(super) fn report_failed(&mut self, node: NodeId) {
         if self.peers.is_news(self.now.elapsed, node) {
             self.report(Report::PeerFailed(node));
         }
     }
 
-    /// Tells the control part who was asked and stayed silent until a deadline.
+    /// After a timeout, reports the unresponsive replicas to the control plane.
     pub(super) fn report_silent(
         &mut self,
         place: &Preference,
@@ -314,7 +314,7 @@ impl Common {
         }
     }
 
-    /// Notes how long a part of a request took that began then.
+    /// Records the latency of a request phase that started at `since`.
     pub(super) fn time(&mut self, phase: RequestPhase, since: Duration) {
         self.phases.add(phase, self.now.elapsed.saturating_sub(since));
     }
@@ -327,7 +327,7 @@ impl Common {
         self.view.holds(partition)
     }
 
-    /// Whether this shard owns a partition, of which its node may hold a replica.
+    /// Whether a partition maps to this shard, whether or not this node replicates it.
     pub(super) fn owns(&self, partition: PartitionId) -> bool {
         usize::from(partition.0) % self.shards == usize::from(self.me.shard.0)
     }
@@ -336,7 +336,7 @@ impl Common {
         self.view.keyspace(keyspace).map(|keyspace| keyspace.settings).unwrap_or_default()
     }
 
-    /// Whose answers count for a request.
+    /// The request's consistency mode, or else the keyspace's default.
     pub(super) fn consistency_of(
         &self,
         keyspace: KeyspaceId,
@@ -345,7 +345,7 @@ impl Common {
         asked.unwrap_or_else(|| self.settings(keyspace).consistency)
     }
 
-    /// The wall clock as most nodes have it, as far as that is known.
+    /// The wall-clock time, corrected for any known offset from the majority of nodes.
     pub(super) fn unix_ms(&self) -> u64 {
         let ahead_ms = match self.view.fitness().clock {
             Some(ClockFault::Off { by_ms }) => by_ms,
@@ -354,10 +354,10 @@ impl Common {
         self.now.unix_ms.saturating_add_signed(ahead_ms.saturating_neg())
     }
 
-    /// The timestamp of a new version.
+    /// Issues the timestamp of a new version.
     ///
     /// # Errors
-    /// Why there can be none now.
+    /// The reason why no timestamp can be issued now.
     pub(super) fn mint(&mut self, above: Timestamp, mode: Mode) -> Result<Minted, String> {
         self.clock.mint(self.now, self.view.fitness().wall_at_zero_ms, above, mode)
     }

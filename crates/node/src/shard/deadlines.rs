@@ -1,6 +1,6 @@
-//! When operations must be looked at again. Rounded up to coarse ticks, so that the tens of
-//! thousands of deadlines of a busy second share a few hundred entries; an operation that has ended
-//! is found gone and costs nothing more.
+//! Timers for operations. Deadlines are rounded up to coarse ticks, so that the tens of thousands
+//! in a busy second share a few hundred entries. Timers are never cancelled: that of a finished
+//! operation is ignored when it fires.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -9,8 +9,8 @@ use crate::Op;
 
 const TICK_MS: u64 = 8;
 const TICK: Duration = Duration::from_millis(TICK_MS);
-/// Nothing is kept for longer than this: an operation due later is looked at early and added again
-/// if it still runs. So what ended long before its deadline takes no room until then.
+/// Maximum timer length. An operation with a later deadline is woken early and re-arms its timer.
+/// This keeps timers of finished operations from occupying memory for long.
 const HORIZON: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -19,14 +19,14 @@ pub(super) struct Deadlines {
 }
 
 impl Deadlines {
-    /// Looks at `op` at the first tick at or after `at`; earlier if that is far away, and then
-    /// whoever looks adds it again.
+    /// Wakes `op` at the first tick at or after `at`. Beyond `HORIZON` it is woken early and must
+    /// re-arm the timer.
     pub(super) fn add(&mut self, now: Duration, at: Duration, op: Op) {
         let tick = at.min(now.saturating_add(HORIZON)).as_nanos().div_ceil(TICK.as_nanos());
         self.ticks.entry(u64::try_from(tick).unwrap_or(u64::MAX)).or_default().push(op);
     }
 
-    /// Looks at `op` at `next`, unless that has been arranged: `wake` remembers for when.
+    /// Wakes `op` at `next`, unless the wake-up already recorded in `wake` is no later.
     pub(super) fn watch(
         &mut self,
         now: Duration,
@@ -40,7 +40,7 @@ impl Deadlines {
         }
     }
 
-    /// The operations whose moment has come, in the order they were added to each tick.
+    /// Removes and returns the due operations, by tick and then in insertion order.
     pub(super) fn due(&mut self, now: Duration) -> Vec<Op> {
         let current = u64::try_from(now.as_nanos() / TICK.as_nanos()).unwrap_or(u64::MAX);
         let mut due = Vec::new();

@@ -1,16 +1,16 @@
-//! Hints: what this node keeps for replicas that missed a write, until it can be delivered (Dynamo,
-//! section 4.6). Which are taken, when and in what order they are sent, and when one is dropped is
-//! decided by `kvorum-hints`; here they are stored, read back and sent.
+//! Hinted handoff: this node stores the writes that replicas missed until it can deliver them
+//! (Dynamo, section 4.6). `kvorum-hints` decides which hints to accept, when and in which order to
+//! send them, and when to drop them. This module stores, loads and sends them.
 //!
-//! A hint is two rows of a keyspace that no client has. Its *content* row holds the record under
-//! the target and the key: a further write of the key merges into it, so a key that is written a
-//! thousand times is one hint. Its *order* row holds the key under the target and the hint's
-//! number, so that a scan finds the oldest first. The order row is written before the content row
-//! and erased after it: whatever a crash leaves, no content is without its order row.
+//! A hint consists of two rows in an internal keyspace. The *content* row is keyed by target and
+//! key, and holds the record. Later writes merge into it, so a key written a thousand times is
+//! still one hint. The *order* row is keyed by target and sequence number, and holds the key, so
+//! that a scan finds the oldest hints first. The order row is written first and erased last, so a
+//! crash never leaves a content row without it.
 //!
 //! ```text
 //! order row:    0 | target (8) | seq (8)                    -> kind, size, stored key
-//! content row:  1 (owed) or 2 (spare) | target (8) | keyspace (4) | key  -> the record
+//! content row:  1 (counted) or 2 (best-effort) | target (8) | keyspace (4) | key  -> record
 //! ```
 
 mod delivery;
@@ -43,27 +43,27 @@ use format::{content_key, growth, order_key, order_row, weight};
 pub(super) use lookup::HintLookup;
 pub(super) use recovery::HintRecovery;
 
-/// Where hints are stored. No catalog gives this number away.
+/// The internal keyspace that stores hints. The catalog never assigns this id.
 pub const HINTS_KEYSPACE: KeyspaceId = KeyspaceId(0);
 
-/// How often it is told how many hints there are, while that changes.
+/// Interval between reports of the hint queues while they change.
 const TELL_EVERY: Duration = Duration::from_millis(200);
-/// How often it is told again while there are any: a word about it may be lost.
+/// Interval between repeated reports while hints exist, in case a report is lost.
 const TELL_AGAIN: Duration = Duration::from_secs(5);
-const TOO_MANY: &str = "it keeps as many hints as it may";
+const TOO_MANY: &str = "its hint storage is full";
 
-/// What is kept for one node.
+/// A summary of the hints stored for one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HintQueue {
     /// The node that these hints are for.
     pub target: NodeId,
-    /// How many hints.
+    /// Number of hints.
     pub count: u64,
-    /// The size of these hints.
+    /// Total size of the hints.
     pub bytes: u64,
-    /// How many stand in for the target and were counted: these are never dropped.
+    /// Number of hints that counted towards a write quorum. These are never dropped.
     pub owed: u64,
-    /// Since when the oldest is kept, in milliseconds since the Unix epoch.
+    /// When the oldest hint was stored, in milliseconds since the Unix epoch.
     pub oldest_unix_ms: u64,
 }
 
@@ -71,41 +71,41 @@ pub struct HintQueue {
 #[derive(Debug)]
 pub(super) struct HintStore {
     hints: Hints<NodeId, PartitionId>,
-    /// When it wants to be looked at: a turn asks for that, and the machine would look at every
-    /// target.
+    /// Cached `hints.next_timeout()`, which is needed on every turn and would scan all targets.
     next: Option<Duration>,
     bytes: u64,
-    /// What hints have grown by in this process, beyond the size that was counted when they were
-    /// new. Negative if they have shrunk.
+    /// Net growth of hints in this process, beyond their initially counted size. Negative if they
+    /// have shrunk.
     grown: i64,
-    /// The spare ones leave room for those that must not be refused lightly.
+    /// Limit for best-effort hints, which leaves capacity for counted ones.
     spare_bytes: u64,
-    /// Hints are numbered by the time; never below that of the process before.
+    /// Lower bound for the time-based sequence numbers, so that they exceed those of the previous
+    /// process.
     floor_ms: u64,
-    /// The partitions whose hints of an earlier process are still to be counted; none before that
-    /// has begun.
+    /// Partitions whose hints from an earlier process have yet to be counted; `None` until recovery
+    /// starts.
     recovering: Option<Vec<PartitionId>>,
-    /// How many of them nobody has tried to read. Nothing is delivered before: hints are read in
-    /// the order of their numbers, and after a leap of the clock new ones may be below those.
+    /// Number of those partitions with no read attempt yet. Delivery waits for zero: hints are read
+    /// in sequence order, and after a clock jump new ones may sort before old ones.
     untried: usize,
-    /// When it is tried again to count those that could not be read.
+    /// When to retry the partitions that could not be read.
     recover_at: Option<Duration>,
-    /// What this process has taken, or counted, in partitions that are still to be counted.
+    /// Hints already accepted or counted in partitions that are still being recovered.
     taken: BTreeSet<(PartitionId, NodeId, Seq)>,
-    /// Whom the machine takes to be up.
+    /// The liveness of each target, as last passed to `hints`.
     up: BTreeMap<NodeId, bool>,
     is_told: bool,
     told_at: Duration,
 }
 
-/// A write that somebody missed.
+/// A write that a replica missed.
 #[derive(Debug)]
 pub(super) struct Missed {
     pub(super) target: NodeId,
     pub(super) key: StoredKey,
     pub(super) record: Record,
     pub(super) kind: Kind,
-    /// Who is told that it is kept.
+    /// The party to notify once the hint is durable.
     pub(super) then: Merged,
 }
 
@@ -132,7 +132,7 @@ impl HintStore {
         self.tells_at().into_iter().chain(self.recover_at).chain(self.next).min()
     }
 
-    /// When it is told next how many hints there are.
+    /// When the next report of the hint queues is due.
     fn tells_at(&self) -> Option<Duration> {
         match self.is_told {
             true if self.hints.is_empty() => None,
@@ -156,7 +156,7 @@ impl HintStore {
         }
     }
 
-    /// What is kept, by target.
+    /// The hint queue of each target.
     fn queues(&self) -> Vec<HintQueue> {
         let queue = |summary: hints::Summary<NodeId>| HintQueue {
             target: summary.target,
@@ -168,8 +168,8 @@ impl HintStore {
         self.hints.summaries().map(queue).collect()
     }
 
-    /// Tells the machine who can be reached now. What is kept for nodes that hold nothing any more
-    /// can be delivered at any time, for others get it.
+    /// Updates the liveness of the targets. A node that has left the layout counts as up, because
+    /// its hints go to the current replicas.
     pub(super) fn adopt_view(&mut self, common: &mut Common) {
         let Some(layout) = common.view.layout.clone() else { return };
         let is_gone = |id: &NodeId| layout.index_of(*id).is_none() || layout.is_removed(*id);
@@ -186,7 +186,7 @@ impl HintStore {
         }
     }
 
-    /// Something has happened to hints that are kept.
+    /// Passes an event to the hint state machine and executes its effects.
     pub(super) fn handle(&mut self, common: &mut Common, input: HintInput<NodeId, PartitionId>) {
         let mut wanted = Vec::new();
         self.hints.handle(common.now.elapsed, common.unix_ms(), input, &mut wanted);
@@ -194,19 +194,19 @@ impl HintStore {
         self.carry_out(common, wanted);
     }
 
-    /// The bytes that hints take.
+    /// Total size of the hints, in bytes.
     fn size(&self) -> u64 {
         self.hints.bytes().saturating_add_signed(self.grown)
     }
 
-    /// A hint is gone, which had grown by so much.
+    /// Accounts for an erased hint that had grown by `grown` bytes.
     pub(super) fn gone(
         &mut self,
         common: &mut Common,
         (target, partition, seq): (NodeId, PartitionId, Seq),
         grown: i64,
     ) {
-        // An earlier process may have seen it grow.
+        // The growth may have happened in an earlier process.
         let least = if grown > 0 { self.grown.min(0) } else { i64::MIN };
         self.grown = (self.grown - grown).max(least);
         self.handle(common, HintInput::Delivered { target, partition, seq });
@@ -232,7 +232,7 @@ impl HintStore {
         self.report_dropped(common);
     }
 
-    /// Keeps a write for a replica that missed it.
+    /// Stores a hint for a replica that missed a write.
     pub(super) fn keep(&mut self, common: &mut Common, missed: Missed) {
         if let Some(error) = common.log.failure() {
             let why = error.to_string();
@@ -255,7 +255,7 @@ impl HintStore {
         }
     }
 
-    /// Keeps the hint once it is known what is kept of that key already.
+    /// Stores the hint, once the key's existing hint (`kept`) has been loaded.
     pub(super) fn keep_beside(
         &mut self,
         common: &mut Common,
@@ -286,7 +286,7 @@ impl HintStore {
                 self.report_dropped(common);
                 return refuse(common, *then, TOO_MANY);
             };
-            // What is stored now is met again where the partition is still to be counted.
+            // Recovery of this partition will find the new hint and must not count it twice.
             if self.recovering.as_ref().is_none_or(|left| left.contains(&partition)) {
                 self.taken.insert((partition, target, seq));
             }
@@ -298,7 +298,7 @@ impl HintStore {
         common.merge_into(kept, content, missed.record, missed.then);
     }
 
-    /// A hint for a write was dropped or refused: only comparing replicas finds that one again.
+    /// Reports dropped and rejected hints, whose writes only anti-entropy can now restore.
     fn report_dropped(&mut self, common: &mut Common) {
         for (target, partition) in self.hints.take_dirty() {
             missed(common, target, partition);
@@ -311,8 +311,7 @@ impl HintStore {
     }
 }
 
-/// A write is not kept. One that is owed stands in for a replica's answer, and whoever wants that
-/// asks another.
+/// Rejects a hint. For a counted hint, the coordinator then tries another fallback.
 pub(super) fn refuse_missed(common: &mut Common, missed: &Missed, why: &str) {
     if missed.kind == Kind::Spare {
         self::missed(common, missed.target, missed.key.partition());
@@ -320,7 +319,7 @@ pub(super) fn refuse_missed(common: &mut Common, missed: &Missed, why: &str) {
     refuse(common, missed.then, why);
 }
 
-/// A node has missed a write, and will not get it from here by itself.
+/// Reports a write that no hint will deliver, and schedules repair of its partition.
 fn missed(common: &mut Common, target: NodeId, partition: PartitionId) {
     common.report(Report::HintDropped { target, partition });
     common.then(Next::Repair(Outcome::Wanted(target, partition)));

@@ -1,5 +1,5 @@
-//! Operations in flight. Each is a type with its own code: it is told what became of what it asked
-//! for, reaches what all have in [`Common`], and no other operation.
+//! Operations in flight. Each kind is its own type, which receives the results of its requests as
+//! events. It can access [`Common`], but no other operation.
 
 use core::time::Duration;
 
@@ -7,66 +7,67 @@ use super::coordinator::{forward, get, put, scan, why};
 use super::{Common, Effect, NoAnswer, Page, StoreError, hints, repair, replica};
 use crate::{Failure, FailureKind, Message, NodeId, Op, Record, Replicas, StoredKey};
 
-/// An operation in flight. What comes for it and it does not wait for, it ignores.
+/// The event handlers of an operation. Unexpected events are ignored.
 pub(super) trait InFlight {
-    /// It has a name from now on, by which all that it asks for comes back. It gets a new one
-    /// whenever it wants that what is still on its way is ignored, see [`Common::begin_anew`].
+    /// Starts the operation with the id `op`, which routes results back to it. Called again with a
+    /// new id after [`Common::begin_anew`], so that results still in flight are ignored.
     fn begin(&mut self, common: &mut Common, op: Op);
 
-    /// Whether something was sent to that node and not answered.
+    /// Whether a request to `node` is outstanding.
     fn waits_for(&self, _node: NodeId) -> bool {
         false
     }
 
-    /// A node answers.
+    /// Called when a node responds.
     fn answered(&mut self, _common: &mut Common, _from: NodeId, _answer: Message) {}
 
-    /// A node will not answer.
+    /// Called when a request to a node has failed.
     fn unanswered(&mut self, _common: &mut Common, _from: NodeId, _why: NoAnswer) {}
 
-    /// A node did nothing, for it knows a newer row of the partition. This one will learn of it.
+    /// Called when a node ignored a request because it has a newer replica set version. This node
+    /// will learn of that version soon.
     fn row_is_newer(&mut self, common: &mut Common, from: NodeId) {
-        let message = format!("{} knows more of the cluster", common.view.name_of(from));
+        let message = format!("{} has a newer cluster state", common.view.name_of(from));
         let failure = Failure::new(FailureKind::Rejected, message);
         self.unanswered(common, from, NoAnswer::Refused(failure));
     }
 
-    /// The row of a partition has changed, perhaps that of its own: answers from before do not
-    /// count beside those from after.
+    /// Called when the layout changes, possibly including this operation's replica set. Responses
+    /// from before and after such a change must not be counted together.
     fn row_may_have_changed(&mut self, _common: &mut Common) {}
 
-    /// What it had read is here, or cannot be had.
+    /// Called with the result of a load.
     fn loaded(&mut self, _common: &mut Common, _found: Result<Option<Record>, StoreError>) {}
 
-    /// What it had read takes a while: a disk is asked.
+    /// Called when a load has to wait for the disk.
     fn is_loading(&mut self, _common: &mut Common) {}
 
-    /// The range that it had read is here, or cannot be had.
+    /// Called with the result of a range scan.
     fn scanned(&mut self, _common: &mut Common, _page: Result<Page, StoreError>) {}
 
-    /// The stored record that it goes on from is known, or cannot be.
+    /// Called with the base record that the operation has been waiting for.
     fn found(&mut self, _common: &mut Common, _stored: Result<Option<Record>, StoreError>) {}
 
-    /// What it had stored is durable, or will never be.
+    /// Called when the operation's write has become durable, or has failed.
     fn stored(&mut self, _common: &mut Common, _result: Result<(), StoreError>) {}
 
-    /// Another operation of this shard, which it has begun, is done.
+    /// Called with the result of a child operation.
     fn told(&mut self, _common: &mut Common, _told: Told) {}
 
-    /// The moment has come at which it wanted to be looked at, or an earlier one.
+    /// Called when the operation's timer fires, which may be early.
     fn is_due(&mut self, _common: &mut Common) {}
 }
 
-/// What one operation tells another.
+/// A result passed from a child operation to its parent.
 #[derive(Debug)]
 pub(super) enum Told {
-    /// To a write: what the replicas hold, and how many of them.
+    /// For a write: the merged record from its pre-read, and the replica counts.
     Read(Result<(Option<Record>, Replicas), Failure>),
-    /// To who explains a key: the hints that are kept for its replicas.
+    /// For `Why`: the hints stored for the key's replicas.
     Hints(why::HintsOfKey),
 }
 
-/// Every kind of operation. The large ones stand in a box: all are moved about.
+/// Every kind of operation. Large variants are boxed, because values are moved often.
 #[derive(Debug)]
 pub(super) enum Pending {
     Put(Box<put::Put>),
@@ -90,11 +91,11 @@ pub(super) enum Pending {
     BaseLoad(BaseLoad),
 }
 
-/// A stored record is read that others go on from: the shard itself tells them.
+/// Loads a base record. The shard itself notifies the waiters.
 #[derive(Debug)]
 pub(super) struct BaseLoad {
     pub(super) key: StoredKey,
-    /// Whether nobody has asked for it.
+    /// Whether this is a background load.
     pub(super) quietly: bool,
 }
 
@@ -134,7 +135,7 @@ impl Pending {
         matches!(self, Self::Sweep(_) | Self::Clear(_) | Self::Compare(_) | Self::Fetch(_))
     }
 
-    /// Whether nobody has asked for it: it does not count against what is asked.
+    /// Whether this is background work, which does not count towards the operation limit.
     pub(super) fn is_background(&self) -> bool {
         match self {
             Self::HintRecovery(_) | Self::HintPage(_) | Self::Delivery(_) => true,

@@ -1,4 +1,4 @@
-//! What a shard starts from, what it can be told, and what it can want. It decides nothing.
+//! A shard's configuration, inputs and effects. This module contains only data types.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -13,36 +13,36 @@ use crate::{
     Response, RowVersion, Rows, ShardIndex, StoredKey, View,
 };
 
-/// Where the reply to a client's request goes: meaningful to the shell alone.
+/// Identifies a client request for its reply. Only the I/O layer interprets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientRef {
     /// The session.
     pub session: u64,
-    /// The request within it.
+    /// The request within the session.
     pub request: u64,
 }
 
-/// The position of a record in a shard's log; the first is 1.
+/// The position of a record in a shard's write-ahead log, starting at 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogSeq(pub u64);
 
-/// A storage engine could not do what it was asked.
+/// A storage engine operation failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StoreError {
     /// Reading or writing failed.
     #[error("the store failed: {0}")]
     Io(String),
-    /// What was read is damaged.
-    #[error("the store holds damaged data: {0}")]
+    /// The stored data is corrupt.
+    #[error("the store holds corrupt data: {0}")]
     Corruption(String),
-    /// It was not read: by the time it could have been, nobody waited for it any more.
-    #[error("the store was too busy to read it in time")]
+    /// The read was skipped because its deadline had passed.
+    #[error("the store was too busy to serve the read in time")]
     TooLate,
 }
 
 impl StoreError {
-    /// What another coordinator is told.
+    /// The failure kind to report to a coordinator.
     pub(super) fn kind(&self) -> FailureKind {
         match self {
             Self::Io(_) | Self::TooLate => FailureKind::Rejected,
@@ -51,246 +51,248 @@ impl StoreError {
     }
 }
 
-/// A page of an engine's range.
+/// One page of a range scan.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Page {
-    /// In key order.
+    /// The entries, in key order.
     pub rows: Rows,
-    /// Whether the range goes on behind the last row.
+    /// Whether the range continues after the last entry.
     pub more: bool,
 }
 
-/// Everything a shard can be told.
+/// An event for a shard.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// The store is open, with what an earlier process left in it: the hints among it are counted,
-    /// and what may be missing is pulled. To be told once.
+    /// The store is open. The shard recovers the hints of earlier processes and starts any pending
+    /// resync. Send this exactly once.
     Started,
-    /// A client asks.
+    /// A client request.
     Client {
-        /// Where the reply goes.
+        /// The destination of the reply.
         from: ClientRef,
-        /// What it asks.
+        /// The request.
         request: Request,
     },
-    /// A peer's shard says something.
+    /// A message from a peer's shard.
     Peer {
-        /// It gets the answer, if there is one.
+        /// The sender, which receives any response.
         from: PeerShard,
-        /// The version of the partition's row that it goes by, if it asks for something.
+        /// For a request, the sender's version of the partition's replica set.
         row: RowVersion,
-        /// When the sender no longer waits for it, by this node's own time; [`Duration::MAX`] if it
-        /// always does.
+        /// The sender's deadline, on this node's clock; [`Duration::MAX`] if there is none.
         until: Duration,
-        /// A question, or the answer to one.
+        /// The request or response.
         message: Message,
     },
-    /// A [`Effect::Load`] is done.
+    /// An [`Effect::Load`] has completed.
     Loaded {
-        /// Of that effect.
+        /// The operation that requested the load.
         op: Op,
-        /// What the engine holds.
+        /// The stored record, if any.
         result: Result<Option<Record>, StoreError>,
     },
-    /// A [`Effect::Load`] is not answered at once: a disk is asked.
+    /// An [`Effect::Load`] has to wait for the disk.
     Loading {
-        /// Of that effect.
+        /// The operation that requested the load.
         op: Op,
     },
-    /// A [`Effect::Scan`] is done.
+    /// An [`Effect::Scan`] has completed.
     Scanned {
-        /// Of that effect.
+        /// The operation that requested the scan.
         op: Op,
-        /// What the engine holds.
+        /// The page that was read.
         result: Result<Page, StoreError>,
     },
-    /// Everything appended up to here is durable, and the engine's reads see it.
+    /// All appends up to this sequence number are durable and visible to the engine's reads.
     Durable(LogSeq),
-    /// The log failed: nothing appended after the last `Durable` may be taken as stored, and
-    /// nothing more will be.
+    /// The write-ahead log has failed. Appends after the last `Durable` must not be considered
+    /// stored, and no further append will succeed.
     LogFailed(StoreError),
-    /// Whether the disk has so little room left that nothing more is to be stored. What is stored
-    /// can be read; the store goes on as soon as this is told to be over.
+    /// Whether free disk space is too low for writes. Reads continue, and writes resume as soon as
+    /// this is `false`.
     DiskLow(bool),
-    /// A request message was not sent: the queue to that node is full, or there is no connection.
+    /// A request could not be sent, because the queue to that node is full or there is no
+    /// connection.
     Unsent {
-        /// The node that did not get it.
+        /// The intended recipient.
         to: NodeId,
-        /// The operation it belonged to.
+        /// The operation that sent the request.
         op: Op,
     },
-    /// The connection that carries requests to a node broke: what was sent and not answered may
-    /// never be.
+    /// The data connection to a node broke, so outstanding requests may never get a response.
     PeerLost(NodeId),
-    /// Compare everything with the other replicas now. `run` is told in the progress from then on.
+    /// Starts a full anti-entropy repair. Subsequent progress reports carry `run`.
     Repair {
-        /// Grows each time.
+        /// The run's number, which increases with each run.
         run: u64,
     },
-    /// How fast replicas are repaired from now on, in bytes a second; none: as at the start.
+    /// Sets the repair rate limit, in bytes per second. `None` restores the default pacing.
     RepairRate(Option<u64>),
-    /// The same for partitions that come here.
+    /// Sets the rate limit for streaming partitions to this node, in bytes per second. `None` uses
+    /// the repair rate.
     TransferRate(Option<u64>),
-    /// The cluster as it is from now on.
+    /// A new view of the cluster.
     View(Arc<View>),
 }
 
-/// Everything a shard can want.
+/// An action that a shard asks the I/O layer to perform.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect {
-    /// Answer a client.
+    /// Reply to a client.
     Reply {
-        /// As the request came with it.
+        /// The reference that came with the request.
         to: ClientRef,
-        /// The answer.
+        /// The response.
         response: Response,
     },
     /// Send a message to a peer's shard.
     Send {
-        /// Any shard of the node if it is a question: the key decides there.
+        /// The recipient. For a request only the node matters, because it routes by key.
         to: PeerShard,
-        /// On which connection.
+        /// The peer connection to use.
         lane: Lane,
-        /// Under which version of the partition's row, if it asks for something.
+        /// For a request, this node's version of the partition's replica set.
         row: RowVersion,
-        /// When nobody waits for it any more, and it need not leave; the receiver is told how long
-        /// that is.
+        /// The deadline, after which the message need not be sent. The receiver gets the remaining
+        /// time.
         until: Duration,
-        /// A question, or the answer to one.
+        /// The request or response.
         message: Message,
     },
-    /// Append to the log and store. Sequences are handed out in order, without gaps.
+    /// Append a record to the write-ahead log and store it. Sequence numbers are consecutive.
     Append {
-        /// To be reported [`Input::Durable`].
+        /// The sequence number to acknowledge with [`Input::Durable`].
         seq: LogSeq,
-        /// Under this key.
+        /// The key to write.
         key: StoredKey,
-        /// What; replaces whatever is stored there.
+        /// The record, which replaces any stored one.
         record: Record,
     },
-    /// Append the removal of what is stored, hints that were delivered; its sequence counts with
-    /// those of [`Effect::Append`].
+    /// Append the removal of a key, such as a delivered hint. Shares its sequence numbers with
+    /// [`Effect::Append`].
     Erase {
-        /// To be reported [`Input::Durable`].
+        /// The sequence number to acknowledge with [`Input::Durable`].
         seq: LogSeq,
-        /// Under this key.
+        /// The key to remove.
         key: StoredKey,
     },
-    /// Read what the engine durably holds.
+    /// Read a key's durable record.
     Load {
-        /// To be repeated in [`Input::Loaded`].
+        /// The operation id to return in [`Input::Loaded`].
         op: Op,
         /// The key to read.
         key: StoredKey,
-        /// When nobody waits for it any more: then [`StoreError::TooLate`] does as well.
+        /// The deadline, after which [`StoreError::TooLate`] is an acceptable result.
         until: Duration,
     },
-    /// Read a range of what the engine durably holds.
+    /// Read one page of durable records in a range.
     Scan {
-        /// To be repeated in [`Input::Scanned`].
+        /// The operation id to return in [`Input::Scanned`].
         op: Op,
         /// The range.
         range: KeyRange,
-        /// The page ends when its keys and records reach this many bytes; it holds at least one row
-        /// if there is one.
+        /// The page ends when its keys and records reach this size. It has at least one entry
+        /// unless the range is empty.
         limit_bytes: u32,
-        /// When nobody waits for it any more: then [`StoreError::TooLate`] does as well.
+        /// The deadline, after which [`StoreError::TooLate`] is an acceptable result.
         until: Duration,
     },
-    /// Tell the control part.
+    /// Send a report to the control plane.
     Report(Report),
 }
 
-/// What a shard tells its control part.
+/// A report from a shard to the control plane.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Report {
-    /// A write was refused because its timestamp lies too far ahead of this node's wall clock.
+    /// A write was rejected because its timestamp is too far ahead of this node's wall clock.
     ClockDrift {
-        /// Who coordinated it.
+        /// The write's coordinator.
         from: NodeId,
-        /// By how much, in milliseconds.
+        /// How far ahead the timestamp is, in milliseconds.
         ahead_ms: u64,
     },
-    /// The record of a key has forgotten some of what was replaced, see
+    /// Entries were pruned from a key's causal context; see
     /// [`CONTEXT_ENTRIES`](crate::CONTEXT_ENTRIES).
     Pruned {
         /// The key.
         key: StoredKey,
-        /// Of each actor, up to which time its versions had been replaced.
+        /// The pruned entries: for each actor, the time up to which its versions had been replaced.
         discards: Vec<Dot<ActorId>>,
     },
-    /// This node did not coordinate a write, because of its clock.
+    /// This node declined to coordinate a write because its clock is wrong.
     WriteRefused,
-    /// Requests to a node went unanswered until their deadline, or were not even sent.
+    /// Requests to a node timed out or could not be sent.
     PeerFailed(NodeId),
-    /// The store failed; this shard refuses everything from now on.
+    /// The store has failed. The shard rejects all requests from now on.
     StoreFailed(StoreError),
-    /// What a shard keeps for absent nodes, whenever that has changed.
+    /// The shard's hint queues, reported when they change.
     Hints {
-        /// The shard that keeps them.
+        /// The reporting shard.
         shard: ShardIndex,
-        /// One for each node that anything is kept for.
+        /// One queue for each node that has hints.
         queues: Vec<HintQueue>,
     },
-    /// A hint was refused or dropped: only comparing replicas finds that write again.
+    /// A hint was rejected or dropped, so only anti-entropy can restore that write.
     HintDropped {
-        /// Who lacks the write.
+        /// The node that missed the write.
         target: NodeId,
-        /// Of which partition it is.
+        /// The write's partition.
         partition: PartitionId,
     },
-    /// What a shard has compared with others and fetched, whenever that has changed.
+    /// The shard's anti-entropy state, reported when it changes.
     Repair {
-        /// The shard that repairs.
+        /// The reporting shard.
         shard: ShardIndex,
-        /// How far it is.
+        /// The shard's progress.
         progress: RepairProgress,
-        /// Of each of its partitions, with each other replica.
+        /// The sync state of each of the shard's partitions with each other replica.
         agreements: Vec<Agreement>,
     },
-    /// A node knows that the row of a partition has changed, and this one does not.
+    /// A peer has a newer version of a replica set than this node.
     RowChanged {
-        /// Who does.
+        /// That peer.
         known_by: NodeId,
     },
-    /// How far a shard is with fetching what this node may lack. Told again and again.
+    /// The shard's resync progress, reported periodically.
     Pull {
-        /// The shard that fetches.
+        /// The reporting shard.
         shard: ShardIndex,
-        /// Of its partitions.
+        /// Progress over the shard's partitions.
         progress: PullProgress,
-        /// Those that are whole again, under these versions of their rows.
+        /// The fully synced partitions, each with the replica set version that it was synced under.
         filled: Vec<(PartitionId, RowVersion)>,
     },
 }
 
-/// What bounds a shard. `Default` gives the documented values.
+/// A shard's resource limits. `Default` gives the documented values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The longest key, in bytes: 1 KiB.
+    /// Maximum key length in bytes: 1 KiB.
     pub key_bytes: usize,
-    /// Operations in flight before new ones are refused as overload: 2048, a tenth of a second's
-    /// work at most. What other coordinators wait for counts too.
+    /// Maximum number of operations in flight before new ones are rejected as overload: 2,048, at
+    /// most a tenth of a second's work. Requests from other coordinators count too.
     pub operations: usize,
-    /// The bytes that operations in flight may hold, if each holds the largest pair that the
-    /// cluster takes: 256 MiB, so that pairs of 100 KiB allow some 2600 operations.
+    /// Memory budget for operations in flight, assuming that each holds an entry of the maximum
+    /// size: 256 MiB, which allows about 2,600 operations with 100 KiB entries.
     pub operation_bytes: usize,
-    /// Bytes taken in and not yet durable before new writes are refused as overload: 64 MiB.
+    /// Maximum bytes accepted but not yet durable before new writes are rejected as overload: 64
+    /// MiB.
     pub undurable_bytes: usize,
-    /// The longest a client may ask a node to wait: 5 minutes.
+    /// Maximum request timeout: 5 minutes.
     pub timeout: Duration,
-    /// What is kept for absent replicas, and how fast it is sent.
+    /// Limits on hint storage and delivery rate.
     pub hints: kvorum_hints::Config,
-    /// How fast replicas are compared and what they lack is fetched, in bytes a second: 64 MiB.
+    /// Default rate limit for anti-entropy and resync, in bytes per second: 64 MiB.
     pub pull_bytes_per_second: u64,
-    /// How fast whatever requests come; none: as above, and behind requests.
+    /// A fixed repair rate that applies regardless of load. With `None`, repair uses
+    /// `pull_bytes_per_second` and yields to requests.
     pub repair_rate: Option<u64>,
-    /// The same for partitions that come here, if it is another.
+    /// Overrides `repair_rate` for partitions that are streamed to this node.
     pub transfer_rate: Option<u64>,
-    /// How long it takes until each partition was compared with another replica: 30 seconds. None:
-    /// replicas are not compared, and no trees are kept.
+    /// The period within which each partition is compared with another replica: 30 seconds. `None`
+    /// disables anti-entropy and Merkle trees.
     pub repair_every: Option<Duration>,
-    /// The bytes that trees may take: 32 MiB. Less memory makes them coarser.
+    /// Memory budget for Merkle trees: 32 MiB. Less memory makes them coarser.
     pub tree_bytes: usize,
 }
 
@@ -312,35 +314,35 @@ impl Default for Limits {
     }
 }
 
-/// More starts than this, one right after the other, begin anew with the first millisecond.
+/// The per-boot offset of the hint floor wraps around after this many restarts.
 const STARTS_MS: u64 = 60_000;
 
-/// What a shard starts from.
+/// A shard's startup configuration.
 #[derive(Clone, Debug)]
 pub struct ShardConfig {
-    /// This shard's number.
+    /// This shard's index.
     pub index: ShardIndex,
-    /// How many there are.
+    /// Number of shards on the node.
     pub shards: usize,
-    /// The tenure its dots carry.
+    /// The actor id of this incarnation, used in its dots.
     pub actor: ActorId,
-    /// Hints are numbered above it: see [`ShardConfig::floor`].
+    /// Lower bound for hint sequence numbers; see [`ShardConfig::floor`].
     pub clock_floor: Timestamp,
-    /// How far a fresh write's timestamp may lie ahead of the wall clock, in milliseconds.
+    /// How far a fresh write's timestamp may be ahead of the wall clock, in milliseconds.
     pub max_drift_ms: u64,
-    /// How long a read waits for the replicas it asked before it asks one more, whatever they
-    /// usually need.
+    /// The longest that a read waits before querying another replica, regardless of observed
+    /// latencies.
     pub hedge_after: Duration,
-    /// Its bounds.
+    /// Resource limits.
     pub limits: Limits,
-    /// What it draws from.
+    /// PRNG seed.
     pub seed: u64,
 }
 
 impl ShardConfig {
-    /// Where the hints of a node's process begin that is its `boot`th. The processes before may
-    /// have numbered some up to the clock's durable `ceiling`, and one that ended early has not
-    /// raised that: each start has a millisecond of its own there.
+    /// The lowest hint timestamp for a node's `boot`th process. Earlier processes may have numbered
+    /// hints up to `ceiling`, the durable clock high-water mark. A short-lived process does not
+    /// raise that mark, so each boot gets its own millisecond above it.
     #[must_use]
     pub fn floor(ceiling: Timestamp, boot: u64) -> Timestamp {
         Timestamp::from_parts(ceiling.millis().saturating_add(boot % STARTS_MS), 0)

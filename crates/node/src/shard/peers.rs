@@ -1,4 +1,4 @@
-//! What a shard knows of its peers: how long they need to answer a read, and whom it has reported.
+//! Per-peer state of a shard: read latencies, and when failures were last reported.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -7,16 +7,15 @@ use kvorum_quorum::{Hedge, HedgeBudget, Latency};
 
 use crate::{NodeId, View};
 
-/// How often a shard tells its control part that a node fails requests: about once in a round of
-/// gossip.
+/// Minimum interval between failure reports about one node: about one gossip round.
 const REPORT_EVERY: Duration = Duration::from_millis(100);
-/// What a node is taken to need that was not heard of: it is tried.
+/// Initial latency estimate for a node. It is low, so that the node gets tried.
 const FIRST_LATENCY: Duration = Duration::from_millis(1);
 
 #[derive(Debug)]
 pub(super) struct Peers {
     latencies: BTreeMap<NodeId, Latency>,
-    /// How many reads may ask one replica more.
+    /// The budget for hedged reads.
     pub(super) hedges: HedgeBudget,
     hedge_after: Duration,
     /// When each node was last reported as failed.
@@ -29,13 +28,13 @@ impl Peers {
         Self { latencies: BTreeMap::new(), hedges, hedge_after, reported: BTreeMap::new() }
     }
 
-    /// Forgets those that are no members any more.
+    /// Drops the state of former members.
     pub(super) fn retain_members(&mut self, view: &View) {
         self.latencies.retain(|id, _| view.members.contains_key(id));
         self.reported.retain(|id, _| view.members.contains_key(id));
     }
 
-    /// To the power of two: who is a little faster at the moment is not better.
+    /// The log2 of a node's p95 latency, so that small differences do not affect the ranking.
     pub(super) fn slowness(&self, node: NodeId) -> u32 {
         self.latencies.get(&node).map_or(0, |latency| latency.p95().as_millis().max(1).ilog2())
     }
@@ -44,14 +43,14 @@ impl Peers {
         self.latencies.entry(node).or_insert_with(|| Latency::new(FIRST_LATENCY))
     }
 
-    /// When a read that asks these nodes first asks one more.
+    /// The hedging delays for a read that first queries the nodes in `asked`.
     pub(super) fn hedge(&self, asked: impl Iterator<Item = NodeId>) -> Hedge {
         let slowest = asked.filter_map(|node| self.latencies.get(&node)).map(Latency::p95).max();
         let early = slowest.unwrap_or(self.hedge_after).min(self.hedge_after);
         Hedge { early, late: self.hedge_after }
     }
 
-    /// Whether it is time to report again that a node fails; if so that is noted.
+    /// Returns whether a failure of `node` should be reported now, and if so records the time.
     pub(super) fn is_news(&mut self, now: Duration, node: NodeId) -> bool {
         let last = self.reported.get(&node);
         let is_news = last.is_none_or(|last| now.saturating_sub(*last) >= REPORT_EVERY);

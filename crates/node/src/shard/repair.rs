@@ -1,15 +1,15 @@
-//! Repair: this node compares what it holds with other replicas, and fetches what it lacks. Every
-//! node does, so whatever one of them holds comes to all (Dynamo, section 4.7).
+//! Anti-entropy repair: this node compares its data with other replicas and fetches missing writes.
+//! Every node does this, so a write on one replica reaches all (Dynamo, section 4.7).
 //!
-//! | when | what |
+//! | trigger | action |
 //! |---|---|
-//! | it gets a place, or may lack acknowledged writes | all of it, from all others (`filling`) |
-//! | after a start, or when a node is back | all that it shares with the others |
-//! | it has no place in a partition any more | what it holds there is erased (`clearing`) |
-//! | otherwise | one partition after another, each with a random replica (`routine`) |
+//! | becomes a replica, or may have lost writes | resync from all other replicas (`streaming`) |
+//! | startup, or a peer comes back | compare all shared partitions (`scheduler`) |
+//! | stops being a replica | erase the partition's data (`cleanup`) |
+//! | otherwise | compare each partition in turn with a random replica (`scheduler`) |
 //!
-//! A partition is *visited*: compared with that of one other node, and what differs is fetched
-//! (`visit`). One thing is done at a time, at a bounded pace, and slower while there are requests.
+//! A *session* compares one partition with one peer and fetches the differences (`session`). Repair
+//! runs one step at a time, is rate-limited, and slows down under request load.
 
 mod cleanup;
 mod compare;
@@ -43,79 +43,80 @@ use meter::Meter;
 use scheduler::Routine;
 use streaming::Filling;
 
-/// When that is tried again which could not be done.
+/// Delay before retrying a failed step.
 const AGAIN: Duration = Duration::from_secs(1);
-/// A pause after another part's step that is longer than this counts as rate limiting of filling.
+/// A longer pause after another task's step counts as rate limiting of streaming.
 const LONG_PAUSE: Duration = Duration::from_secs(5);
 
-/// What is fetched at once while there are requests: the rows of a page are stored in one go, and
-/// requests wait for that. Large pages are fetched when there was no request for so long.
+/// Page size under request load. A page is stored in one go, which delays requests. Full pages are
+/// used again after `CALM` without requests.
 const SMALL_PAGE_BYTES: u32 = 4 << 10;
-/// The same where a pace was asked for.
+/// Page size under request load when an explicit rate is set.
 const PACED_PAGE_BYTES: u32 = 16 << 10;
 const CALM: Duration = Duration::from_millis(200);
-/// While there are many requests, a pause is so many times as long as the step before, unless that
-/// has read and fetched next to nothing.
+/// Under heavy load, the pause after a step is this multiple of the step's duration, unless the
+/// step read and fetched almost nothing.
 const STAND_BACK: u32 = 2;
-/// The same where partitions move. Several nodes do that at a time, and no replica is missing.
+/// The multiple for rebalancing, which runs on several nodes concurrently and is not urgent,
+/// because no replica is missing.
 const STAND_FURTHER_BACK: u32 = 5;
 const NEXT_TO_NOTHING: u64 = 1 << 10;
 
-/// What a step of repair has come to.
+/// The result of a repair step.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    /// A page of a tree was read: so many bytes, if it could be.
+    /// A page was read to build a tree. Holds its size, or `None` on failure.
     Swept(Option<u64>),
-    /// A partition was compared, if it could be.
+    /// A partition was compared; `None` on failure.
     Compared(Option<Compared>),
-    /// What was lacking is stored, or cannot be had.
+    /// Missing entries were fetched and stored; `None` on failure.
     Fetched(Option<Fetched>),
-    /// A page was erased, if it could be.
+    /// A page was erased; `None` on failure.
     Cleared(Option<Cleared>),
-    /// A partition may differ from that of a node: that one has just fetched what it lacked, or a
-    /// write was not kept for it.
+    /// A partition may differ from a peer's: the peer has just fetched from this node, or a hint
+    /// for it was dropped.
     Wanted(NodeId, PartitionId),
-    /// A node has compared a partition with this one, and both hold the same.
+    /// A peer has compared a partition with this node and found it identical.
     Agreed(NodeId, PartitionId),
 }
 
-/// What is next.
+/// The result of polling a task for its next step.
 #[derive(Debug, PartialEq)]
 enum Turn {
-    /// An operation was begun.
+    /// An operation was started.
     Begun,
-    /// Nothing before that moment.
+    /// There is no work before this time.
     Wait(Duration),
 }
 
 #[derive(Debug)]
 pub(super) struct Repair {
     filling: Filling,
-    /// The progress of filling.
+    /// The progress of streaming.
     meter: Meter,
     clearing: Clearing,
     routine: Routine,
-    /// What was done since the start.
+    /// Totals since startup.
     done: RepairProgress,
     begun: Option<Step>,
-    /// Whose step was the last.
+    /// The task that ran the last step.
     last: Option<Part>,
-    /// When the next step is to begin, and when it may at the earliest.
+    /// When the next step is due. `paused` is the earliest time that the rate limit allows.
     next: Duration,
     paused: Duration,
-    /// How many requests had come when the last step ended, and when some last had.
+    /// The request count when the last step ended. `last_served` is when it last increased.
     served: u64,
     last_served: Option<Duration>,
 }
 
-/// What is under way.
+/// The step in progress.
 #[derive(Clone, Copy, Debug)]
 struct Step {
     since: Duration,
     of: Part,
 }
 
-/// Whose step it is.
+/// The tasks that share the repair schedule.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Part {
     Filling,
@@ -124,7 +125,7 @@ enum Part {
 }
 
 impl Repair {
-    /// It begins with the first view that it is told of.
+    /// Repair stays idle until it adopts its first view.
     pub(super) fn new() -> Self {
         let (routine, done) = (Routine::default(), RepairProgress::default());
         let (next, paused) = (Duration::MAX, Duration::ZERO);
@@ -147,8 +148,7 @@ impl Repair {
         }
     }
 
-    /// Takes note of a new view: what there is to compare, with whom, and what this node may lack.
-    /// Gives whether a step that is under way is of no use any more.
+    /// Updates all tasks for a new view. Returns whether the step in progress is now obsolete.
     pub(super) fn adopt(&mut self, common: &mut Common) -> bool {
         let partitions = shared_partitions(common).collect();
         let view = std::sync::Arc::clone(&common.view);
@@ -161,12 +161,12 @@ impl Repair {
         is_over
     }
 
-    /// The step that was under way is ended.
+    /// Records that the step in progress was aborted.
     pub(super) fn step_is_ended(&mut self) {
         self.begun = None;
     }
 
-    /// Everything is compared with everybody now.
+    /// Starts a full repair of all partitions against all their replicas.
     pub(super) fn everything(&mut self, common: &mut Common, run: u64) {
         self.done.run = run;
         self.routine.want_everything(common);
@@ -174,12 +174,12 @@ impl Repair {
         self.go_on(common);
     }
 
-    /// There may be more to do than there was, or another pace holds.
+    /// Schedules the next step as early as the rate limit allows.
     fn wake(&mut self, common: &Common) {
         self.next = self.next.min(common.now.elapsed.max(self.paused));
     }
 
-    /// From now on it goes faster, or slower.
+    /// Applies a new rate limit immediately.
     pub(super) fn rate_has_changed(&mut self, common: &mut Common) {
         self.paused = common.now.elapsed;
         self.wake(common);
@@ -191,12 +191,13 @@ impl Repair {
         self.routine.next_timeout(step).into_iter().chain(self.filling.next_timeout()).min()
     }
 
-    /// Begins the next step when it is time.
+    /// Starts the next step if it is due.
     pub(super) fn go_on(&mut self, common: &mut Common) {
         let now = common.now.elapsed;
         if self.begun.is_none() && self.next <= now {
             let has_failed = common.log.failure().is_some();
-            // The two others take turns. To clear makes room where the disk is almost full.
+            // Streaming has priority, and the other two alternate. Cleanup runs even on an almost
+            // full disk, because it frees space.
             let parts: &[Part] = match self.last {
                 _ if has_failed => &[],
                 _ if common.disk_is_low => &[Part::Clearing],
@@ -227,7 +228,7 @@ impl Repair {
         self.routine.report(common, self.done);
     }
 
-    /// A step is done.
+    /// Handles the result of a step.
     pub(super) fn done(&mut self, common: &mut Common, outcome: Outcome) {
         let bytes = match &outcome {
             Outcome::Wanted(node, partition) => {
@@ -264,8 +265,8 @@ impl Repair {
         self.go_on(common);
     }
 
-    /// How long to wait after a step. A rate that was asked for is kept to. Otherwise pauses are
-    /// longer while there are requests, and steps smaller.
+    /// The pause after a step. An explicit rate is followed exactly. Otherwise, request load makes
+    /// pauses longer and steps smaller.
     fn pause(&mut self, common: &mut Common, bytes: Option<u64>) -> Duration {
         let (now, requests) = (common.now.elapsed, common.served - self.served);
         self.served = common.served;
@@ -288,12 +289,12 @@ impl Repair {
             return pause;
         }
         let took = self.begun.map_or(Duration::ZERO, |step| now.saturating_sub(step.since));
-        // With less than a request in a millisecond, less.
+        // Back off less at under one request per millisecond.
         let requests = u32::try_from(requests).unwrap_or(u32::MAX);
         let most = Duration::from_millis(1).saturating_mul(requests);
         let moves = match self.begun.map(|step| step.of) {
             Some(Part::Filling) => !self.filling.is_urgent(common),
-            // A node that is short of room takes no writes until it has some.
+            // Cleanup is urgent on a node that rejects writes for lack of space.
             Some(Part::Clearing) => !common.disk_is_low,
             Some(Part::Routine) | None => false,
         };
@@ -301,7 +302,7 @@ impl Repair {
     }
 }
 
-/// The partitions of this shard of which this node holds a replica, and not the only one.
+/// This shard's partitions that are replicated both here and on another node.
 fn shared_partitions(common: &Common) -> impl Iterator<Item = PartitionId> + '_ {
     let layout = common.view.layout.iter();
     let partitions = layout.flat_map(|layout| layout.partitions().iter());

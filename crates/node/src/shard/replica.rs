@@ -1,5 +1,4 @@
-//! Serving the reads, writes and scans that other nodes coordinate, as a replica or in the place of
-//! one.
+//! Serves reads, writes and scans for other coordinators, as a replica or as a fallback.
 
 use core::time::Duration;
 
@@ -17,21 +16,20 @@ use crate::{Digest, FailureKind, KeyRange, Message, Mode, NodeId, Op, Record, St
 
 pub(super) const NO_REPLICA: &str = "holds no replica of that partition";
 const NO_SUCH_REPLICA: &str = "does not know that node as a replica of that partition";
-/// Why a node answers no reads of what it holds.
-pub(super) const IN_DOUBT: &str = "in doubt: may have lost acknowledged writes";
+/// The reason why a recovering replica rejects reads.
+pub(super) const IN_DOUBT: &str = "recovering: may have lost acknowledged writes";
 
-/// A record on its way to a replica.
+/// A record sent to a replica.
 #[derive(Debug)]
 pub(super) struct Write {
     pub(super) key: StoredKey,
     pub(super) record: Record,
-    /// Its timestamp, if that was minted for this write and must not be too far ahead.
+    /// The timestamp to check for clock drift, if it was minted for this write.
     pub(super) minted: Option<Timestamp>,
 }
 
 impl Common {
-    /// Merges another coordinator's record into what is stored, never overwrites, and answers when
-    /// that is durable.
+    /// Merges a coordinator's record into the stored one, and responds once the result is durable.
     pub(super) fn write_replica(
         &mut self,
         asker: Asker,
@@ -52,8 +50,8 @@ impl Common {
             let why = "has that keyspace in another mode";
             return self.refuse(asker, FailureKind::Invalid, why);
         }
-        // What was written before is taken whatever its time, or it could never be repaired; but
-        // the clock follows nothing beyond the bound.
+        // Old records are accepted regardless of their timestamp, or they could never be repaired.
+        // The clock still does not advance beyond the drift limit.
         let time = minted.unwrap_or_else(|| record.time());
         if let Err(error) = self.clock.observe(time, self.now.unix_ms)
             && minted.is_some()
@@ -73,11 +71,12 @@ impl Common {
         }
     }
 
-    /// Hands a write on to other replicas in this data centre. They answer its coordinator.
+    /// Relays a write to other replicas in this data centre, which respond directly to the
+    /// coordinator.
     pub(super) fn relay(&mut self, coordinator: Asker, write: &Write, to: &[NodeId]) {
         let replicas = self.view.replicas(write.key.partition()).map(|replica| replica.id);
-        // Whoever is no replica of it here is not written to: who has the wrong layout is refused
-        // before.
+        // Skip nodes that are not replicas in this view. A sender with a different layout was
+        // rejected earlier.
         let asked = replicas.filter(|id| to.contains(id) && *id != self.me.node);
         for node in asked.collect::<Vec<_>>() {
             let (key, record, minted) = (write.key.clone(), write.record.clone(), write.minted);
@@ -87,7 +86,7 @@ impl Common {
         }
     }
 
-    /// Tells another coordinator what this replica holds, in full unless it holds the same.
+    /// Responds to a read, omitting the record if it matches the coordinator's digest.
     pub(super) fn answer_read(
         &mut self,
         Asker { shard, op, .. }: Asker,
@@ -100,14 +99,14 @@ impl Common {
     }
 }
 
-/// A stored record is read for another coordinator.
+/// Reads a record for a coordinator.
 #[derive(Debug)]
 pub(super) struct ReplicaRead {
     pub(super) asker: Asker,
     pub(super) key: StoredKey,
-    /// What the asker holds itself.
+    /// The digest of the coordinator's own record.
     pub(super) known: Option<Digest>,
-    /// How long it waits.
+    /// The coordinator's deadline.
     pub(super) until: Duration,
 }
 
@@ -124,7 +123,8 @@ impl InFlight for ReplicaRead {
             return common.end();
         }
         if let Some((Some(record), seq)) = common.overlay.newest(&self.key) {
-            // It asks itself: others are refused before. What is not durable will never be.
+            // Only a local read gets here, because admission rejects peers. The record will never
+            // become durable.
             if let Some(error) = common.log.failure().cloned() {
                 common.refuse(asker, error.kind(), &error.to_string());
                 return common.end();
@@ -146,16 +146,16 @@ impl InFlight for ReplicaRead {
     }
 }
 
-/// A range is read for another node.
+/// Scans a range for another node.
 #[derive(Debug)]
 pub(super) struct ReplicaScan {
     op: Op,
     asker: Asker,
     range: KeyRange,
     limit_bytes: u32,
-    /// Whether the asker fetches all that there is: then it gets a digest, too.
+    /// Whether the scan is for a full resync, in which case the response includes a digest.
     fetches: bool,
-    /// How long it waits.
+    /// The sender's deadline.
     until: Duration,
 }
 
@@ -183,7 +183,7 @@ impl InFlight for ReplicaScan {
         let place = self.range.place().filter(|(keyspace, _)| *keyspace != HINTS_KEYSPACE);
         let refused = match () {
             () if !place.is_some_and(|(_, partition)| common.holds(partition)) => Some(NO_REPLICA),
-            // Who fetches wants what is left here, even if that may not be all.
+            // A resync needs the data here even if it may be incomplete.
             () if !self.fetches
                 && place.is_some_and(|(_, partition)| common.view.is_silent(partition)) =>
             {

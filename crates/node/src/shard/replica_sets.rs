@@ -1,14 +1,15 @@
-//! A new view of the cluster, and partitions whose row it changes.
+//! Adopts new cluster views and handles replica set changes.
 //!
-//! A replica that has lost its disk may have answered for a write before that, and fetches what
-//! others hold before they have that write: then nobody would hold it but the last to answer. So
-//! the cluster agrees that the row has changed, and no answer counts that was given before beside
-//! one that was given after:
+//! A replica may acknowledge a write, lose its disk, and resync before the other replicas have that
+//! write. Only the last replica to acknowledge would then hold it. The cluster therefore agrees on
+//! a new replica set version, and acknowledgements from different versions are never counted
+//! together:
 //!
-//! - A request names the version of the row that its sender goes by. Who goes by a newer one does
-//!   nothing and says so; who goes by an older one waits until it has learned of the change.
-//! - A write that waits for its stored record is looked at once more before it is stored.
-//! - Whoever coordinates and learns of a change begins to count anew, with the same record.
+//! - A request carries its sender's version. A receiver with a newer version ignores the request
+//!   and responds with `RowChanged`. A receiver with an older one parks it until it learns of the
+//!   change.
+//! - A write that has waited for its base record is checked again before it is stored.
+//! - A coordinator that learns of a change restarts the count with the same record.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -19,19 +20,18 @@ use super::{Common, NodeId, Report, Shard, View, partition_of_message};
 use crate::{Failure, FailureKind, Message, PeerShard, RowVersion};
 use kvorum_ring::PartitionId;
 
-/// How many requests may wait until this node has learned of a change, of how many bytes, and for
-/// how long.
+/// Limits on parked requests: their number, total size and waiting time.
 const MOST_EARLY: usize = 1024;
 const MOST_EARLY_BYTES: usize = 8 << 20;
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How often the control part is told that there is one.
+/// Minimum interval between reports of a newer version to the control plane.
 const TELL_EVERY: Duration = Duration::from_millis(50);
 
-/// A request of a node that knows a newer row.
+/// A request parked because its sender has a newer replica set version.
 #[derive(Debug)]
 pub(super) struct Early {
     from: PeerShard,
-    /// Who waits for the answer.
+    /// The recipient of the response.
     coordinator: PeerShard,
     row: RowVersion,
     until: Duration,
@@ -39,8 +39,8 @@ pub(super) struct Early {
 }
 
 impl Shard {
-    /// A new view holds for what begins from now on; what waits for a node that it says is gone
-    /// waits no longer, and what counts answers under a row that has changed begins anew.
+    /// Adopts a view for all new operations. Requests to nodes that are now down fail, and
+    /// operations whose replica set has changed restart.
     pub(super) fn adopt(&mut self, view: Arc<View>) {
         let before = core::mem::replace(&mut self.common.view, Arc::clone(&view));
         self.common.peers.retain_members(&view);
@@ -69,14 +69,14 @@ impl Shard {
         }
     }
 
-    /// What a view begins or ends besides requests, once the store is open.
+    /// Applies the view to background work. Requires the store to be open.
     pub(super) fn adopt_in_background(&mut self) {
         self.hints.recover(&mut self.common);
         self.hints.adopt_view(&mut self.common);
         if self.repair.adopt(&mut self.common) {
             let is_step =
                 |(op, pending): (_, &mut super::Pending)| pending.is_repair().then_some(op);
-            // If there is none, it has just ended, and what came of it is about to be told.
+            // If there is none, the step has just ended and its outcome is queued.
             let step = self.ops.iter_mut().find_map(is_step);
             if let Some(op) = step {
                 self.end(op);
@@ -86,8 +86,8 @@ impl Shard {
         self.repair.go_on(&mut self.common);
     }
 
-    /// Gives back a request if its sender goes by the row that this node knows. `coordinator` is
-    /// who hears otherwise.
+    /// Returns the request if its replica set version matches this node's. Otherwise parks it or
+    /// notifies `coordinator`.
     pub(super) fn under_same_row(
         &mut self,
         (from, coordinator): (PeerShard, PeerShard),
@@ -97,7 +97,7 @@ impl Shard {
     ) -> Option<Message> {
         let common = &mut self.common;
         let partition = match &message {
-            // Who carries it out goes by what it knows itself.
+            // The coordinator of a forwarded request uses its own view.
             Message::Forward { .. } => None,
             message => partition_of_message(message, &common.view),
         };
@@ -124,12 +124,12 @@ impl Shard {
         None
     }
 
-    /// When this node should have learned of the change at the latest that others know.
+    /// The earliest deadline of a parked request.
     pub(super) fn early_until(&self) -> Option<Duration> {
         self.early.iter().map(|early| early.until).min()
     }
 
-    /// Refuses what has waited too long for that.
+    /// Rejects the parked requests whose deadline has passed.
     pub(super) fn refuse_late_early(&mut self) {
         let now = self.common.now.elapsed;
         for Early { coordinator, message, .. } in self.early.extract_if(.., |it| it.until <= now) {
@@ -141,12 +141,12 @@ impl Shard {
 impl Common {
     fn refuse_early(&mut self, coordinator: PeerShard, message: &Message) {
         let name = self.my_name();
-        let why = format!("{name} has not heard yet what the cluster has agreed on; retry");
+        let why = format!("{name} has not received the latest cluster state yet; retry");
         let failure = Failure::new(FailureKind::Overloaded, why);
         self.send(coordinator, Message::Refused { op: message.op(), failure });
     }
 
-    /// A node knows a newer row than this one.
+    /// Reports that `node` has a newer replica set version. Rate-limited.
     pub(super) fn heard_of_newer_row(&mut self, node: NodeId) {
         let now = self.now.elapsed;
         if now >= self.row_told.saturating_add(TELL_EVERY) {
@@ -155,8 +155,8 @@ impl Common {
         }
     }
 
-    /// Who waits for something to be stored and came under a row that has changed since: it is told
-    /// so instead, and nothing is stored.
+    /// Returns whether the replica set has changed since a waiting write arrived. If so, notifies
+    /// its coordinator, and the write must not be stored.
     pub(super) fn came_before_change(&mut self, then: &Merged, partition: PartitionId) -> bool {
         let Merged::Answer(Asker { shard, op, row: before }) = *then else { return false };
         let has_changed = self.view.row_version(partition) != before;

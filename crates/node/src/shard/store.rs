@@ -1,9 +1,9 @@
-//! Storing and reading: the one place where records are merged into what this node holds. A write
-//! merges into the *base*, the newest record of its key. The overlay of recent writes knows it, or
-//! it is read once for all that wait for it.
+//! Local storage: the only place where records are merged into this node's data. A write merges
+//! into the *base*, the newest record of its key. The base comes from the overlay of recent writes,
+//! or is loaded once for all its waiters.
 //!
-//! The log is ordered, so one answer from it makes everything before it durable. What rests on that
-//! waits there, as [`AfterDurable`].
+//! The write-ahead log is ordered, so one acknowledgement makes all earlier appends durable.
+//! Actions that depend on durability wait there as [`AfterDurable`].
 
 pub(super) mod durability;
 pub(super) mod log;
@@ -20,12 +20,11 @@ use super::{Common, Effect, LogSeq, StoreError};
 use crate::data::record;
 use crate::{Op, Record, StoredKey};
 
-/// The newest record of a key, if there is any, and the sequence that makes it durable, if it is
-/// not.
+/// A key's newest record, if any, and its log sequence number if it is not yet durable.
 pub(super) type Newest = (Option<Record>, Option<LogSeq>);
 
 impl Common {
-    /// Appends a record in the place of what was there before; `then` happens when it is durable.
+    /// Appends a record that replaces the previous one, and runs `then` once it is durable.
     pub(super) fn append(
         &mut self,
         key: &StoredKey,
@@ -39,25 +38,25 @@ impl Common {
         self.emit(Effect::Append { seq, key: key.clone(), record: record.clone() });
     }
 
-    /// Whether all that was appended is durable. If not, the operation is told when it is: who
-    /// fetches what others hold must find what they answered for.
+    /// Returns whether all appends are durable. If not, `op` is notified once they are. A resyncing
+    /// peer must see every write that this node acknowledges.
     pub(super) fn all_is_durable(&mut self, op: Op) -> bool {
         let last = self.log.undurable();
         last.into_iter().for_each(|seq| self.log.wait(seq, AfterDurable::Stored(op)));
         last.is_none()
     }
 
-    /// Appends the removal of what is stored; `then` happens when that is durable.
+    /// Appends the removal of a key, and runs `then` once it is durable.
     pub(super) fn erase(&mut self, key: &StoredKey, then: AfterDurable) {
         let seq = self.log.append(key.as_bytes().len(), then);
         self.overlay.appended(key.clone(), None, seq);
         self.emit(Effect::Erase { seq, key: key.clone() });
     }
 
-    /// Merges a record into what is stored, never overwrites. Who is named in `then` is told when
-    /// the outcome is durable.
+    /// Merges a record into the stored one, and notifies `then` once the result is durable.
     pub(super) fn merge(&mut self, key: &StoredKey, record: Record, then: Merged) {
-        // What this node has itself store is a hint for a node that is gone, or a repair.
+        // A merge that originates locally is background work: a repair, or a hint for a departed
+        // node.
         let is_asked_for =
             matches!(then, Merged::Answer(asker) if asker.shard.node != self.me.node);
         let waiter = || Waiter::Merge { record: record.clone(), then };
@@ -66,7 +65,7 @@ impl Common {
         }
     }
 
-    /// Merges the record into a base that is known. The key is kept, so it must be detached.
+    /// Merges the record into a known base. The key is retained, so it must be detached.
     pub(super) fn merge_into(
         &mut self,
         (newest, durable_at): Newest,
@@ -75,7 +74,7 @@ impl Common {
         then: Merged,
     ) {
         let (merged, pruned) = record::merge_telling(newest.clone(), Some(record));
-        let merged = merged.expect("what is merged with a record is one");
+        let merged = merged.expect("merging with a record yields a record");
         self.report_pruned(key, pruned);
         let then = then.when_durable(&merged);
         match durable_at {
@@ -88,8 +87,8 @@ impl Common {
         }
     }
 
-    /// The newest record of a key, if it is known at once. Otherwise the waiter is told when it has
-    /// been read, `quietly` if nobody has asked for that.
+    /// Returns a key's newest record if the overlay has it. Otherwise loads it and notifies the
+    /// waiter; `quietly` marks the load as background work.
     pub(super) fn newest_or_wait(
         &mut self,
         key: &StoredKey,
@@ -104,10 +103,10 @@ impl Common {
         None
     }
 
-    /// Has the operation told what this node durably holds; what is not durable yet is waited for.
+    /// Loads a key's record for `op`, first waiting for any pending append to become durable.
     ///
     /// # Errors
-    /// It never will be.
+    /// The log has failed, so the pending append will never be durable.
     pub(super) fn load(
         &mut self,
         op: Op,

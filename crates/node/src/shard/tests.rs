@@ -1,6 +1,6 @@
-//! How a shard behaves, told by inputs and checked by effects. One file for each behaviour, named
-//! like the file it tests; `bench` holds a single shard, `random` several that talk to each other,
-//! `lost_log` all of it with a log that fails.
+//! Shard tests, which send inputs and check effects. Most files are named after the module that
+//! they test. `bench` is a harness for one shard, `random` runs several connected shards, and
+//! `lost_log` injects log failures.
 
 mod bench;
 mod coordinator;

@@ -1,5 +1,5 @@
-//! Following single requests, for operators who want to know where one spends its time. Whoever
-//! carries it out notes here what happens to it; for all others that costs a look at an empty list.
+//! Request tracing, which shows operators where a request spends its time. Operations record their
+//! events here. An untraced request pays only for checking an empty list.
 
 use core::time::Duration;
 
@@ -7,46 +7,46 @@ use super::common::{Common, Origin};
 use super::{ClientRef, Shard};
 use crate::NodeId;
 
-/// What happened to a request.
+/// An event in a request's trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TraceEvent {
-    /// The node took it up.
+    /// The node accepted the request.
     Begun,
-    /// The node holds no replica, and handed it on to that one.
+    /// The node is not a replica and forwarded the request to the given node.
     HandedOn,
-    /// The node knows what it holds of the key itself.
+    /// The node has read its local record.
     Read,
-    /// The record is on its way to all replicas.
+    /// The record was sent to all replicas.
     Sent,
-    /// That replica has stored the record durably, or told what it holds.
+    /// The given replica acknowledged the write or responded to the read.
     Answered,
-    /// The client was answered.
+    /// The response was sent to the client.
     Done,
 }
 
-/// One thing that happened.
+/// One step of a trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TraceStep {
-    /// When, by this node's time.
+    /// The time, on this node's monotonic clock.
     pub at: Duration,
-    /// What.
+    /// The event.
     pub event: TraceEvent,
-    /// Where.
+    /// The node that the event concerns.
     pub node: NodeId,
 }
 
-/// The requests that are followed: few, if any.
+/// The traces in progress, which are few, if any.
 #[derive(Debug, Default)]
 pub(super) struct Traces(Vec<(ClientRef, Vec<TraceStep>)>);
 
 impl Shard {
-    /// Follows the next request of this client. It must be handed over, and
-    /// [`followed`](Self::followed) be asked for when it is answered.
+    /// Starts tracing a request. The caller must then submit the request, and call
+    /// [`followed`](Self::followed) after its reply.
     pub fn follow(&mut self, client: ClientRef) {
         self.common.traces.0.push((client, Vec::new()));
     }
 
-    /// What happened to a request that was followed and is answered.
+    /// Takes the trace of a completed request.
     pub fn followed(&mut self, client: ClientRef) -> Option<Vec<TraceStep>> {
         let traces = &mut self.common.traces.0;
         let place = traces.iter().position(|(followed, _)| *followed == client)?;
@@ -55,7 +55,7 @@ impl Shard {
 }
 
 impl Common {
-    /// Notes what happens to a request, if it is followed.
+    /// Records an event if the request is being traced.
     pub(super) fn trace(&mut self, origin: Option<Origin>, event: TraceEvent, node: NodeId) {
         if self.traces.0.is_empty() {
             return;

@@ -1,11 +1,12 @@
-//! Who was asked to stand in for absent replicas in one operation: each node once, for one place.
+//! Tracks the fallback nodes that one operation has contacted. Each is used at most once, for one
+//! replica.
 
 use crate::NodeId;
 
 #[derive(Debug, Default)]
 pub(in crate::shard) struct StandIns {
     asked: Vec<(NodeId, usize)>,
-    /// Those among them that have not answered.
+    /// The nodes in `asked` that have not responded.
     open: Vec<NodeId>,
 }
 
@@ -23,14 +24,15 @@ impl StandIns {
         self.open.contains(&node)
     }
 
-    /// Takes a node's word, its only one: the place it was asked for.
+    /// Marks `node` as having responded and returns the replica that it substitutes for. Returns
+    /// `None` for a duplicate response.
     pub(in crate::shard) fn close(&mut self, node: NodeId) -> Option<usize> {
         let at = self.open.iter().position(|open| *open == node)?;
         self.open.swap_remove(at);
         self.asked.iter().find(|(asked, _)| *asked == node).map(|(_, replica)| *replica)
     }
 
-    /// A new try asks anew.
+    /// Resets the state for a new attempt.
     pub(in crate::shard) fn clear(&mut self) {
         self.asked.clear();
         self.open.clear();

@@ -1,6 +1,6 @@
-//! Forwarding: a node that holds no replica of a key hands the request, once, to a node that does.
-//! Where none can be reached, and the client does not insist on replicas, it coordinates itself,
-//! and others stand in.
+//! Forwarding: a node that is not a replica of the key forwards the request to a replica, for at
+//! most one hop. If no replica is reachable and the request is not `strict`, the node coordinates
+//! it itself with a sloppy quorum.
 
 use core::time::Duration;
 
@@ -19,14 +19,13 @@ pub(in crate::shard) struct Forward {
     place: Preference,
     request: Request,
     deadline: Duration,
-    /// The positions of those that can carry it out.
+    /// Positions of the replicas that may coordinate the request.
     able: ReplicaSet,
-    /// The position of the replica that it was sent to.
+    /// Position of the replica that the request was sent to.
     asked: usize,
 }
 
-/// The coordinator gives up a little earlier, so that its account of the replicas reaches the
-/// client.
+/// Shortens a timeout so that the coordinator's more detailed error reaches the client in time.
 pub(in crate::shard) fn a_little_less(left: Duration) -> Duration {
     left - left / 16
 }
@@ -42,9 +41,9 @@ impl Forward {
         Self { op: Op::UNNAMED, origin, place, request, deadline, able, asked: 0 }
     }
 
-    /// Finds out who can carry it out: not who has no place yet. `local_quorum` means the replicas
-    /// of this data centre, and would mean others in another one: a strict request stays here. If
-    /// there are none here, it is a majority of all.
+    /// Selects the replicas that may coordinate, excluding pending ones. In another data centre
+    /// `local_quorum` would mean different replicas, so a strict request stays in this one. If this
+    /// data centre has no replicas, the level becomes `quorum`.
     fn find_able(&mut self, common: &Common) {
         let is_strict = self.is_strict(common);
         let holders = (0..self.place.len()).filter(|it| !self.place.replica(*it).joins);
@@ -64,7 +63,7 @@ impl Forward {
         }
     }
 
-    /// Whether the client insists on replicas.
+    /// Whether only replicas count towards the quorum.
     fn is_strict(&self, common: &Common) -> bool {
         let asked = match self.request.operation {
             Operation::Get { consistency, .. }
@@ -75,7 +74,8 @@ impl Forward {
         common.consistency_of(self.request.keyspace, asked) == Consistency::Strict
     }
 
-    /// Hands it to the first replica that is up, from this position on.
+    /// Forwards to the first eligible live replica at or after position `from`. Returns false if
+    /// there is none.
     fn send(&mut self, common: &mut Common, from: usize) -> bool {
         let up = self.able.difference(self.place.down());
         let Some(asked) = up.iter().find(|position| *position >= from) else { return false };
@@ -88,22 +88,23 @@ impl Forward {
         true
     }
 
-    /// It has certainly done nothing, and another replica may be able to.
+    /// Tries the next replica. Only call this if the previous attempt certainly had no effect.
     fn send_elsewhere(&mut self, common: &mut Common, what_happened: &str) {
         if !self.send(common, self.asked + 1) {
             common.begun.undo(self.request.operation.attempt());
             let name = common.view.name_of(self.place.replica(self.asked).id);
-            let why = format!("{name}, which holds that key, {what_happened}. Try again");
+            let why = format!("{name}, a replica of that key, {what_happened}. Try again");
             self.stay(common, why);
         }
     }
 
-    /// No replica can be reached: it is carried out here, if others may stand in for them.
+    /// Handles the case that no replica is reachable: coordinates locally, unless the request is
+    /// strict.
     fn stay(&mut self, common: &mut Common, why: String) {
         if self.is_strict(common) {
             return self.fail(common, FailureKind::Rejected, why);
         }
-        // A view that is being adopted may say that others are gone, too.
+        // A view that is being adopted may mark further nodes as down.
         self.place.refresh(common);
         common.then(Next::Coordinate(Box::new(Coordinated {
             origin: self.origin,
@@ -137,8 +138,7 @@ impl InFlight for Forward {
             let why = match self.place.all() == self.place.down() {
                 true => format!("no replica of that key is up: {down}. Start one"),
                 false => format!(
-                    "no replica of that key in this data centre is up: {down}. Start one, or ask \
-                     for `quorum`"
+                    "no replica of that key in this data centre is up: {down}. Start one, or use level `quorum`"
                 ),
             };
             return self.stay(common, why);
@@ -163,7 +163,7 @@ impl InFlight for Forward {
                 Response::Failed(failure) => Some(failure.kind),
                 _ => None,
             };
-            // Its clock may be wrong, or its disk full: others may be able to.
+            // That replica may have a bad clock or a full disk, so try the next one.
             if kind == Some(FailureKind::Rejected) && self.send(common, self.asked + 1) {
                 return;
             }
@@ -183,12 +183,12 @@ impl InFlight for Forward {
                 self.answered(common, from, Message::ForwardReply { op: self.op, response });
             }
             NoAnswer::Unsent => self.send_elsewhere(common, "could not be reached"),
-            // A read may be asked elsewhere; a write may have been applied.
-            NoAnswer::Lost if !is_write => self.send_elsewhere(common, "was lost"),
+            // A read can be retried elsewhere, but a write may have been applied.
+            NoAnswer::Lost if !is_write => self.send_elsewhere(common, "disconnected"),
             NoAnswer::Lost => {
                 let name = common.view.name_of(from);
                 let why = format!(
-                    "indeterminate: {name}, which carried out the write, was lost. {READ_FIRST}"
+                    "indeterminate: lost the connection to {name}, which coordinated the write. {READ_FIRST}"
                 );
                 self.fail(common, FailureKind::Indeterminate, why);
             }
@@ -205,13 +205,12 @@ impl InFlight for Forward {
         let name = common.view.name_of(node);
         if self.request.operation.is_write() {
             let why = format!(
-                "indeterminate: {name}, which carries out the write, did not answer in time. \
-                 {READ_FIRST}"
+                "indeterminate: {name}, which coordinates the write, did not respond in time. {READ_FIRST}"
             );
             self.fail(common, FailureKind::Indeterminate, why);
         } else {
             let why =
-                format!("{name}, which carries out the read, did not answer in time. Try again");
+                format!("{name}, which coordinates the read, did not respond in time. Try again");
             self.fail(common, FailureKind::TimedOut, why);
         }
     }

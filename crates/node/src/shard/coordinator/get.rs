@@ -1,11 +1,11 @@
-//! Coordinating a read: asks just enough replicas - this node first, then the fastest - and one
-//! more whenever one fails or is slow; merges what they durably hold, and judges expiry only then.
+//! Coordinates a read. Queries just enough replicas (this node first, then the fastest) and one
+//! more whenever one fails or is slow. Merges their durable records, and only then applies expiry.
 //!
-//! A replica is told what this node holds, if that is known at once, so that one that holds the
-//! same need not send it. Those that turn out to be behind are repaired (`repair.rs`): in the
-//! background, or, if the client insists on replicas (`strict`), before it is answered, so that no
-//! later read finds less (the second phase of a read by Attiya, Bar-Noy and Dolev). Where too few
-//! replicas can be reached, others are asked what they keep for them.
+//! If the local record is available immediately, requests carry its digest, so that a replica with
+//! the same record need not send it. Stale replicas get read repair (`repair.rs`). That runs in the
+//! background, except for a `strict` read, which completes it before responding so that no later
+//! read returns older data (the write-back phase of Attiya, Bar-Noy and Dolev). If too few replicas
+//! are reachable, fallback nodes are queried for their hints.
 
 mod repair;
 
@@ -29,7 +29,7 @@ use crate::{
     Response, StoredKey,
 };
 
-/// A record this small is sent rather than compared.
+/// Records up to this size are transferred instead of compared by digest.
 const SMALL: usize = 64;
 
 #[derive(Debug)]
@@ -38,25 +38,25 @@ pub(in crate::shard) struct Get {
     origin: Origin,
     key: StoredKey,
     reading: Reading,
-    /// What is decided and not carried out, until it begins.
+    /// Quorum decisions to execute when the operation starts.
     decided: Vec<quorum::Effect>,
     newest: Option<Record>,
-    /// The replicas that hold exactly `newest`, and those that hold less.
+    /// The replicas that hold exactly `newest`; `behind` has the stale ones.
     holders: ReplicaSet,
     behind: ReplicaSet,
-    /// What was pruned in merging.
+    /// Causal context entries pruned while merging.
     pruned: Pruned,
     own: Own,
-    /// Who is asked as soon as it is known whether this node knows what it holds.
+    /// Replicas to query once it is clear whether the local record is available for a digest.
     deferred: ReplicaSet,
     stand_ins: StandIns,
-    /// Who must hold what is returned, if the client insists on replicas.
+    /// For a strict read, the write quorum that must hold the result.
     strict: Option<Box<Need>>,
     repair: Option<Box<quorum::Repair>>,
 }
 
-/// Who must hold what a strict read returns: as many as a write needs, and as many as the next read
-/// of the same level meets. By itself a write may be content with one data centre.
+/// The quorum that must hold the result of a strict read: a write quorum that also intersects the
+/// next read at the same level. The write quorum alone might lie within one data centre.
 fn lasting(write: &Requirement, read: &Requirement) -> Requirement {
     let met = |set: &QuorumSet| {
         let (of, need) = (set.members.len(), usize::from(set.need));
@@ -68,20 +68,20 @@ fn lasting(write: &Requirement, read: &Requirement) -> Requirement {
     Requirement::from_sets(&sets).unwrap_or_else(|_| write.clone())
 }
 
-/// What this node knows of its own copy.
+/// The state of the local replica's record.
 #[derive(Debug)]
 enum Own {
-    /// Nothing, or not yet.
+    /// Not available, or not yet.
     Unknown,
-    /// It is found out at this moment.
+    /// Being looked up right now.
     Reading,
-    /// That, durable or about to be.
+    /// The local record, which is durable or about to be.
     Known(Option<Record>),
 }
 
 impl Get {
     /// # Errors
-    /// What the client is told if nothing need be tried.
+    /// The client's error, if the read can be rejected up front.
     pub(in crate::shard) fn new(
         common: &mut Common,
         origin: Origin,
@@ -93,8 +93,8 @@ impl Get {
         let consistency = common.consistency_of(key.keyspace(), consistency);
         let settings = common.settings(key.keyspace());
         let stand_ins = place.stand_in_count(consistency);
-        // Replicas must hold what a strict read returns: as many as a write needs. So a lower level
-        // does not help it.
+        // A strict read needs a write quorum to hold its result, so the error must not suggest a
+        // lower level.
         let (strict, least) = match consistency {
             Consistency::Sloppy => (None, Some(settings.min_read)),
             Consistency::Strict => {
@@ -107,8 +107,8 @@ impl Get {
         Ok(Self::start(origin, key, reading, strict))
     }
 
-    /// Reads for a write that may be asked for again: so many must answer, and so many hold what is
-    /// found, if that must last.
+    /// Creates the pre-read of an idempotent write. `read` is the read quorum, and `hold` the
+    /// write-back quorum, if any.
     ///
     /// # Errors
     /// Too few replicas are up.
@@ -150,7 +150,7 @@ impl Get {
     }
 
     fn carry_out(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
-        // Who is repaired is, even if the read need not wait for that.
+        // Send repairs before finishing, even those that the read need not wait for.
         decisions.sort_by_key(|decision| matches!(decision, quorum::Effect::Done(_)));
         for decision in decisions.drain(..) {
             match decision {
@@ -203,15 +203,14 @@ impl Get {
         common.ask(node, row, self.reading.deadline, message);
     }
 
-    /// Asks those who were to hear what this node holds, known or not.
+    /// Queries the replicas whose requests were waiting for the local digest, with or without it.
     fn ask_deferred(&mut self, common: &mut Common) {
         for replica in core::mem::replace(&mut self.deferred, ReplicaSet::EMPTY).iter() {
             self.ask(common, replica);
         }
     }
 
-    /// Has the next node that may stand in for a replica tell what it keeps for it: perhaps this
-    /// one.
+    /// Queries the next fallback, which may be this node, for its hint for `replica`.
     fn ask_stand_in(&mut self, common: &mut Common, replica: usize) {
         let place = &self.reading.place;
         let next = place.stand_ins(replica).find(|node| !self.stand_ins.was_asked(*node));
@@ -225,7 +224,7 @@ impl Get {
         common.ask(node, row, self.reading.deadline, message);
     }
 
-    /// A stand-in tells what it keeps for a replica, or that it keeps nothing, or nothing at all.
+    /// Handles a fallback's response. `None` means that it has no hint or has failed.
     fn stood_in(&mut self, common: &mut Common, node: NodeId, record: Option<Record>) {
         let Some(replica) = self.stand_ins.close(node) else { return };
         if record.is_some() {
@@ -236,7 +235,7 @@ impl Get {
         }
     }
 
-    /// A replica tells what it holds.
+    /// Handles a replica's response.
     fn replica_answered(&mut self, common: &mut Common, replica: usize, record: Option<Record>) {
         if !self.reading.tally.answered().contains(replica) && self.repair.is_none() {
             self.merge(Some(replica), record);
@@ -244,12 +243,12 @@ impl Get {
         }
     }
 
-    /// Merges the word of a replica, or of a stand-in, which has no place of its own.
+    /// Merges a response into `newest`. `replica` is `None` for a fallback.
     fn merge(&mut self, replica: Option<usize>, record: Option<Record>) {
         let (merged, pruned) = record::merge_telling(self.newest.clone(), record.clone());
         self.pruned.extend(pruned);
         if merged != self.newest {
-            // Nobody who answered before holds this.
+            // All replicas that responded earlier are stale.
             self.behind = self.behind.union(self.holders);
             self.holders = ReplicaSet::EMPTY;
         }
@@ -267,7 +266,7 @@ impl Get {
         }
     }
 
-    /// The tally of a read, or then the repair before its answer, is done.
+    /// Handles the outcome of the read quorum, or of the write-back that follows it.
     fn finish(&mut self, common: &mut Common, outcome: Outcome) {
         if outcome == Outcome::Reached
             && self.repair.is_none()
@@ -310,7 +309,7 @@ impl Get {
         }
     }
 
-    /// What the replicas hold, and how many of them; who holds less is repaired.
+    /// Returns the merged record and the replica counts, and starts read repair for stale replicas.
     fn found(&mut self, common: &mut Common) -> (Option<Record>, Replicas) {
         common.report_pruned(&self.key, take(&mut self.pruned));
         self.repair_behind(common);
@@ -323,15 +322,14 @@ impl Get {
         let context = self.seal_context(common, newest.as_ref());
         let record = newest.filter(|record| record.is_live(as_of_ms));
         if record.is_none() && self.reading.tally.answered().is_empty() {
-            let message = "only stand-ins could be asked, and that a key is absent only its \
-                           replicas know. Try again";
+            let message = "only fallback nodes were reachable, and only a replica can confirm that a key is absent. Try again";
             return Response::Failed(Failure::new(FailureKind::Rejected, message));
         }
         Response::Value { record, context, as_of_ms, replicas }
     }
 
-    /// What a reader of the record has seen, as clients hold it; to have found nothing is something
-    /// too. Empty while the cluster's secret is not known here.
+    /// Encodes the authenticated causal context for the client. An absent key has a context too.
+    /// Empty until this node knows the cluster secret.
     fn seal_context(&self, common: &Common, record: Option<&Record>) -> Bytes {
         let Some(secret) = common.view.catalog.secret() else { return Bytes::new() };
         let seen = record.map(Record::context).unwrap_or_default();
@@ -339,7 +337,7 @@ impl Get {
     }
 }
 
-/// Tells who has asked that nothing can be found.
+/// Reports a failed read to its origin.
 fn fail(common: &mut Common, origin: Origin, failure: Failure) {
     match origin {
         Origin::Write(write) => common.then(Next::Tell(write, Told::Read(Err(failure)))),
@@ -364,7 +362,7 @@ impl InFlight for Get {
         }
     }
 
-    /// It waits until this node has learned of it, too.
+    /// Keeps waiting until this node learns of the new replica set too.
     fn row_is_newer(&mut self, _: &mut Common, _: NodeId) {}
 
     fn row_may_have_changed(&mut self, common: &mut Common) {
@@ -372,7 +370,7 @@ impl InFlight for Get {
             return;
         }
         if let Origin::Write(_) = self.origin {
-            return common.end(); // The write begins anew, and asks others.
+            return common.end(); // The write restarts with a new pre-read.
         }
         match self.reading.again(common) {
             Ok(reading) => {
@@ -387,7 +385,7 @@ impl InFlight for Get {
         }
     }
 
-    /// This node's own copy takes a while to be read: others are asked meanwhile.
+    /// The local read is slow, so query the other replicas without a digest.
     fn is_loading(&mut self, common: &mut Common) {
         if matches!(self.own, Own::Reading) {
             self.own = Own::Unknown;
@@ -395,7 +393,7 @@ impl InFlight for Get {
         self.ask_deferred(common);
     }
 
-    /// This node's own copy has been read, or cannot be.
+    /// Handles the result of the local read.
     fn loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
         common.trace(Some(self.origin), TraceEvent::Read, common.me.node);
         if matches!(self.own, Own::Reading) {
@@ -441,7 +439,7 @@ impl InFlight for Get {
         }
     }
 
-    /// This node's own copy is repaired, or cannot be.
+    /// Handles the result of repairing the local replica.
     fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         self.repair_voted(
             common,

@@ -1,10 +1,10 @@
-//! The preference list of one operation: the replicas of its partition by position - this node
-//! first if it is one, then those of its data centre, the faster before the slower - and behind
-//! them the fallbacks that may stand in for them. It keeps the view it began with, so a position
-//! means the same replica until the operation takes over a newer one, and begins anew.
+//! The preference list of one operation: the partition's replicas by position, followed by the
+//! fallback nodes. This node comes first if it is a replica, then the replicas in its data centre,
+//! fastest first. The list keeps its view, so positions are stable until the operation adopts a
+//! newer view and restarts.
 //!
-//! While the row gets a newcomer, that one comes last: it takes writes, and is asked for a read
-//! only where others do not suffice.
+//! A pending replica comes last. It receives writes, but is read from only if the others do not
+//! suffice.
 
 use core::num::NonZeroU8;
 use std::sync::Arc;
@@ -16,15 +16,15 @@ use crate::cluster::view::Replica;
 use crate::shard::Common;
 use crate::{Consistency, Failure, FailureKind, NodeId, RowVersion, View};
 
-/// The most replicas that a row may have for its order to be chosen; longer ones keep the row's.
+/// Largest replica set that is ranked. Larger ones keep their layout order.
 const ORDERED: usize = 16;
 
-/// What a client wants of the replicas. What that is exactly depends on how they stand.
+/// The requested consistency level, before it is resolved against a replica set.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::shard) struct Terms {
-    /// The level that it named.
+    /// The level specified in the request.
     pub(in crate::shard) level: Option<Level>,
-    /// That of the keyspace, and the least that this allows.
+    /// The keyspace's default level. `least` is its minimum number of replicas.
     pub(in crate::shard) own: Option<Level>,
     pub(in crate::shard) least: u8,
 }
@@ -34,24 +34,24 @@ pub(in crate::shard) struct Preference {
     view: Arc<View>,
     partition: PartitionId,
     len: usize,
-    /// The row's index of position 0, where the order is not chosen.
+    /// Replica set index of position 0, for unranked lists.
     first: usize,
-    /// The row's index of each position.
+    /// Replica set index of each position.
     order: [u8; ORDERED],
     contains_me: bool,
-    /// Those that are down, and those that are asked for no read while others suffice.
+    /// Replicas that are down. `unreadable` adds the recovering ones, which reads avoid while
+    /// others suffice.
     down: ReplicaSet,
     unreadable: ReplicaSet,
-    /// Those that may lack acknowledged writes.
+    /// Recovering replicas, which may be missing acknowledged writes.
     silent: ReplicaSet,
-    /// Whether one of them comes or goes.
+    /// Whether a replica is joining or leaving.
     is_changing: bool,
 }
 
 impl Preference {
-    /// `spread` chooses where a node that is no replica starts, so that its requests do not all
-    /// meet the same one. `slowness` ranks the others: the lower the better, equals stay in the
-    /// order of the row.
+    /// `spread` picks the first replica for a non-replica node, to balance its requests. `slowness`
+    /// ranks the other nodes: lower is better, and ties keep the replica set's order.
     pub(in crate::shard) fn new(
         view: Arc<View>,
         partition: PartitionId,
@@ -93,7 +93,7 @@ impl Preference {
         it
     }
 
-    /// Notes how each replica stands.
+    /// Recomputes the replica states from the view.
     fn judge(&mut self) {
         (self.down, self.unreadable) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);
         (self.silent, self.is_changing) = (ReplicaSet::EMPTY, false);
@@ -112,7 +112,7 @@ impl Preference {
         }
     }
 
-    /// The row's index of a position.
+    /// Maps a position to its index in the replica set.
     fn index(&self, position: usize) -> usize {
         if self.len <= ORDERED {
             usize::from(self.order[position])
@@ -140,7 +140,7 @@ impl Preference {
 
     pub(in crate::shard) fn replica(&self, position: usize) -> Replica {
         assert!(position < self.len, "a position lies within the preference list");
-        self.view.replica(self.partition, self.index(position)).expect("the row does not change")
+        self.view.replica(self.partition, self.index(position)).expect("the replica set does not change")
     }
 
     /// Whether a replica is in this node's data centre.
@@ -148,18 +148,18 @@ impl Preference {
         self.replica(position).centre == self.view.local_centre()
     }
 
-    /// Where a request to it goes, and under which version of the row it is sent.
+    /// The replica's node, and the replica set version to tag requests with.
     pub(in crate::shard) fn address(&self, position: usize) -> (NodeId, RowVersion) {
         (self.replica(position).id, self.version())
     }
 
-    /// The version of the row that it goes by.
+    /// The replica set version that this list is based on.
     pub(in crate::shard) fn version(&self) -> RowVersion {
         self.view.row_version(self.partition)
     }
 
-    /// Takes over how the replicas stand by now. If the row is another one, positions have another
-    /// meaning, and something else may be required of them. Says whether anything may have changed.
+    /// Adopts the shard's current view, and returns whether anything may have changed. If the
+    /// replica set has changed, positions and quorum requirements are invalidated.
     pub(in crate::shard) fn refresh(&mut self, common: &Common) -> bool {
         let view = &common.view;
         if Arc::ptr_eq(view, &self.view) {
@@ -179,8 +179,8 @@ impl Preference {
         (0..self.len).find(|position| self.replica(*position).id == node)
     }
 
-    /// Those that may stand in for a replica: this node if it holds none itself, then the
-    /// fallbacks, clockwise, that are up; those in the replica's data centre first.
+    /// The live fallbacks for a replica: this node if it is not a replica, then the next nodes
+    /// clockwise on the ring. Those in the replica's data centre come first.
     pub(in crate::shard) fn stand_ins(&self, position: usize) -> impl Iterator<Item = NodeId> + '_ {
         let centre = self.replica(position).centre;
         let near = self.candidates().filter(move |candidate| candidate.centre == centre);
@@ -188,7 +188,7 @@ impl Preference {
             .map(|candidate| candidate.id)
     }
 
-    /// How many may stand in for absent replicas, if the client does not insist on replicas.
+    /// Number of usable fallbacks, which is zero for a strict request.
     pub(in crate::shard) fn stand_in_count(&self, consistency: Consistency) -> usize {
         if consistency == Consistency::Sloppy { self.candidates().count() } else { 0 }
     }
@@ -197,7 +197,7 @@ impl Preference {
         let usable = |candidate: &Replica| {
             candidate.up && (candidate.id != self.view.me || !self.contains_me)
         };
-        // A node that coordinates what it holds no replica of is the nearest that there is.
+        // A coordinator that is not a replica is the nearest fallback.
         let is_outside = !self.view.holds(self.partition);
         let me = is_outside.then(|| self.view.standing_of(self.view.me)).flatten();
         let others =
@@ -205,7 +205,7 @@ impl Preference {
         me.into_iter().chain(others).filter(usable)
     }
 
-    /// The centres' replicas that are not in this node's centre, one set for each centre.
+    /// The replicas of each remote data centre.
     pub(in crate::shard) fn remote_centres(&self) -> Vec<ReplicaSet> {
         let mut centres: Vec<(u8, ReplicaSet)> = Vec::new();
         for position in 0..self.len {
@@ -229,19 +229,19 @@ impl Preference {
         self.down
     }
 
-    /// Whether a replica comes or goes.
+    /// Whether a replica is joining or leaving.
     pub(in crate::shard) fn is_changing(&self) -> bool {
         self.is_changing
     }
 
-    /// Who is asked for no read while others suffice.
+    /// Replicas that reads avoid while others suffice.
     pub(in crate::shard) fn unreadable(&self) -> ReplicaSet {
         self.unreadable
     }
 
-    /// What is asked of these replicas; a majority, if no level is named. While the row changes,
-    /// that must be met among the places as they are, and as they will be: then every later answer
-    /// meets it, whether it is given before the change or after.
+    /// Resolves the consistency level to a quorum; the default is a majority. While the replica set
+    /// changes, this is a joint quorum of the old and new sets, so that it intersects later quorums
+    /// both before and after the change.
     pub(in crate::shard) fn requirement(&self, asked: Terms) -> Result<Requirement, Failure> {
         let level = asked.level.or(asked.own).unwrap_or_else(|| self.view.default_level());
         let resolve = |is_counted: fn(&Replica) -> bool| self.resolve_for(level, asked, is_counted);
@@ -258,14 +258,13 @@ impl Preference {
         };
         let requirement = requirement.map_err(|error| match error {
             quorum::Error::TooFewReplicas { .. } => {
-                Failure::new(FailureKind::Invalid, format!("{error}; ask for less"))
+                Failure::new(FailureKind::Invalid, format!("{error}; use a lower level"))
             }
             error => Failure::new(FailureKind::Invalid, error.to_string()),
         })?;
         if requirement.minimum() < usize::from(asked.least) {
             let message = format!(
-                "level `{level}` asks for {} of the replicas, and the keyspace demands at least \
-                 {}; use a higher one",
+                "level `{level}` requires {} of the replicas, but the keyspace requires at least {}; use a higher level",
                 requirement.minimum(),
                 asked.least
             );
@@ -313,7 +312,7 @@ impl Preference {
         me.map_or(0, |me| layout.replication().factor(&me.dc))
     }
 
-    /// What a level asks of some of the replicas.
+    /// Resolves a level over the replicas selected by `is_counted`.
     fn resolve(
         &self,
         level: Level,
@@ -343,14 +342,14 @@ impl Preference {
         Requirement::from_sets(&sets)
     }
 
-    /// The requirement of a write that must not lose against a version which was acknowledged
-    /// before. A silent replica stores the write, but its word on what is newest is worth nothing:
-    /// N - W + 1 others must answer, too, for one of these holds each such version. A sloppy write
-    /// is content with those that are up. Where two writes need not meet (W + W <= N), nobody's
-    /// word is worth anything.
+    /// Extends a write quorum so that the write cannot lose to a previously acknowledged version. A
+    /// recovering replica stores the write but may not know the newest version. N - W + 1 other
+    /// replicas must therefore respond too, since at least one of them holds each acknowledged
+    /// version. A sloppy write settles for those that are up. If write quorums need not intersect
+    /// (W + W <= N), there is no guarantee to preserve.
     ///
     /// # Errors
-    /// So few others are left that nobody can tell.
+    /// Too few readable replicas remain to determine the newest version.
     pub(in crate::shard) fn with_knowing(
         &self,
         requirement: &Requirement,
@@ -374,8 +373,7 @@ impl Preference {
             }
             if known > members.difference(self.down).len() {
                 let message = format!(
-                    "{}: what is newest {known} others must tell. Try again when it has fetched \
-                     what it may lack, or write with consistency `sloppy`",
+                    "{}: the write needs {known} other replicas to determine the newest version. Try again after recovery, or write with consistency `sloppy`",
                     self.who_is_silent(silent)
                 );
                 return Err(Failure::new(FailureKind::Rejected, message));

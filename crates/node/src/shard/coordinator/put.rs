@@ -1,19 +1,18 @@
-//! Coordinating a write: put and delete.
+//! Coordinates a put or delete.
 //!
-//! 1. The stored record is read, unless the overlay knows it (an operation waits only for that).
-//! 2. A version is minted above it. The record goes to the log of this node and to the other
-//!    replicas at the same time (`spread.rs`).
-//! 3. Each replica answers when it is durable there, with the newest version it holds (`votes.rs`).
-//!    If one of W answers exceeds the minted one, the write has lost against a version that may
-//!    have been acknowledged before it began: the coordinator mints again above the newest of them,
-//!    once, and sends again before it acknowledges. In a `causal` keyspace nothing is lost against:
-//!    the version is added to the siblings that its context does not cover, and replicas keep both.
-//! 4. Reached: the client is told. Not reached: it is *indeterminate*, for a version was minted;
-//!    *rejected* is said only before that.
-//! 5. A replica that missed it gets a hint, kept here, and the write is not forgotten before each
-//!    has answered or is hinted. Where too few replicas can be reached, and the client does not
-//!    insist on them, other nodes stand in and keep the hints (a sloppy quorum; Dynamo, section
-//!    4.6).
+//! 1. Read the stored record, unless the overlay has it. The operation waits for nothing else.
+//! 2. Mint a version above it, and send the record to the local WAL and the other replicas
+//!    concurrently (`spread.rs`).
+//! 3. Each replica responds with its newest version once the record is durable (`votes.rs`). If one
+//!    of the W responses is newer, that version may have been acknowledged before this write
+//!    started. The coordinator then mints again above the newest response, at most once, and
+//!    resends before it acknowledges. In a `causal` keyspace a write cannot lose: it becomes a
+//!    sibling of the versions that its context does not cover.
+//! 4. Respond to the client. A write that misses its quorum is *indeterminate*, because a version
+//!    exists. It can only be *rejected* before that.
+//! 5. Store a hint for each replica that missed the write. The operation ends once every replica
+//!    has responded or has a hint. If too few replicas are reachable and the write is not `strict`,
+//!    fallback nodes store the hints (a sloppy quorum; Dynamo, section 4.6).
 
 mod attempt;
 mod copy;
@@ -44,87 +43,84 @@ use crate::{
 use intent::Intent;
 pub(in crate::shard) use intent::{Lifetime, NewValue};
 
-/// How long replicas may be silent before others stand in for them, if the write needs that.
+/// How long to wait for unresponsive replicas before using fallbacks, if the quorum needs them.
 const COVER_AFTER: Duration = Duration::from_millis(250);
-/// How long a write that is done waits for silent replicas before it keeps hints for them.
+/// How long a completed write waits for unresponsive replicas before storing hints for them.
 const SETTLE_AFTER: Duration = Duration::from_millis(500);
 
-const LATE_DISK: &str = "the disk of the node that was asked did not answer in time. Try again";
+const LATE_DISK: &str = "the coordinator's disk did not respond in time. Try again";
 
 #[derive(Debug)]
 pub(in crate::shard) struct Put {
     op: Op,
-    /// None once it is answered.
+    /// `None` after the response has been sent.
     origin: Option<Origin>,
     place: Preference,
     intent: Intent,
     asked: Terms,
-    /// What that comes to, as the replicas stand.
+    /// The requested level, resolved against the current replica set.
     requirement: Requirement,
     consistency: Consistency,
     deadline: Duration,
     begun: Duration,
-    /// Whether a record was sent before, if only in vain: then nobody can say that the write is
-    /// certainly not applied.
+    /// Whether a record was sent earlier, even unsuccessfully. If so, a failure is indeterminate.
     was_sent: bool,
-    /// What it must stand above besides what this node holds.
+    /// A timestamp that the new version must exceed, in addition to the local record's.
     above: Option<Timestamp>,
-    /// Whether replicas have said that.
+    /// Whether `above` came from a quorum read.
     has_surveyed: bool,
-    /// The newest version that the first try lost against, once there is a second.
+    /// During the second attempt, the newest timestamp that the first one lost to.
     lost_to: Option<Timestamp>,
     stage: Stage,
     stand_ins: StandIns,
-    /// Who was asked to hand it on in a remote data centre, to whom.
+    /// The relay in each remote data centre, and the replicas that it forwards to.
     relays: Vec<(usize, ReplicaSet)>,
-    /// Until when they have time.
+    /// Deadline for the relays.
     relays_until: Duration,
-    /// When it is looked at next.
+    /// The next scheduled wake-up.
     wake: Duration,
 }
 
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "every write comes to the large one")]
+#[expect(clippy::large_enum_variant, reason = "every write reaches the large variant")]
 enum Stage {
-    /// A write that may be asked for again: what it must stand above, or what became of it before,
-    /// is being found out.
+    /// An idempotent write is reading the newest timestamp, or the outcome of earlier attempts.
     Checking,
-    /// The stored record is being read. Nothing has been minted; of a second try, nothing since the
-    /// first.
+    /// The stored record is being read. This attempt has not minted a version yet.
     Loading,
-    /// Its record is sent once more, as it is.
+    /// The same record is about to be sent again.
     Resending(Minting),
     Writing(Writing),
 }
 
-/// A version that was minted.
+/// A newly minted version.
 #[derive(Clone, Debug)]
 struct Minting {
     dot: Dot<ActorId>,
-    /// Its time, if replicas hold that against their clocks.
+    /// The version's timestamp, if replicas should check it against their clocks.
     minted: Option<Timestamp>,
     record: Record,
-    /// What it replaces on this node; none if it was stored here before, and something may have
-    /// replaced it since.
+    /// The local record being replaced. `None` on a resend, because the record is already stored
+    /// locally and may have been replaced since.
     before: Option<Before>,
 }
 
-/// A version is on its way to the replicas.
+/// State of a version that is being replicated.
 #[derive(Debug)]
 struct Writing {
     tally: quorum::Write,
     version: Minting,
-    /// When it was sent.
+    /// When the record was sent.
     since: Duration,
-    /// The newest version above the record that a replica or stand-in has told of, and which
-    /// replicas have one.
+    /// The highest newer timestamp reported by a replica or fallback. `ahead` has the replicas that
+    /// reported one.
     newer: Option<Timestamp>,
     ahead: ReplicaSet,
 }
 
 impl Put {
     /// # Errors
-    /// What the client is told if nothing need be tried.
+    /// The client's error, if the write can be rejected up front.
     pub(in crate::shard) fn new(
         common: &Common,
         origin: Origin,
@@ -160,7 +156,7 @@ impl Put {
         }))
     }
 
-    /// Goes on as soon as the stored record is known.
+    /// Loads the stored record, and continues as soon as it is available.
     fn load(&mut self, common: &mut Common) {
         self.stage = Stage::Loading;
         if let Some(error) = common.log.failure() {
@@ -173,7 +169,7 @@ impl Put {
         let (now, until) = (common.now.elapsed, Some(self.deadline));
         common.deadlines.watch(now, until, &mut self.wake, self.op);
         if !self.place.contains_me() {
-            // It holds nothing that the write could merge into.
+            // A non-replica has no record to merge into.
             return self.write_above(common, None);
         }
         let waiter = || Waiter::Operation(self.op);
@@ -182,7 +178,7 @@ impl Put {
         }
     }
 
-    /// Mints a version above what is stored, and sends the record everywhere at once.
+    /// Mints a version above the stored record and sends it to all replicas concurrently.
     fn write_above(&mut self, common: &mut Common, stored: Option<&Record>) {
         let now = common.now;
         common.trace(self.origin, TraceEvent::Read, common.me.node);
@@ -227,10 +223,10 @@ impl Put {
         self.send_everywhere(common, requirement, Minting { dot, minted, record, before });
     }
 
-    /// Takes over how the replicas stand by now, and what that asks of them.
+    /// Adopts the current view and recomputes the write quorum.
     ///
     /// # Errors
-    /// Too few of them are up.
+    /// Too few replicas are up.
     fn look_again(&mut self, common: &Common) -> Result<(), Failure> {
         if self.place.refresh(common) {
             self.requirement = self.place.requirement(self.asked)?;
@@ -240,10 +236,10 @@ impl Put {
         Ok(())
     }
 
-    /// What replicas must answer, as they stand now.
+    /// The write quorum under the current view.
     ///
     /// # Errors
-    /// Too few of them are up, or can tell what is newest.
+    /// Too few replicas are up, or too few are readable to determine the newest version.
     fn requirement_now(&mut self, common: &Common) -> Result<Requirement, Failure> {
         self.look_again(common)?;
         match self.intent.mode {
@@ -252,7 +248,7 @@ impl Put {
         }
     }
 
-    /// The row has changed since the record was sent: it is sent again, and counted anew.
+    /// Resends the record after a replica set change, and counts acknowledgements from scratch.
     fn resend(&mut self, common: &mut Common) {
         let Stage::Resending(version) = core::mem::replace(&mut self.stage, Stage::Loading) else {
             return;
@@ -292,18 +288,19 @@ impl Put {
         self.refuse(common, Failure::new(FailureKind::Rejected, why));
     }
 
-    /// Ends a write that is not under way. It is certainly not applied, unless it was sent before.
+    /// Fails a write that is not being replicated. The outcome is indeterminate if the record was
+    /// sent earlier; otherwise the write certainly had no effect.
     fn refuse(&mut self, common: &mut Common, failure: Failure) {
         assert!(
             matches!(self.stage, Stage::Loading),
-            "a write that was sent is not refused any more"
+            "a write cannot be rejected while it is being replicated"
         );
         let failure = if !self.was_sent {
             failure
         } else {
             let why = facts(&failure.message);
             let message = format!(
-                "indeterminate: it had to be sent again and could not: {why}. {READ_FIRST}"
+                "indeterminate: the write had to be resent, which failed: {why}. {READ_FIRST}"
             );
             Failure::new(FailureKind::Indeterminate, message)
         };
@@ -311,7 +308,7 @@ impl Put {
         common.end();
     }
 
-    /// Answers the client, once.
+    /// Responds to the client, at most once.
     fn answer(&mut self, common: &mut Common, response: Response) {
         if let Some(origin) = self.origin.take() {
             common.time(RequestPhase::Write, self.begun);
@@ -349,14 +346,14 @@ impl InFlight for Put {
         match (&self.stage, stored) {
             (Stage::Loading, Ok(stored)) => self.write_above(common, stored.as_ref()),
             (Stage::Loading, Err(error)) => {
-                // A damaged stored record may hide an acknowledged version.
+                // A corrupt record may hide an acknowledged version.
                 self.reject(common, format!("cannot write: {error}"));
             }
             _ => {}
         }
     }
 
-    /// This node's own replica.
+    /// Handles the result of the local write.
     fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         if let Stage::Writing(Writing { since, .. }) = &self.stage {
             common.time(RequestPhase::OwnWrite, *since);
@@ -371,7 +368,7 @@ impl InFlight for Put {
         );
     }
 
-    /// A replica, or who stands in for one, holds the record or a newer one durably.
+    /// Handles an acknowledgement: a replica or fallback durably holds the record or a newer one.
     fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         let Message::WriteReply { newest, .. } = answer else { return };
         if let Some(replica) = self.place.position_of(from) {
@@ -396,7 +393,8 @@ impl InFlight for Put {
         }
     }
 
-    /// It waits until this node has learned of it, too; one that is answered keeps a hint.
+    /// Keeps waiting until this node learns of the new replica set too. A write that has already
+    /// responded stores a hint instead.
     fn row_is_newer(&mut self, _: &mut Common, _: NodeId) {}
 
     fn row_may_have_changed(&mut self, common: &mut Common) {
@@ -410,7 +408,7 @@ impl InFlight for Put {
                 (self.stage, self.was_sent) = (Stage::Resending(version), true);
                 common.begin_anew();
             }
-            // Others are to be asked what it must stand above.
+            // The pre-read must be repeated on the new replica set.
             Stage::Checking => match self.look_again(common) {
                 Ok(()) => common.begin_anew(),
                 Err(failure) => self.end(common, Response::Failed(failure)),
@@ -423,7 +421,7 @@ impl InFlight for Put {
         self.wake = Duration::MAX;
         let now = common.now.elapsed;
         match &self.stage {
-            // The read that finds it out has the same deadline.
+            // The pre-read has the same deadline.
             Stage::Checking | Stage::Resending(_) => {}
             Stage::Loading if now < self.deadline => {
                 common.deadlines.watch(now, Some(self.deadline), &mut self.wake, self.op);

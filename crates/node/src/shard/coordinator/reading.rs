@@ -1,4 +1,4 @@
-//! Asking replicas what they hold, and counting their answers: what reads and scans have in common.
+//! Read quorum tracking, shared by gets and scans.
 
 use core::time::Duration;
 
@@ -9,12 +9,12 @@ use super::shortage::{Standing, lower_level};
 use crate::shard::{Common, Preference};
 use crate::{Failure, FailureKind, NodeId, Op, Replicas, RequestPhase};
 
-/// Who must answer.
+/// The replicas that must respond.
 #[derive(Clone, Debug)]
 pub(in crate::shard) enum Need {
-    /// As many as a client wants.
+    /// The client's consistency level.
     Terms(Terms),
-    /// These, as a write found them to be.
+    /// A quorum that a write has already resolved.
     Exactly(Box<Requirement>),
 }
 
@@ -33,20 +33,20 @@ pub(in crate::shard) struct Reading {
     pub(in crate::shard) tally: quorum::Read,
     pub(in crate::shard) deadline: Duration,
     need: Need,
-    /// The lowest level to offer if it fails, if a lower one helps.
+    /// The lowest level to suggest on failure; `None` if a lower level would not help.
     least: Option<u8>,
-    /// How many nodes may stand in for absent replicas.
+    /// Number of usable fallbacks.
     stand_ins: usize,
     pub(in crate::shard) asked_at: Duration,
-    /// When it is looked at next.
+    /// The next scheduled wake-up.
     pub(in crate::shard) wake: Duration,
 }
 
 impl Reading {
-    /// Begins to count; what is decided first comes with it, to be carried out.
+    /// Starts the tally, and returns it with the first decisions to execute.
     ///
     /// # Errors
-    /// There are too few replicas, or too few of them are up.
+    /// The replica set is too small, or too few replicas are up.
     pub(in crate::shard) fn new(
         common: &mut Common,
         place: Preference,
@@ -75,12 +75,12 @@ impl Reading {
         Ok((Self { place, tally, deadline, need, least, stand_ins, asked_at, wake }, decisions))
     }
 
-    /// Whether the row has changed that it goes by.
+    /// Whether the replica set has changed since the read started.
     pub(in crate::shard) fn is_outdated(&self, common: &Common) -> bool {
         self.place.version() != common.view.row_version(self.place.partition())
     }
 
-    /// The same reading from its begin, as the replicas stand now.
+    /// Starts the same read again under the current view.
     ///
     /// # Errors
     /// Too few replicas are up.
@@ -93,13 +93,13 @@ impl Reading {
         Self::new(common, place, (need, self.least), self.stand_ins, self.deadline)
     }
 
-    /// Whether something was sent to that node and not answered.
+    /// Whether a request to `node` is outstanding.
     pub(in crate::shard) fn waits_for(&self, node: NodeId) -> bool {
         let waiting = self.tally.asked().intersection(self.tally.open());
         self.place.position_of(node).is_some_and(|replica| waiting.contains(replica))
     }
 
-    /// Counts a vote, and tells what is decided then.
+    /// Counts a vote and returns the resulting decisions.
     pub(in crate::shard) fn vote(
         &mut self,
         common: &mut Common,
@@ -110,7 +110,7 @@ impl Reading {
         decisions
     }
 
-    /// Looks at the votes again when a moment has come at which they wanted it.
+    /// Fires the tally's timer and returns the resulting decisions.
     pub(in crate::shard) fn is_due(&mut self, common: &mut Common) -> Vec<quorum::Effect> {
         self.wake = Duration::MAX;
         let mut decisions = common.decisions();
@@ -119,12 +119,12 @@ impl Reading {
         decisions
     }
 
-    /// Has the operation looked at when the next moment comes.
+    /// Schedules the operation's next wake-up.
     pub(in crate::shard) fn watch(&mut self, common: &mut Common, op: Op, next: Option<Duration>) {
         common.deadlines.watch(common.now.elapsed, next, &mut self.wake, op);
     }
 
-    /// A replica has answered: how long it took is remembered, if it was asked in the first place.
+    /// Records a replica's response latency, unless the request was hedged.
     pub(in crate::shard) fn time(&self, common: &mut Common, replica: usize) {
         if self.tally.open().contains(replica) && !self.tally.hedged().contains(replica) {
             let took = common.now.elapsed.saturating_sub(self.asked_at);
@@ -133,7 +133,8 @@ impl Reading {
         }
     }
 
-    /// Who was asked in the first place and has not answered is at least so slow.
+    /// Records a lower bound on the latency of replicas that have not responded, excluding hedged
+    /// requests.
     pub(in crate::shard) fn time_the_silent(&self, common: &mut Common) {
         let waited = common.now.elapsed.saturating_sub(self.asked_at);
         for replica in self.tally.open().difference(self.tally.hedged()).iter() {
@@ -143,7 +144,7 @@ impl Reading {
         }
     }
 
-    /// Who took part, for the client; so many agreed.
+    /// The replica counts for the client's response.
     pub(in crate::shard) fn replicas(&self, agreed: usize) -> Replicas {
         let count = |n: usize| u8::try_from(n).unwrap_or(u8::MAX);
         let wanted = count(self.tally.requirement().minimum());
@@ -152,7 +153,7 @@ impl Reading {
         Replicas { wanted, answered: count(answered), agreed: count(agreed), sloppy }
     }
 
-    /// What it says when too few replicas answered.
+    /// The error for a read that missed its quorum.
     pub(in crate::shard) fn failure(&self, common: &mut Common, outcome: Outcome) -> Failure {
         let tally = &self.tally;
         let silent = tally.open().intersection(tally.asked());

@@ -1,5 +1,5 @@
-//! Coordinating one page of a scan: the same range is read at R replicas and merged key by key, as
-//! far as every page reaches. Any node may coordinate it, replica or not.
+//! Coordinates one page of a scan: reads the same range from R replicas and merges the pages key by
+//! key, as far as all of them reach. The coordinator need not be a replica.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ use crate::{
     row_weight,
 };
 
-/// The most bytes a page may be asked to hold, so that it fits a message however it is asked.
+/// Maximum page size, so that a page fits in a message regardless of the request.
 pub(in crate::shard) const PAGE_BYTES: u32 = 256 << 10;
 
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(in crate::shard) struct Scan {
     op: Op,
     origin: Origin,
     reading: Reading,
-    /// What is decided and not carried out, until it begins.
+    /// Quorum decisions to execute when the operation starts.
     decided: Vec<quorum::Effect>,
     range: KeyRange,
     limit_bytes: u32,
@@ -38,7 +38,7 @@ pub(in crate::shard) struct Scan {
 
 impl Scan {
     /// # Errors
-    /// What the client is told if nothing need be tried.
+    /// The client's error, if the scan can be rejected up front.
     pub(in crate::shard) fn new(
         common: &mut Common,
         origin: Origin,
@@ -73,7 +73,7 @@ impl Scan {
                 quorum::Effect::StandIn { .. }
                 | quorum::Effect::Hint { .. }
                 | quorum::Effect::Repair { .. } => {
-                    unreachable!("a scan asks replicas and changes nothing")
+                    unreachable!("a scan uses no fallbacks, hints or read repair")
                 }
             }
         }
@@ -104,8 +104,7 @@ impl Scan {
         }
         page.rows.retain(|(key, _)| self.range.contains(key.as_bytes()));
         if page.more && page.rows.is_empty() {
-            // It says that there is more, but not from where on: nothing can be concluded from
-            // that.
+            // An empty page with `more` set has no resume key, so it is unusable.
             return self.vote(common, quorum::Input::Error { replica });
         }
         self.pages.push(page);
@@ -170,7 +169,7 @@ impl InFlight for Scan {
         }
     }
 
-    /// It waits until this node has learned of it, too.
+    /// Keeps waiting until this node learns of the new replica set too.
     fn row_is_newer(&mut self, _: &mut Common, _: NodeId) {}
 
     fn row_may_have_changed(&mut self, common: &mut Common) {
@@ -196,9 +195,8 @@ impl InFlight for Scan {
     }
 }
 
-/// Merges the replicas' pages, up to so many bytes and rows. Beyond the shortest page's last key
-/// that replica's word is missing, so nothing there may be told yet: the next page begins behind
-/// it.
+/// Merges the replicas' pages, up to the byte and entry limits. Keys beyond the end of the shortest
+/// page lack that replica's response, so they are left for the next page.
 fn merge_pages(
     pages: Vec<Page>,
     unix_ms: u64,

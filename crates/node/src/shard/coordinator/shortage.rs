@@ -1,6 +1,6 @@
-//! What a request says when too few replicas take part in it: how many it needs, who is missing and
-//! why, and what helps. People read it, at night too: each thing is said once. How the outcome is
-//! called, the failure's kind says.
+//! Error messages for requests that miss their quorum: how many replicas are needed, which are
+//! missing and why, and the remedy. Operators read these during incidents, so each fact appears
+//! once. The failure's kind conveys the outcome.
 
 use core::num::NonZeroU8;
 
@@ -9,24 +9,24 @@ use kvorum_quorum::{Level, Outcome, ReplicaSet, Requirement};
 use crate::shard::Preference;
 use crate::{Failure, FailureKind};
 
-/// Where the replicas of a request stand that failed.
+/// The state of each replica when a request failed.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::shard) struct Standing {
     pub(in crate::shard) answered: ReplicaSet,
-    /// Those that refused, or could not be reached.
+    /// Replicas that rejected the request or were unreachable.
     pub(in crate::shard) failed: ReplicaSet,
-    /// Those that were asked and said nothing.
+    /// Replicas that were contacted but did not respond.
     pub(in crate::shard) silent: ReplicaSet,
     pub(in crate::shard) outcome: Outcome,
 }
 
 impl Preference {
-    /// Whether a level can be met by the replicas that are up, and by so many stand-ins; nothing is
-    /// sent otherwise.
+    /// Checks, before anything is sent, that the live replicas and available fallbacks can meet the
+    /// quorum.
     ///
     /// # Errors
-    /// Which of them are not, and what helps; `least` is the lowest level that may be asked for
-    /// instead, if one helps.
+    /// Names the replicas that are down, and the remedy. `least` is the lowest level to suggest, if
+    /// a lower level would help.
     pub(in crate::shard) fn enough_are_up(
         &self,
         requirement: &Requirement,
@@ -45,8 +45,8 @@ impl Preference {
         Err(Failure::new(FailureKind::Rejected, message))
     }
 
-    /// For a request that needs `need` replicas and lacks `lacking` of those that are up. `least`
-    /// is the lowest level that may be asked for instead, if a lower one helps.
+    /// The message for a request that needs `need` replicas and is `lacking` short. `least` is the
+    /// lowest level to suggest, if a lower level would help.
     fn too_few_are_up(&self, need: usize, lacking: usize, least: Option<u8>) -> String {
         let down = self.down();
         let up = self.all().difference(down);
@@ -60,8 +60,8 @@ impl Preference {
         format!("needs {need} of {} replicas; {}. {start}{level}", self.len(), self.who_is_down())
     }
 
-    /// Why an operation that was sent failed: `needs 2 of 3 replicas; n2 is down, n3 did not answer
-    /// in time`.
+    /// The message for a request that failed after it was sent: `needs 2 of 3 replicas; n2 is down,
+    /// n3 did not respond in time`.
     pub(in crate::shard) fn too_few_answered(&self, need: usize, standing: Standing) -> String {
         let missing = self.missing(standing);
         let separator = if missing.is_empty() { "" } else { "; " };
@@ -74,12 +74,12 @@ impl Preference {
         format!("{} {} down", self.names(down), are(down))
     }
 
-    /// `n1 and n2 are in doubt`.
+    /// `n1 and n2 are recovering`.
     pub(in crate::shard) fn who_is_silent(&self, silent: ReplicaSet) -> String {
-        format!("{} {} in doubt", self.names(silent), are(silent))
+        format!("{} {} recovering", self.names(silent), are(silent))
     }
 
-    /// Who has not answered, by the reason: `n2 and n3 are down, n4 failed`.
+    /// Lists the missing replicas by reason: `n2 and n3 are down, n4 failed`.
     pub(in crate::shard) fn missing(&self, standing: Standing) -> String {
         let Standing { answered, failed, silent, outcome } = standing;
         let down = self.down().difference(answered);
@@ -87,7 +87,8 @@ impl Preference {
         let in_doubt: ReplicaSet =
             failed.iter().filter(|position| self.replica(*position).silent).collect();
         let failed = failed.difference(in_doubt);
-        // Those that are left when the others have failed had no time to answer.
+        // If the request failed early, the remaining replicas had no time to respond and are not
+        // listed.
         let is_late = outcome == Outcome::TimedOut;
         let silent = if is_late {
             silent.difference(answered.union(down).union(failed))
@@ -96,9 +97,9 @@ impl Preference {
         };
         let groups = [
             (down, format!("{} down", are(down))),
-            (in_doubt, format!("{} in doubt", are(in_doubt))),
+            (in_doubt, format!("{} recovering", are(in_doubt))),
             (failed, "failed".to_owned()),
-            (silent, "did not answer in time".to_owned()),
+            (silent, "did not respond in time".to_owned()),
         ];
         let told = groups.iter().filter(|(members, _)| !members.is_empty());
         told.map(|(members, what)| format!("{} {what}", self.names(*members)))
@@ -115,7 +116,7 @@ impl Preference {
     }
 }
 
-/// What a failure says, without what it advises: for a message that has other advice.
+/// Strips the advice from an error message, for embedding in one with different advice.
 pub(in crate::shard) fn facts(message: &str) -> &str {
     message.split(". ").next().unwrap_or(message)
 }
@@ -124,7 +125,7 @@ fn are(members: ReplicaSet) -> &'static str {
     if members.len() == 1 { "is" } else { "are" }
 }
 
-/// `, or use level one`, where so many can take part, and the keyspace allows it.
+/// Suggests a lower level that `able` replicas can meet, if the keyspace allows it.
 pub(in crate::shard) fn lower_level(able: usize, need: usize, least: Option<u8>) -> String {
     let able = u8::try_from(able).ok().and_then(NonZeroU8::new);
     let able = able.filter(|able| {

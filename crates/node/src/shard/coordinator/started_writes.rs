@@ -1,28 +1,26 @@
-//! The writes with an id that this process has begun, itself or through another node: whoever asks
-//! for one of them again must not have it begun a second time. A bounded memory, so it also tells
-//! how far back it reaches.
+//! Ids of the idempotent writes that this process has started or forwarded, so that a duplicate
+//! request does not start one again. The set is bounded, so it also tracks how far back it is
+//! complete.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::{ActorId, Attempt, Failure, FailureKind};
 
-/// How many ids are remembered.
+/// Maximum number of ids retained.
 const REMEMBERED: usize = 1 << 16;
-/// How much earlier than the client says its first attempt may have been: clocks run at different
-/// speeds.
+/// Margin added to the age that a client reports for its first attempt, to allow for clock drift.
 const AGE_SLACK: Duration = Duration::from_secs(1);
-/// What a client is told of a write that has two requests under way.
-const BEGUN_ELSEWHERE: &str = "indeterminate: another request for the same write was here before \
-                               this one. Read the key before you write it again";
+/// The error for a duplicate request.
+const BEGUN_ELSEWHERE: &str = "indeterminate: another request for the same write arrived first. Read the key before you write it again";
 
 #[derive(Debug, Default)]
 pub(in crate::shard) struct Begun {
-    /// Each with the number under which it was noted.
+    /// Maps each id to the sequence number of its entry.
     noted: BTreeMap<u64, u64>,
     order: VecDeque<Entry>,
     numbered: u64,
-    /// Whatever began later, and is not noted, was not begun here.
+    /// All writes started here after this time are still recorded.
     complete_since: Duration,
 }
 
@@ -34,11 +32,11 @@ struct Entry {
 }
 
 impl Begun {
-    /// Whether this request may begin the write, here or through another node; from then on no
-    /// other may.
+    /// Claims the write's id before it is started or forwarded, so that no other request can start
+    /// it.
     ///
     /// # Errors
-    /// What the client is told otherwise.
+    /// Another request has already claimed the id.
     pub(in crate::shard) fn begin(
         &mut self,
         attempt: Option<Attempt>,
@@ -52,15 +50,16 @@ impl Begun {
         }
     }
 
-    /// The write came to nothing after all, for certain: another request may begin it.
+    /// Releases the id of a write that certainly had no effect, so that another request may start
+    /// it.
     pub(in crate::shard) fn undo(&mut self, attempt: Option<Attempt>) {
         if let Some(Attempt { id, retried_after_ms: None, .. }) = attempt {
             self.noted.remove(&id);
         }
     }
 
-    /// A retry of what came to no other process than this one, and was not begun here, is as good
-    /// as a first attempt.
+    /// Turns a retry into a first attempt if all attempts went to this process and it never started
+    /// the write.
     pub(in crate::shard) fn recognise(&self, attempt: &mut Attempt, me: ActorId, now: Duration) {
         let asked = attempt.first_asked.take();
         let Some(age_ms) = attempt.retried_after_ms.filter(|_| asked == Some(me)) else { return };
@@ -70,7 +69,7 @@ impl Begun {
         }
     }
 
-    /// Notes that a write begins, unless it has begun already, as far as is remembered.
+    /// Records the id. Returns false if it is already recorded.
     fn note(&mut self, id: u64, now: Duration) -> bool {
         if self.noted.contains_key(&id) {
             return false;
@@ -88,8 +87,7 @@ impl Begun {
         true
     }
 
-    /// Whether a write that its client first asked for at `since` or later was certainly not begun
-    /// here.
+    /// Whether a write first attempted at or after `since` was certainly not started here.
     fn certainly_not(&self, id: u64, since: Duration) -> bool {
         !self.noted.contains_key(&id) && since > self.complete_since
     }
@@ -128,10 +126,10 @@ mod tests {
         }
         assert!(
             begun.note(u64::MAX, at(4)),
-            "the place of a note that was undone is given up first"
+            "the entry that was undone is evicted first"
         );
         assert!(!begun.certainly_not(0, at(5)) && begun.certainly_not(7 << 32, at(1)));
-        assert!(begun.note(u64::MAX - 1, at(4)), "this takes the place of 0");
+        assert!(begun.note(u64::MAX - 1, at(4)), "this evicts id 0");
         assert!(!begun.certainly_not(0, at(2)) && begun.certainly_not(0, at(3)));
         assert!(begun.noted.len() <= REMEMBERED && begun.order.len() <= REMEMBERED);
     }

@@ -1,6 +1,7 @@
-//! What each replica of a key durably holds and what hints wait for it, asked for by an operator.
-//! Every replica is asked once, whether it is thought to be up or not, and members what they keep
-//! as hints (`why/hints.rs`); the answer tells what came within the time given. Any node may ask.
+//! Coordinates `kvctl why`, which shows each replica's durable record of a key and the hints
+//! pending for it. Every replica is queried once, even if it appears to be down, and members are
+//! queried for hints (`why/hints.rs`). The response contains the results that arrive in time. Any
+//! node can coordinate it.
 
 mod hints;
 
@@ -13,7 +14,7 @@ use crate::{Explanation, Holding, Message, NodeId, Op, Record, Response, StoredK
 
 pub(in crate::shard) use hints::{HintsOfKey, WhyHints};
 
-/// What one replica said.
+/// One replica's record, or the reason why it is unavailable.
 type Answer = Result<Option<Record>, String>;
 
 #[derive(Debug)]
@@ -22,11 +23,11 @@ pub(in crate::shard) struct Why {
     origin: Origin,
     place: Preference,
     key: StoredKey,
-    /// How long who is silent is waited for.
+    /// Deadline for responses.
     until: Duration,
-    /// By position; none while it is waited for.
+    /// Indexed by position; `None` while outstanding.
     answers: Vec<Option<Answer>>,
-    /// None while members are asked for them.
+    /// `None` until the hint query completes.
     hints: Option<HintsOfKey>,
 }
 
@@ -38,7 +39,7 @@ impl Why {
         key: StoredKey,
         deadline: Duration,
     ) -> Self {
-        // The others' silence must not cost the answer of those who spoke.
+        // Wait only half the timeout, so that partial results still reach the client.
         let now = common.now.elapsed;
         let until = now.saturating_add(deadline.saturating_sub(now) / 2);
         let answers = vec![None; place.len()];
@@ -56,7 +57,7 @@ impl Why {
         }
     }
 
-    /// Notes a replica's word, its first; answers when all is known.
+    /// Records a replica's first response, and finishes if it was the last one outstanding.
     fn heard(&mut self, common: &mut Common, replica: Option<usize>, answer: Answer) {
         if let Some(replica) = replica {
             self.answers[replica].get_or_insert(answer);
@@ -110,7 +111,7 @@ impl InFlight for Why {
     fn unanswered(&mut self, common: &mut Common, from: NodeId, why: NoAnswer) {
         let why = match why {
             NoAnswer::Refused(failure) => failure.message,
-            NoAnswer::Unsent | NoAnswer::Lost => "it was not reached, or was lost".to_owned(),
+            NoAnswer::Unsent | NoAnswer::Lost => "it was unreachable or disconnected".to_owned(),
         };
         self.heard(common, self.place.position_of(from), Err(why));
     }
@@ -128,7 +129,7 @@ impl InFlight for Why {
             return common.deadlines.add(now, self.until, self.op);
         }
         for answer in &mut self.answers {
-            answer.get_or_insert_with(|| Err("it did not answer in time".to_owned()));
+            answer.get_or_insert_with(|| Err("it did not respond in time".to_owned()));
         }
         self.finish_if_complete(common);
     }

@@ -1,6 +1,6 @@
-//! Delivering hints: when their target can be reached they are read, sent, and erased when it holds
-//! them durably. A hint for a node that has no place in the partition any more, or is about to go,
-//! is written to all replicas there are: it may be all that is left of a write.
+//! Hint delivery: when the target is reachable, its hints are read, sent, and erased once it has
+//! them durably. If the target is leaving or no longer a replica, the hint goes to all current
+//! replicas, because it may be the only remaining copy of the write.
 
 use core::time::Duration;
 
@@ -16,12 +16,12 @@ use crate::shard::store::overlay::{Merged, Waiter};
 use crate::shard::{Effect, Page, StoreError};
 use crate::{FailureKind, KeyRange, Lane, Message, NodeId, Op, PeerShard, Record, Replica};
 
-/// How long the answer to a delivery is waited for.
+/// Timeout for delivering one hint.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// What one order row takes of a page, at most.
+/// Upper bound on the size of an order row in a page.
 const ORDER_ROW: usize = 1024 + 64;
 
-/// The next hints for a node are being looked up.
+/// Reads the next page of a node's hints.
 #[derive(Debug)]
 pub(in crate::shard) struct HintPage {
     op: Op,
@@ -53,7 +53,8 @@ impl HintPage {
 }
 
 impl InFlight for HintPage {
-    /// What was taken and is not durable yet would not be found, and taken for lost.
+    /// Waits for the WAL first: the scan would miss hints that are not yet durable, and they would
+    /// be considered lost.
     fn begin(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         if common.all_is_durable(op) {
@@ -79,7 +80,7 @@ impl InFlight for HintPage {
                 let more = more || rows.len() > limit;
                 let rows = rows.iter().take(limit).filter_map(|(key, row)| {
                     let (_, seq) = parse_order_key(key)?;
-                    // What cannot be understood is met again as a hint of nothing, and erased.
+                    // An unparsable row is treated as an empty hint, which delivery erases.
                     let named = parse_order_row(row);
                     let (bytes, kind) =
                         named.map_or((0, Kind::Spare), |named| (named.bytes, named.kind));
@@ -93,16 +94,16 @@ impl InFlight for HintPage {
     }
 }
 
-/// A hint is sent, or dropped.
+/// Delivers or drops one hint.
 #[derive(Debug)]
 pub(in crate::shard) struct Delivery {
     op: Op,
     target: NodeId,
     partition: PartitionId,
     seq: Seq,
-    /// Erased without being sent: it is too old.
+    /// Whether to erase the hint without sending it, because it is too old.
     drops: bool,
-    /// Who is to hold it besides the one that it is sent to.
+    /// The remaining recipients, after the current one.
     others: Vec<NodeId>,
     stage: Stage,
     deadline: Duration,
@@ -114,9 +115,9 @@ enum Stage {
     Naming,
     /// The content is being read.
     Reading(Named),
-    /// It is on its way to this node.
+    /// The hint has been sent to the given node.
     Sent(NodeId, Named, Record),
-    /// It is being erased, if it still is what was sent.
+    /// The hint is being erased, unless it has changed since it was sent.
     Erasing(Named, Option<Record>),
 }
 
@@ -131,10 +132,10 @@ impl Delivery {
         Self { op, target, partition, seq, drops, others, stage, deadline }
     }
 
-    /// The order row was read: it says what the hint is about.
+    /// Handles the order row, which identifies the hinted key.
     fn named(&mut self, common: &mut Common, named: Option<Named>) {
         let Some(named) = named else {
-            // It is gone already, or says nothing.
+            // The row is already gone, or is unparsable.
             self.erase_order_row(common, 0);
             return common.end();
         };
@@ -152,7 +153,7 @@ impl Delivery {
         }
     }
 
-    /// The content is known: it goes to the target, unless there is nothing to send.
+    /// Sends the content to its recipients, or erases the hint if there is nothing to send.
     fn send(&mut self, common: &mut Common, named: Named, record: Option<Record>) {
         let admitted = common.admit_keyspace(named.key.keyspace());
         let is_dropped = admitted.is_err_and(|failure| failure.kind == FailureKind::Invalid);
@@ -168,12 +169,12 @@ impl Delivery {
         };
         drop(replicas);
         if self.others.is_empty() {
-            return self.fail(common); // Others are to come in the places of those that are lost.
+            return self.fail(common); // The removed replicas have not been replaced yet.
         }
         self.send_to_next(common, named, record);
     }
 
-    /// Sends it to one after the other; then it is erased.
+    /// Sends the hint to each recipient in turn, then erases it.
     fn send_to_next(&mut self, common: &mut Common, named: Named, record: Record) {
         let Some(node) = self.others.pop() else { return self.erase(common, named, Some(record)) };
         let (op, key, minted, stand_in_for) = (self.op, named.key.clone(), None, None);
@@ -182,7 +183,7 @@ impl Delivery {
         let message = Message::Write { op, key, record, minted, stand_in_for, relay: Vec::new() };
         let row = common.view.row_version(self.partition);
         if node != self.target && !common.view.is_up(node) {
-            // It is kept for that one, so that it holds up nobody.
+            // Store a hint for this recipient, so that it does not block the others.
             let Message::Write { key, record, .. } = message else { return };
             let (target, then) = (node, Merged::Tell(self.op));
             return common.then(Next::KeepHint(Missed { target, key, record, kind, then }));
@@ -195,8 +196,7 @@ impl Delivery {
         common.emit(Effect::Send { to, lane, row, until, message });
     }
 
-    /// Erases a hint that was delivered or is dropped, unless a newer write has merged into it
-    /// meanwhile.
+    /// Erases a delivered or dropped hint, unless a newer write has been merged into it.
     fn erase(&mut self, common: &mut Common, named: Named, sent: Option<Record>) {
         if common.log.failure().is_some() {
             return self.fail(common);
@@ -215,7 +215,7 @@ impl Delivery {
         common.erase(&order_key(target, partition, seq), then);
     }
 
-    /// It could not be delivered now.
+    /// Reports that the hint could not be delivered this time.
     fn fail(&mut self, common: &mut Common) {
         let Self { target, partition, seq, .. } = *self;
         common.then(Next::Hints(HintInput::Failed { target, partition, seq }));
@@ -247,7 +247,7 @@ impl InFlight for Delivery {
         }
     }
 
-    /// Who it was sent to holds it durably.
+    /// Handles the current recipient's acknowledgement.
     fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         if let (Message::WriteReply { .. }, Stage::Sent(to, named, record)) = (answer, &self.stage)
             && from == *to
@@ -256,7 +256,7 @@ impl InFlight for Delivery {
         }
     }
 
-    /// It is kept for who could not be reached.
+    /// Handles the result of storing a hint for an unreachable recipient.
     fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         match (result, &self.stage) {
             (Ok(()), Stage::Sent(_, named, record)) => {
@@ -268,8 +268,8 @@ impl InFlight for Delivery {
 
     fn unanswered(&mut self, common: &mut Common, _: NodeId, why: NoAnswer) {
         match (why, &self.stage) {
-            // Its keyspace was dropped, or the target has it in another mode. Nobody will ever want
-            // it.
+            // The keyspace was dropped, or has a different mode on the target, so the hint is
+            // undeliverable.
             (NoAnswer::Refused(failure), Stage::Sent(_, named, record))
                 if failure.kind == FailureKind::Invalid =>
             {
@@ -279,7 +279,7 @@ impl InFlight for Delivery {
         }
     }
 
-    /// What is kept now is known: it is erased, if it is what the target has.
+    /// Erases the hint if its current content is still the content that was delivered.
     fn found(&mut self, common: &mut Common, stored: Result<Option<Record>, StoreError>) {
         let (Ok(kept), Stage::Erasing(named, sent)) = (stored, &self.stage) else {
             return self.fail(common);

@@ -1,5 +1,5 @@
-//! Telling what this node keeps of a key for its replicas, whichever it is, to a coordinator that
-//! can reach too few of them.
+//! Serves a read as a fallback node: returns this node's counted hints for a key, merged across all
+//! its replicas, to a coordinator that cannot reach enough of them.
 
 use core::time::Duration;
 
@@ -17,11 +17,11 @@ pub(in crate::shard) struct StandInRead {
     op: Op,
     asker: Asker,
     key: StoredKey,
-    /// How long it is waited for.
+    /// The coordinator's deadline.
     until: Duration,
-    /// The replicas that are left to look at.
+    /// The replicas whose hints have yet to be read.
     targets: Vec<NodeId>,
-    /// What was found for the others.
+    /// The merge of the hints read so far.
     found: Option<Record>,
 }
 
@@ -37,7 +37,7 @@ impl StandInRead {
         Self { op: Op::UNNAMED, asker, key: key.detached(), until, targets, found: None }
     }
 
-    /// Looks up what is kept for the next of the replicas.
+    /// Reads the hint for the next replica, or responds if none remain.
     fn read_on(&mut self, common: &mut Common) {
         let Some(target) = self.targets.pop() else {
             let (op, record) = (self.asker.op, self.found.take());

@@ -1,4 +1,4 @@
-//! The rows that hints are stored as; their formats are told in `hints.rs`.
+//! Encoding of hint rows. `hints.rs` describes the format.
 
 use bytes::{BufMut, BytesMut};
 use kvorum_hints::{Kind, Seq};
@@ -8,7 +8,7 @@ use kvorum_vclock::{Dot, Timestamp};
 use super::HINTS_KEYSPACE;
 use crate::{ActorId, NodeId, Record, StoredKey};
 
-/// What an order row says.
+/// The contents of an order row.
 #[derive(Clone, Debug)]
 pub(in crate::shard) struct Named {
     pub(in crate::shard) kind: Kind,
@@ -30,7 +30,7 @@ pub(in crate::shard) fn order_key(target: NodeId, partition: PartitionId, seq: S
     StoredKey::new(HINTS_KEYSPACE, partition, &key)
 }
 
-/// The target and the number that an order row's key says.
+/// Parses the target and sequence number from an order row's key.
 pub(in crate::shard) fn parse_order_key(key: &StoredKey) -> Option<(NodeId, Seq)> {
     let key = key.key();
     let (head, tail) = key.split_at_checked(9)?;
@@ -68,12 +68,12 @@ pub(in crate::shard) fn content_key(target: NodeId, kind: Kind, key: &StoredKey)
     StoredKey::new(HINTS_KEYSPACE, key.partition(), &content)
 }
 
-/// By how much the content of a hint has grown since it was new, and counted so many bytes.
+/// How much a hint has grown beyond `bytes`, its initially counted size.
 pub(in crate::shard) fn growth(content: &StoredKey, record: &Record, bytes: u32) -> i64 {
     i64::from(weight(content, record)) - i64::from(bytes)
 }
 
-/// What a hint counts against the limit.
+/// The size of a hint for the purpose of the limit.
 pub(in crate::shard) fn weight(content: &StoredKey, record: &Record) -> u32 {
     u32::try_from(2 * content.as_bytes().len() + record.as_bytes().len() + 64).unwrap_or(u32::MAX)
 }

@@ -1,6 +1,5 @@
-//! Telling which hints of a key this node keeps, for each of the key's replicas. A coordinator asks
-//! that is to show it to an operator; it may be this node itself. Unlike a read from stand-ins
-//! nothing is merged, and spare hints are told of too.
+//! Lists this node's hints for a key, per replica, for `kvctl why`. The coordinator may be this
+//! node. Unlike a fallback read, it merges nothing and includes best-effort hints.
 
 use core::time::Duration;
 
@@ -12,16 +11,16 @@ use crate::shard::common::{Asker, Common};
 use crate::shard::in_flight::InFlight;
 use crate::{KeptHint, Message, NodeId, Op, Outline, Record, StoredKey};
 
-/// Answers with all that is durably kept. What this node cannot serve as a replica, being in doubt,
-/// it may tell all the same.
+/// Responds with all durable hints. A recovering node serves this too, although it serves no
+/// replica reads.
 #[derive(Debug)]
 pub(in crate::shard) struct HintLookup {
     op: Op,
     asker: Asker,
     key: StoredKey,
-    /// How long the asker waits.
+    /// The coordinator's deadline.
     until: Duration,
-    /// What there may be and was not looked at; the last is being read.
+    /// The candidate hints that remain. The last one is being read.
     left: Vec<(NodeId, Kind)>,
     found: Vec<KeptHint>,
 }
@@ -59,7 +58,7 @@ impl InFlight for HintLookup {
         self.read_on(common);
     }
 
-    /// One that there may be was read, or cannot be.
+    /// Handles the result of reading one candidate.
     fn loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
         match found {
             Ok(record) => {

@@ -1,4 +1,4 @@
-//! Counting the hints that an earlier process of this node has kept.
+//! Hint recovery: counts the hints that an earlier process of this node stored.
 
 use core::time::Duration;
 
@@ -14,10 +14,10 @@ use crate::shard::in_flight::{InFlight, Pending};
 use crate::shard::{Effect, Page, StoreError};
 use crate::{KeyRange, Op};
 
-/// When it is tried again to read what could not be read.
+/// Delay before retrying a failed read.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// A page of them is being read.
+/// Reads one page of order rows.
 #[derive(Debug)]
 pub(in crate::shard) struct HintRecovery {
     partition: PartitionId,
@@ -38,8 +38,7 @@ impl InFlight for HintRecovery {
 }
 
 impl HintStore {
-    /// Begins to count what an earlier process has kept, once the layout tells which partitions
-    /// there are.
+    /// Starts recovery, once a layout defines the partitions.
     pub(in crate::shard) fn recover(&mut self, common: &mut Common) {
         if let (None, Some(layout)) = (&self.recovering, &common.view.layout) {
             let partitions = layout.partitions();
@@ -50,7 +49,7 @@ impl HintStore {
         }
     }
 
-    /// Reads again what could not be read.
+    /// Retries a failed read when it is due.
     pub(super) fn recover_again(&mut self, common: &mut Common) {
         if self.recover_at.is_some_and(|at| at <= common.now.elapsed) {
             self.recover_at = None;
@@ -58,7 +57,7 @@ impl HintStore {
         }
     }
 
-    /// Reads on in the last of the partitions that are left.
+    /// Continues with the last of the remaining partitions.
     fn recover_next(&mut self, common: &mut Common, after: Option<Bytes>) {
         let left = self.recovering.as_ref();
         if let Some(partition) = left.and_then(|left| left.last()).copied() {
@@ -66,7 +65,7 @@ impl HintStore {
         }
     }
 
-    /// One partition more was looked at. After the last one hints can be delivered.
+    /// Counts a partition as attempted. Delivery can start after the last one.
     fn is_tried(&mut self, common: &mut Common) {
         self.untried = self.untried.saturating_sub(1);
         if self.untried == 0 {
@@ -74,7 +73,7 @@ impl HintStore {
         }
     }
 
-    /// A page is read, or cannot be.
+    /// Handles the result of reading a page.
     pub(in crate::shard) fn recovered(
         &mut self,
         common: &mut Common,
@@ -83,8 +82,8 @@ impl HintStore {
         let left = self.recovering.as_ref();
         let Some(partition) = left.and_then(|left| left.last()).copied() else { return };
         let Ok(Page { rows, more }) = page else {
-            // It must not be forgotten what was kept: the partition is read again, from its start,
-            // when all others have had their turn.
+            // The hints must not be lost, so reread the partition from the start after all the
+            // others.
             self.recovering.iter_mut().for_each(|left| left.rotate_right(1));
             self.is_tried(common);
             self.recover_at = Some(common.now.elapsed.saturating_add(AGAIN));

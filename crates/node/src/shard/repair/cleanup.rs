@@ -1,7 +1,7 @@
-//! Clearing: what this node holds of partitions in which it has no place any more is erased, page
-//! by page. The cluster has agreed by then that others hold it, and these are up and have it all:
-//! after a recovery from an older state, the last copy may be here. Whatever comes when the node
-//! gets a place again is appended behind that.
+//! Cleanup: erases, page by page, the partitions that this node no longer replicates. It waits
+//! until the cluster has agreed on the new replicas and they are all up and fully synced, because
+//! after recovery from an older cluster state this node may have the last copy. If the node becomes
+//! a replica again, new writes are appended after the erasures.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,56 +16,59 @@ use crate::{KeyRange, KeyspaceId, Op, Replica, RowVersion, row_weight};
 
 use core::time::Duration;
 
-/// How long a partition's row must have been as it is: by then it is known who may lack something.
+/// How long a replica set must be unchanged before cleanup. By then it is known which replicas may
+/// be missing data.
 const SETTLED: Duration = Duration::from_secs(5);
-/// When it is looked again for what was in use.
+/// Delay before retrying keys that were in use.
 const SOON: Duration = Duration::from_millis(20);
 
-/// What is left to look through.
+/// The cleanup that remains to be done.
 #[derive(Debug, Default)]
 pub(super) struct Clearing {
-    /// None before the first layout: an earlier process may have left something anywhere.
+    /// The partitions replicated here. `None` before the first layout, when any partition may have
+    /// data left by an earlier process.
     held: Option<BTreeSet<PartitionId>>,
-    /// Where something may be, and since when the partition's row is as it is.
+    /// Partitions that may have leftover data, with their replica set version and the time it was
+    /// first seen.
     partitions: BTreeMap<PartitionId, (RowVersion, Duration)>,
     round: Option<Round>,
 }
 
-/// One way through the store, in the order of its keys. It steps over what is empty, for there may
-/// be many keyspaces.
+/// One pass over the store in key order. It skips empty ranges, because there may be many
+/// keyspaces.
 #[derive(Debug)]
 struct Round {
-    /// What is cleared by the end of it.
+    /// The partitions that this pass erases.
     partitions: BTreeSet<PartitionId>,
-    /// The keyspaces that are left; the last one is being looked through.
+    /// The remaining keyspaces. The last one is being scanned.
     keyspaces: Vec<KeyspaceId>,
-    /// Where it goes on in that one.
+    /// The resume position in the current keyspace.
     next: Place,
-    /// Whether some key was in use.
+    /// Whether a key was skipped because it was in use.
     is_left: bool,
 }
 
-/// A partition, and the last of its keys that was looked at. The store steps over all that is
-/// erased, so each page begins behind the one before.
+/// A partition and the last key scanned in it. Each page resumes after the previous one, because
+/// the engine would otherwise have to skip all erased keys again.
 type Place = (PartitionId, Option<Vec<u8>>);
 
 const START: Place = (PartitionId(0), None);
 
-/// A step is done.
+/// The result of a cleanup step.
 #[derive(Debug)]
 pub(in crate::shard) struct Cleared {
-    /// What was erased.
+    /// Number of bytes erased.
     pub(super) bytes: u64,
-    /// Where to go on in that keyspace; none if nothing is left there.
+    /// The resume position; `None` if the keyspace is finished.
     next: Option<Place>,
     is_left: bool,
 }
 
 impl Clearing {
-    /// Takes note of the partitions that this node holds now.
+    /// Updates the partitions to erase for the current view.
     pub(super) fn adopt(&mut self, common: &Common) {
         let me = common.me.node;
-        // Who is lost to the others keeps what it has while they fetch it from each other.
+        // A removed node keeps its data while the others rebuild its replicas from each other.
         let layout = common.view.layout.as_ref();
         let Some(layout) = layout.filter(|layout| !layout.is_removed(me)) else { return };
         let mine = || layout.partitions().iter().filter(|partition| common.owns(*partition));
@@ -90,7 +93,7 @@ impl Clearing {
         self.held = Some(held);
     }
 
-    /// Begins the next step.
+    /// Starts the next step.
     pub(super) fn go_on(&mut self, common: &mut Common) -> Turn {
         let is_new = self.round.is_none();
         if is_new {
@@ -131,7 +134,7 @@ impl Clearing {
         Turn::Wait(common.now.elapsed.saturating_add(SOON))
     }
 
-    /// A step is done.
+    /// Handles the result of a step.
     pub(super) fn done(&mut self, cleared: Cleared) {
         let Some(round) = &mut self.round else { return };
         round.is_left |= cleared.is_left;
@@ -142,23 +145,24 @@ impl Clearing {
     }
 }
 
-/// Whether all that hold a partition are up and have it all, and nobody comes or goes.
+/// Whether all replicas of a partition are up and fully synced, and none is joining or leaving.
 fn others_have(common: &Common, partition: PartitionId) -> bool {
     let has_it = |it: Replica| it.up && !(it.silent || it.joins || it.leaves || it.removed);
     common.view.replicas(partition).all(has_it)
 }
 
-/// The next page of what is left is erased.
+/// Erases the next page of leftover data.
 #[derive(Debug)]
 pub(in crate::shard) struct Clear {
     op: Op,
     keyspace: KeyspaceId,
     place: Place,
-    /// Of the partition's row when it began.
+    /// The replica set version when the step started.
     row: RowVersion,
-    /// Whether what was appended before may not be durable yet, and so not be found.
+    /// Whether to wait for the WAL first, because the scan would miss appends that are not yet
+    /// durable.
     is_first: bool,
-    /// Whether it looks for the next partition that has any data.
+    /// Whether the step is seeking the next non-empty partition.
     searches: bool,
 }
 
@@ -209,7 +213,7 @@ impl InFlight for Clear {
             let next = found.map(|found| (found, None));
             return self.end(common, Some(Cleared { bytes: 0, next, is_left: false }));
         }
-        // It may have got a place meanwhile, and may even have lost it again.
+        // This node may have become a replica meanwhile, and even stopped being one again.
         let is_same = common.view.row_version(partition) == self.row;
         let may_erase = is_same && !common.holds(partition) && others_have(common, partition);
         if !may_erase || common.log.failure().is_some() {
@@ -225,7 +229,7 @@ impl InFlight for Clear {
             if common.overlay.can_erase(&key) {
                 common.erase(&key.detached(), AfterDurable::Nothing);
             } else {
-                is_left = true; // Somebody is looking at it.
+                is_left = true; // The key is in use.
             }
         }
         self.end(common, Some(Cleared { bytes, next, is_left }));

@@ -1,5 +1,5 @@
-//! Comparing the trees of one partition with those of another node: it is asked about ever smaller
-//! parts, until it is known which differ.
+//! Compares a partition's Merkle trees with a peer's, descending into ever smaller parts until the
+//! differing ones are known.
 
 use core::time::Duration;
 
@@ -13,9 +13,9 @@ use crate::shard::in_flight::InFlight;
 use crate::shard::replica::NO_REPLICA;
 use crate::{FailureKind, KeyspaceId, Message, NodeId, Op};
 
-/// How long an answer is waited for.
+/// Timeout for the peer's response.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How many parts are asked about at once.
+/// Maximum number of parts in one request.
 const MOST_QUESTIONS: usize = 256;
 
 #[derive(Debug)]
@@ -28,16 +28,16 @@ pub(in crate::shard) struct Compare {
     found: Compared,
 }
 
-/// What came of it.
+/// The result of a comparison.
 #[derive(Debug, Default)]
 pub(in crate::shard) struct Compared {
     /// The parts that differ.
     pub(super) differing: Vec<(KeyspaceId, Part)>,
-    /// Whether nothing does.
+    /// Whether the trees are identical.
     pub(super) is_same: bool,
-    /// The keyspaces of which one side has no tree yet.
+    /// Keyspaces for which one side has no tree yet.
     pub(super) unknown: Vec<KeyspaceId>,
-    /// What was exchanged.
+    /// Number of bytes exchanged.
     pub(super) bytes: u64,
 }
 
@@ -60,10 +60,10 @@ impl Compare {
 }
 
 impl InFlight for Compare {
-    /// Asks the next questions.
+    /// Sends the next request, or finishes.
     fn begin(&mut self, common: &mut Common, op: Op) {
         self.op = op;
-        // Each message has another name, and the other side knows it.
+        // The operation id is the salt: it differs for each request, and the peer knows it.
         let (partition, trees, salt) = (self.partition, &common.trees, op.to_bits());
         loop {
             match self.comparison.next(|id| trees.tree((*id, partition)), MOST_QUESTIONS, salt) {
@@ -76,7 +76,7 @@ impl InFlight for Compare {
                 }
                 Some(Step::Pull(keyspace, part)) => self.found.differing.push((keyspace, part)),
                 Some(Step::Unknown(keyspace)) => self.found.unknown.push(keyspace),
-                Some(Step::Push(..)) => unreachable!("what others lack they fetch themselves"),
+                Some(Step::Push(..)) => unreachable!("repair only pulls, and never pushes"),
                 None => {
                     let mut found = core::mem::take(&mut self.found);
                     found.is_same = self.comparison.is_same();
@@ -96,7 +96,7 @@ impl InFlight for Compare {
             return;
         }
         if answers.is_empty() {
-            return self.end(common, None); // It would be asked the same again and again.
+            return self.end(common, None); // The same request would repeat forever.
         }
         self.found.bytes += answers.iter().map(answer_weight).sum::<usize>() as u64;
         let partition = self.partition;
@@ -119,7 +119,7 @@ impl InFlight for Compare {
 }
 
 impl Common {
-    /// Answers another node's questions, as many as are asked at once.
+    /// Responds to a peer's tree comparison request, up to `MOST_QUESTIONS` parts.
     pub(in crate::shard) fn compare(
         &mut self,
         asker: Asker,

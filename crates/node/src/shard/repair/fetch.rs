@@ -1,5 +1,5 @@
-//! Fetching what this node lacks of a range: first it reads what it holds there itself, and tells
-//! that to the other node. What comes back is checked and stored.
+//! Fetches missing entries in a range: lists the local keys, sends the listing to the peer, then
+//! verifies and stores the response.
 
 use core::time::Duration;
 
@@ -14,22 +14,21 @@ use crate::shard::store::overlay::Merged;
 use crate::shard::{Effect, Page, StoreError};
 use crate::{Digest, KeyRange, KeyspaceId, Message, NodeId, Op, Rows, StoredKey, row_weight};
 
-/// How long an answer is waited for.
+/// Timeout for one fetch.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// A node looks through so much of what it holds before it asks, unless it holds so many keys of
-/// these parts.
+/// Maximum bytes read locally for one listing. `MOST_HELD` is the maximum number of keys in it.
 const MOST_READ: u64 = 16 << 20;
 const MOST_HELD: usize = 8 << 10;
-/// And so much where it has just fetched a lot: the answer will be full anyway.
+/// Bytes read locally when many keys are missing, in which case the response will be full anyway.
 const READ_IF_DENSE: u32 = 64 << 10;
 
-/// What is wanted of a range.
+/// The entries to fetch from a range.
 #[derive(Clone, Debug)]
 pub(super) enum Selection {
-    /// All that the other node holds.
+    /// All of the peer's entries.
     Everything,
-    /// What this one lacks of these parts, which are in order.
+    /// The entries missing from these parts, which are sorted.
     Parts(Vec<Part>),
 }
 
@@ -39,7 +38,7 @@ pub(in crate::shard) struct Fetch {
     from: NodeId,
     range: KeyRange,
     wanted: Selection,
-    /// Whether a lot was lacking just before.
+    /// Whether the previous step found many keys missing.
     is_dense: bool,
     deadline: Duration,
     stage: Stage,
@@ -47,24 +46,25 @@ pub(in crate::shard) struct Fetch {
 
 #[derive(Debug)]
 enum Stage {
-    /// What this node holds is being read.
+    /// The local keys are being listed.
     Reading { held: Listing, read: u64 },
-    /// The other node is asked. It looks no further than up to this key.
+    /// The request is outstanding. It covers keys up to `up_to`.
     Asking { up_to: Option<StoredKey>, read: u64 },
-    /// So many rows are not durable here yet. With them the other node's tree had this sum.
+    /// Waiting for this many entries to become durable. The last field is the root hash of the
+    /// peer's tree.
     Storing(usize, Fetched, Option<u64>),
 }
 
-/// What came of it.
+/// The result of a fetch.
 #[derive(Debug)]
 pub(in crate::shard) struct Fetched {
-    /// What was read here and what came.
+    /// Bytes read locally plus bytes received.
     pub(super) bytes: u64,
-    /// How many rows came.
+    /// Number of entries received.
     pub(super) rows: u64,
-    /// The last key that was looked at; none when the range is done.
+    /// The last key covered; `None` when the range is finished.
     pub(super) next: Option<StoredKey>,
-    /// Whether this node now holds all that the other one did.
+    /// Whether the local tree now matches the peer's.
     pub(super) is_same: bool,
 }
 
@@ -105,7 +105,7 @@ impl Fetch {
         common.end();
     }
 
-    /// Reads the next page of what this node holds.
+    /// Reads the next page of local entries.
     fn read(&self, common: &mut Common, after: Option<&StoredKey>) {
         let (op, mut range, until) = (self.op, self.range.clone(), self.deadline);
         if let Some(after) = after {
@@ -115,13 +115,14 @@ impl Fetch {
         common.emit(Effect::Scan { op, range, limit_bytes, until });
     }
 
-    /// Whether the tree of what was fetched has this sum.
+    /// Whether the local tree for the range has this root hash.
     fn has_sum(&self, common: &Common, sum: Option<u64>) -> bool {
         let tree = self.range.place().and_then(|place| common.trees.tree(place));
         sum.is_some() && tree.and_then(|tree| tree.sum(Part::WHOLE)) == sum
     }
 
-    /// Rows have come, up to a key if there is more; and the sum of the other node's tree.
+    /// Verifies and stores received entries. `next` is the resume key, and `sum` the root hash of
+    /// the peer's tree.
     fn store(
         &mut self,
         common: &mut Common,
@@ -167,7 +168,7 @@ impl InFlight for Fetch {
         }
     }
 
-    /// A page of what this node holds is known. When there is enough, the other one is told.
+    /// Adds a local page to the listing, and sends the request once the listing is large enough.
     fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         let (Ok(Page { rows, more }), Selection::Parts(parts), Stage::Reading { held, read }) =
             (page, &self.wanted, &mut self.stage)
@@ -183,7 +184,7 @@ impl InFlight for Fetch {
             }
         }
         let up_to = rows.last().map(|(key, _)| key.clone()).filter(|_| more);
-        // At a low rate the pause after it would be long.
+        // At a low rate, a large read would cause a long pause.
         let rate = common.limits.repair_rate.unwrap_or(u64::MAX);
         let most_read = MOST_READ.min(rate.saturating_mul(4));
         let is_late = common.now.elapsed.saturating_add(PATIENCE / 2) >= self.deadline;
@@ -206,7 +207,7 @@ impl InFlight for Fetch {
         if !self.waits_for(from) {
             return;
         }
-        // The partition has gone elsewhere meanwhile: nobody would erase what is stored now.
+        // The partition has moved away, and cleanup would miss entries stored now.
         if self.range.place().is_some_and(|(_, partition)| !common.holds(partition)) {
             return self.end(common, None);
         }
@@ -225,12 +226,12 @@ impl InFlight for Fetch {
         }
     }
 
-    /// It will not come: later again.
+    /// Fails the step, which is retried later.
     fn unanswered(&mut self, common: &mut Common, _: NodeId, _: NoAnswer) {
         self.end(common, None);
     }
 
-    /// One row is durable here, or cannot be.
+    /// Handles the result of storing one entry.
     fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         let Stage::Storing(rows, fetched, sum) = &mut self.stage else { return };
         *rows -= 1;
@@ -244,7 +245,7 @@ impl InFlight for Fetch {
         }
     }
 
-    /// It was not answered in time. What is being stored here is waited for as long as it takes.
+    /// Times out the fetch. Local writes are awaited without a deadline.
     fn is_due(&mut self, common: &mut Common) {
         if matches!(self.stage, Stage::Storing(..)) {
             return;
@@ -259,7 +260,7 @@ impl InFlight for Fetch {
     }
 }
 
-/// Whether a key belongs to one of these parts, which are in order.
+/// Whether a key belongs to one of the sorted `parts`.
 pub(super) fn is_in(mut parts: &[Part], key: KeyHash) -> bool {
     while let Some(level) = parts.first().map(|part| part.level()) {
         if parts.binary_search(&Part::of(key, level)).is_ok() {

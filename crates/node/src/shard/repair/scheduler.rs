@@ -1,8 +1,8 @@
-//! Comparing with others from time to time: one partition after another with a random replica, and
-//! at once where something may be missing.
+//! Schedules anti-entropy: each partition in turn with a random replica, and immediately when
+//! writes may be missing.
 //!
-//! While writes are on their way, replicas differ for a moment. So what differs is looked at again,
-//! some seconds later, and fetched if it is still lacking.
+//! Replicas differ briefly while writes are in flight. Differences are therefore rechecked a few
+//! seconds later, and fetched only if they persist.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -15,82 +15,83 @@ use crate::shard::in_flight::Pending;
 use crate::shard::{Common, Report};
 use crate::{ActorId, KeyspaceId, NodeId, Replica};
 
-/// When what differs is looked at again.
+/// Delay before rechecking a difference.
 const LOOK_AGAIN: Duration = Duration::from_secs(3);
-/// How long a node is left alone that has refused, or not answered; each time twice as long.
+/// Initial backoff for a node that rejected a request or did not respond. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LAST_PAUSE: Duration = Duration::from_secs(60);
-/// Who was left alone for longer is not waited for.
+/// A node with a longer backoff no longer counts as pending in progress reports.
 const WAITED_FOR: Duration = Duration::from_secs(8);
-/// So many partitions wait for their second look; what else differs is found again later.
+/// Maximum number of sessions awaiting a recheck. Further differences are found in a later round.
 const MOST_WAITING: usize = 256;
 
-/// Since when a partition of this node has been in step with that of another.
+/// The sync state of one partition with one other replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Agreement {
     /// The partition.
     pub partition: PartitionId,
     /// The other node.
     pub node: NodeId,
-    /// When this node was first found to lack nothing of what the other one holds, in milliseconds
-    /// since the Unix epoch; none if it lacks something, or that is not known.
+    /// Since when this node has had all of the other node's writes, in milliseconds since the Unix
+    /// epoch. `None` if writes are missing or the state is unknown.
     pub since_ms: Option<u64>,
-    /// When they were last compared; 0 if never.
+    /// Time of the last comparison; 0 if never.
     pub seen_ms: u64,
-    /// When both were last found to hold the same; 0 if never.
+    /// When both replicas were last found identical; 0 if never.
     pub same_ms: u64,
 }
 
-/// What a shard has done to repair its replicas, and what is left.
+/// A shard's anti-entropy progress.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RepairProgress {
-    /// The last run that an operator has begun.
+    /// The number of the last run that an operator started.
     pub run: u64,
-    /// The comparisons of a partition with another node that are to be made now.
+    /// Number of pending comparisons, each of one partition with one peer.
     pub waiting: u64,
-    /// Those that were made.
+    /// Number of completed comparisons.
     pub compared: u64,
-    /// The rows that were fetched.
+    /// Number of entries fetched.
     pub rows: u64,
-    /// The bytes that were read here and fetched.
+    /// Bytes read locally and fetched.
     pub bytes: u64,
-    /// The keyspaces and partitions whose trees are known.
+    /// Number of complete Merkle trees, one per keyspace and partition.
     pub trees: u64,
-    /// The bytes that they take.
+    /// Memory used by the trees, in bytes.
     pub tree_bytes: u64,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Routine {
-    /// What is to be compared as soon as the node can be reached; and who was visited last for it.
+    /// Partitions to compare with each node as soon as it is reachable. `visited` is the node that
+    /// was served last.
     wanted: BTreeMap<NodeId, BTreeSet<PartitionId>>,
-    /// What of it is known to differ: that comes first.
+    /// The entries of `wanted` that are known to differ, which have priority.
     first: BTreeSet<(NodeId, PartitionId)>,
     visited: Option<NodeId>,
-    /// What one of the two is fetching again anyhow: it is compared when that is done.
+    /// Pairs in which one side is already resyncing. They are compared afterwards.
     filling: BTreeSet<(PartitionId, NodeId)>,
-    /// Who has refused, or not answered, is left alone until then, and for how long.
+    /// The end and length of the backoff for nodes that rejected a request or did not respond.
     avoided: BTreeMap<NodeId, (Duration, Duration)>,
-    /// What is looked at again at that moment.
+    /// Sessions awaiting a recheck, with their due times.
     later: VecDeque<(Duration, Visit)>,
-    /// What is under way, and whether it was looked at before.
+    /// The current session, and whether it is a recheck.
     visit: Option<(Visit, bool)>,
-    /// Whose turn it is among the partitions, and when.
+    /// Round-robin index into the partitions. `next` is when the next one is due.
     turn: usize,
     next: Duration,
-    /// The others that can be asked, and their processes.
+    /// The live peers and their incarnations.
     sound: BTreeMap<NodeId, ActorId>,
-    /// The last process of each node that could be asked.
+    /// The last incarnation of each node that was seen live.
     known: BTreeMap<NodeId, ActorId>,
     agreements: BTreeMap<(PartitionId, NodeId), Agreement>,
-    /// When it was last told how far it is, and whether that may have changed since.
+    /// The time and content of the last report. `is_untold` is set if it may be outdated.
     told: (Duration, RepairProgress),
     is_untold: bool,
 }
 
 impl Routine {
-    /// Who can be asked has changed, perhaps: with whom this node could not talk, it compares
-    /// everything.
+    /// Updates the live peers, and schedules a full comparison with each peer that is reachable
+    /// again.
     pub(super) fn adopt(&mut self, common: &Common) {
         if common.limits.repair_every.is_none() {
             return;
@@ -100,7 +101,8 @@ impl Routine {
         let others = members.filter(|(id, _)| **id != common.me.node);
         let sound = others.filter(|(id, _)| view.is_up(**id));
         let sound: BTreeMap<NodeId, ActorId> = sound.map(|(id, it)| (*id, it.actor)).collect();
-        // A process that was started after this one compares itself with everybody.
+        // A process that started after this one compares itself with all peers, so it is skipped
+        // here.
         let is_first = self.agreements.is_empty();
         let is_back = |id: &NodeId| {
             let is_known = self.known.get(id).is_some_and(|before| Some(before) == sound.get(id));
@@ -112,7 +114,7 @@ impl Routine {
             let replicas = view.replicas(*partition);
             let is_filled = |it: &Replica| it.silent || it.joins;
             let am_filled = replicas.clone().any(|it| it.id == common.me.node && is_filled(&it));
-            // Otherwise it takes until all are up.
+            // Resync cannot finish until all replicas are up.
             let can_be_filled = replicas.clone().all(|it| view.is_up(it.id));
             for replica in replicas.filter(|it| it.id != common.me.node && !it.removed) {
                 let pair = (*partition, replica.id);
@@ -138,7 +140,7 @@ impl Routine {
         self.agreements.retain(|pair, _| is_shared.contains(pair));
         for ((_, node), agreement) in &mut self.agreements {
             if !sound.contains_key(node) {
-                agreement.since_ms = None; // Who knows what it writes, or misses.
+                agreement.since_ms = None; // A node that is down may accept or miss writes unobserved.
             }
         }
         for (partition, node) in is_shared {
@@ -150,7 +152,7 @@ impl Routine {
         self.sound = sound;
     }
 
-    /// All that is shared with others is to be compared.
+    /// Schedules all shared partitions for comparison with all their replicas.
     pub(super) fn want_everything(&mut self, common: &Common) {
         for partition in common.trees.partitions() {
             for replica in common.view.replicas(*partition).filter(|it| it.id != common.me.node) {
@@ -159,26 +161,26 @@ impl Routine {
         }
     }
 
-    /// Something may be missing.
+    /// Schedules a partition that may differ from `node`'s.
     pub(super) fn want(&mut self, node: NodeId, partition: PartitionId) {
         if !self.filling.contains(&(partition, node)) {
             self.wanted.entry(node).or_default().insert(partition);
         }
     }
 
-    /// Something is missing here or there.
+    /// Schedules, with priority, a partition that is known to differ from `node`'s.
     pub(super) fn want_first(&mut self, node: NodeId, partition: PartitionId) {
         self.want(node, partition);
         self.first.insert((node, partition));
     }
 
-    /// When it wants to be looked at; `step` is when the next step may begin, if none is under way.
+    /// The next wake-up. `step` is when the next step may start, unless one is in progress.
     pub(super) fn next_timeout(&self, step: Option<Duration>) -> Option<Duration> {
         let telling = self.is_untold.then(|| self.told.0.saturating_add(AGAIN));
         step.filter(|step| *step < Duration::MAX).into_iter().chain(telling).min()
     }
 
-    /// Begins the next step.
+    /// Starts the next step.
     pub(super) fn go_on(&mut self, common: &mut Common) -> Turn {
         let Some(every) = common.limits.repair_every else { return Turn::Wait(Duration::MAX) };
         let now = common.now.elapsed;
@@ -190,7 +192,8 @@ impl Routine {
             return Turn::Begun;
         }
         loop {
-            // Either may have lost its place since this was wanted. No try can succeed then.
+            // Either node may have stopped being a replica, in which case the session can never
+            // succeed.
             self.visit.take_if(|(visit, _)| {
                 let mut replicas = common.view.replicas(visit.partition);
                 !common.holds(visit.partition) || !replicas.any(|it| it.id == visit.node)
@@ -213,7 +216,7 @@ impl Routine {
         }
     }
 
-    /// What is compared next: what has had its time, what may lack something, or whose turn it is.
+    /// Picks the next session: a due recheck, then a scheduled partition, then the round-robin one.
     fn next_visit(&mut self, common: &mut Common, every: Duration) -> Option<(Visit, bool)> {
         let now = common.now.elapsed;
         if let Some((_, visit)) = self.later.pop_front_if(|(at, _)| *at <= now) {
@@ -224,7 +227,7 @@ impl Routine {
         };
         let count = common.trees.partitions().len();
         let interval = every / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
-        // They take turns.
+        // Serve the nodes round-robin.
         let is_avoided =
             |node: &NodeId| self.avoided.get(node).is_some_and(|(until, _)| *until > now);
         let can_be_asked = |node: &NodeId| self.sound.contains_key(node) && !is_avoided(node);
@@ -266,7 +269,7 @@ impl Routine {
         Some((Visit::new(node, partition, keyspaces(common), false), false))
     }
 
-    /// The visit is over, or cannot be ended.
+    /// Records the result of the current session, which has finished or cannot continue.
     fn end_visit(&mut self, common: &Common) {
         let Some((visit, _)) = self.visit.take() else { return };
         match visit.standing() {
@@ -284,12 +287,12 @@ impl Routine {
         }
     }
 
-    /// This node may lack what is written meanwhile.
+    /// Marks all partitions as out of sync, because this node may now miss writes.
     pub(super) fn disagree(&mut self) {
         self.agreements.values_mut().for_each(|agreement| agreement.since_ms = None);
     }
 
-    /// This node and another were found to hold the same.
+    /// Records that a partition is identical here and on `node`.
     pub(super) fn agree(&mut self, common: &Common, node: NodeId, partition: PartitionId) {
         if let Some(it) = self.agreements.get_mut(&(partition, node)) {
             (it.seen_ms, it.same_ms) = (common.now.unix_ms, common.now.unix_ms);
@@ -297,7 +300,7 @@ impl Routine {
         }
     }
 
-    /// A step is done, or cannot be done now.
+    /// Handles the result of a step.
     pub(super) fn done(&mut self, common: &Common, outcome: Outcome) {
         let now = common.now.elapsed;
         match outcome {
@@ -326,7 +329,7 @@ impl Routine {
                     visit.fetched(fetched);
                 }
             }
-            // Another node, or another time.
+            // Back off from this node, and retry later.
             Outcome::Compared(None) | Outcome::Fetched(None) => {
                 if let Some((visit, _)) = self.visit.take() {
                     let before = self.avoided.get(&visit.node).map(|(_, pause)| *pause * 2);
@@ -340,7 +343,7 @@ impl Routine {
         }
     }
 
-    /// Tells how far it is, if that has changed, and what was `done` in all.
+    /// Reports progress if it has changed. `done` has the totals.
     pub(super) fn report(&mut self, common: &mut Common, done: RepairProgress) {
         if common.limits.repair_every.is_none() {
             return;
@@ -353,7 +356,7 @@ impl Routine {
         self.is_untold = false;
         let is_given_up =
             |node: &NodeId| self.avoided.get(node).is_some_and(|(_, pause)| *pause > WAITED_FOR);
-        // A node that can store nothing compares nothing either.
+        // A node that cannot store data does not run comparisons either.
         let is_barred = common.disk_is_low
             || common.log.failure().is_some()
             || common.view.fitness().bar.is_some();

@@ -1,4 +1,4 @@
-//! Answering another node that compares, or fetches what it lacks.
+//! Serves a peer's repair fetch.
 
 use core::time::Duration;
 
@@ -14,26 +14,26 @@ use crate::shard::replica::NO_REPLICA;
 use crate::shard::{Effect, Page, StoreError};
 use crate::{Digest, FailureKind, KeyRange, Message, Op, Record, Rows, StoredKey, row_weight};
 
-/// So much is read for one answer, at most.
+/// Maximum bytes read for one response.
 const MOST_READ: u64 = 16 << 20;
 
-/// A range is looked through for what another node lacks.
+/// Scans a range for entries that the peer is missing.
 #[derive(Debug)]
 pub(in crate::shard) struct ReplicaFetch {
     op: Op,
     asker: Asker,
     range: KeyRange,
     parts: Vec<Part>,
-    /// What the asker holds.
+    /// The peer's keys and versions.
     held: Listing,
     limit_bytes: u64,
     until: Duration,
-    /// From then on it answers with what it has.
+    /// After this time, respond with the entries found so far.
     half_time: Duration,
     found: Rows,
     found_bytes: u64,
     read: u64,
-    /// The keys that the asker holds, too; and whether one of them is newer there.
+    /// Number of keys that the peer has too. `is_behind` is set if one of them is newer there.
     shared: usize,
     is_behind: bool,
 }
@@ -66,12 +66,12 @@ impl ReplicaFetch {
 
     fn read(&self, common: &mut Common) {
         let (op, range, until) = (self.op, self.range.clone(), self.until);
-        // Where the asker lacks much, the first page is enough.
+        // If the peer is missing many keys, the first page fills the response.
         let limit_bytes = if self.read == 0 { self.limit_bytes as u32 } else { PAGE_BYTES };
         common.emit(Effect::Scan { op, range, limit_bytes, until });
     }
 
-    /// Whether the asker lacks what this replica holds of a key.
+    /// Whether the peer is missing this version of the key.
     fn is_lacking(&mut self, common: &Common, key: &StoredKey, record: &Record) -> bool {
         let Some(item) = common.trees.item(key, record) else { return true };
         if !is_in(&self.parts, item.key()) {
@@ -142,7 +142,7 @@ impl InFlight for ReplicaFetch {
             (self.range.start, self.range.after_start) = (last.as_bytes().clone(), true);
             return self.read(common);
         }
-        // The asker told what it holds up to the end of the range.
+        // The peer's listing covers the whole range, so unmatched keys are missing here.
         let is_behind = self.is_behind || last.is_none() && self.shared < self.held.len();
         if let (Some((_, partition)), true) = (self.range.place(), is_behind) {
             common.then(Next::Repair(Outcome::Wanted(self.asker.shard.node, partition)));

@@ -1,6 +1,6 @@
-//! A visit: one partition of this node beside that of another node. It is compared by its trees,
-//! and what differs is fetched. Then it is compared once more: on the way to what differs only a
-//! few bits are looked at, and something can be overlooked.
+//! A repair session for one partition and one peer. It compares Merkle trees, fetches the
+//! differences, and compares again, because the descent checks only a few bits of each hash and can
+//! miss a difference.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,49 +13,50 @@ use crate::shard::common::Common;
 use crate::shard::in_flight::Pending;
 use crate::{KeyspaceId, NodeId, StoredKey};
 
-/// So often it is compared after something was fetched, each time by other bits. What still differs
-/// then is being written to.
+/// Maximum number of comparison rounds, each on different hash bits. Any remaining difference is
+/// due to ongoing writes.
 const MOST_ROUNDS: u8 = 3;
-/// If more parts of a keyspace differ, all of it is looked through.
+/// If more parts of a keyspace differ, the whole keyspace is scanned.
 const MOST_PARTS: usize = 1024;
 
 #[derive(Debug)]
 pub(super) struct Visit {
     pub(super) partition: PartitionId,
     pub(super) node: NodeId,
-    /// Whether it goes on until nothing can have been overlooked. Otherwise it fetches once.
+    /// Whether to repeat until no difference can have been missed. Otherwise the session fetches
+    /// once.
     is_thorough: bool,
-    /// The keyspaces that are not known to be the same.
+    /// The keyspaces not yet known to be identical.
     left: Vec<KeyspaceId>,
-    /// What is compared next.
+    /// The parts to compare next.
     compare: Vec<(KeyspaceId, Part)>,
-    /// What differs and is to be fetched.
+    /// The differences to fetch.
     gaps: VecDeque<Gap>,
     rounds: u8,
-    /// How many rows came since it was compared.
+    /// Number of entries fetched since the last comparison.
     rows: u64,
     standing: Finding,
 }
 
-/// What a visit has found.
+/// The result of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Finding {
-    /// This node lacks something, or that is not known.
+    /// This node is missing writes, or the state is unknown.
     Lacking,
-    /// This node lacks nothing.
+    /// This node has all of the peer's writes.
     InStep,
-    /// Both hold the same.
+    /// Both replicas are identical.
     Same,
 }
 
-/// What is to be fetched of a keyspace.
+/// The entries to fetch from one keyspace.
 #[derive(Debug)]
 struct Gap {
     keyspace: KeyspaceId,
     wanted: Selection,
-    /// The last key that was looked at.
+    /// The last key covered so far.
     after: Option<StoredKey>,
-    /// Whether much of it was lacking.
+    /// Whether many keys were missing.
     is_dense: bool,
 }
 
@@ -66,7 +67,7 @@ impl Gap {
 }
 
 impl Visit {
-    /// Compares these keyspaces.
+    /// Creates a session that compares the given keyspaces.
     pub(super) fn new(
         node: NodeId,
         partition: PartitionId,
@@ -86,7 +87,7 @@ impl Visit {
         }
     }
 
-    /// Fetches everything that the other node holds, without comparing.
+    /// Fetches all of the peer's data without comparing.
     pub(super) fn everything(mut self) -> Self {
         self.compare.clear();
         let gap = |keyspace: &KeyspaceId| Gap::new(*keyspace, Selection::Everything);
@@ -98,12 +99,12 @@ impl Visit {
         self.standing
     }
 
-    /// Whether something differs that was not fetched.
+    /// Whether differences remain to be fetched.
     pub(super) fn has_gaps(&self) -> bool {
         !self.gaps.is_empty()
     }
 
-    /// Compares what differs once more before anything is fetched.
+    /// Rechecks the differences before fetching them.
     pub(super) fn look_again(&mut self) {
         for Gap { keyspace, wanted, .. } in self.gaps.drain(..) {
             if let Selection::Parts(parts) = wanted {
@@ -112,7 +113,7 @@ impl Visit {
         }
     }
 
-    /// Begins the next step; gives whether there was one.
+    /// Starts the next step, and returns false if there is none.
     pub(super) fn begin(&mut self, common: &mut Common) -> bool {
         if let Some(gap) = self.gaps.front() {
             let place = (gap.keyspace, self.partition);
@@ -129,8 +130,8 @@ impl Visit {
         true
     }
 
-    /// The parts were compared. What the other node cannot tell is fetched as a whole, if it must
-    /// be known.
+    /// Handles the result of a comparison. A thorough session fetches keyspaces that have no tree
+    /// in full.
     pub(super) fn compared(&mut self, compared: Compared) {
         let is_whole = self.compare.iter().all(|(_, part)| *part == Part::WHOLE);
         self.compare.clear();
@@ -140,7 +141,7 @@ impl Visit {
         }
         self.standing = Finding::Lacking;
         if !self.is_thorough && self.rounds > 0 {
-            return; // What still differs is being written to, or found another time.
+            return; // The remaining differences are ongoing writes, or will be found later.
         }
         let mut by_keyspace: BTreeMap<KeyspaceId, Vec<Part>> = BTreeMap::new();
         for (keyspace, part) in compared.differing {
@@ -158,11 +159,11 @@ impl Visit {
             self.left.retain(|keyspace| !compared.unknown.contains(keyspace));
         }
         if self.gaps.is_empty() {
-            self.end_round(); // It was overlooked what differs, or it does not any more.
+            self.end_round(); // The descent missed the difference, or it has gone.
         }
     }
 
-    /// A step of fetching is done.
+    /// Handles the result of a fetch.
     pub(super) fn fetched(&mut self, Fetched { rows, next, is_same, .. }: Fetched) {
         self.rows += rows;
         let Some(gap) = self.gaps.front_mut() else { return };
@@ -186,7 +187,7 @@ impl Visit {
         }
     }
 
-    /// Compares what is left once more.
+    /// Schedules another comparison of the remaining keyspaces.
     fn end_round(&mut self) {
         self.rounds += 1;
         if self.rounds < MOST_ROUNDS {

@@ -1,15 +1,15 @@
-//! Filling: this node fetches what it may lack of a partition from every other replica: because it
-//! has lost something, gets a place, or stays where another one goes. Then it knows every write
-//! that was ever acknowledged there and still exists, and the cluster agrees on that.
+//! Streaming: this node resyncs a partition from every other replica, because it has lost data, has
+//! become a replica, or remains one while another leaves. Afterwards it has every acknowledged
+//! write that still exists, and the cluster records that.
 //!
-//! **From whom.** From all, also from those that may lack something themselves: each may be the
-//! only one left that holds a write. Who is away is waited for. If one of them loses something
-//! meanwhile, the row has a new version, and all begins anew, for it may have been asked before.
+//! **Sources.** All replicas are sources, even recovering ones, because any of them may have the
+//! only copy of a write. Streaming waits for replicas that are down. If a source loses data
+//! meanwhile, the replica set gets a new version and streaming restarts, because that source may
+//! already have been queried.
 //!
-//! **How.** The partition's trees are built, unless none are kept, and compared with those of each
-//! other replica. What differs is fetched, and if the other one has no trees, everything. What
-//! cannot be had now is tried again later, from where it stopped. A new process begins anew with
-//! the partitions that are left.
+//! **Method.** The partition's Merkle trees are built, if enabled, and compared with each source's.
+//! The differences are fetched, or all data if the source has no trees. A failed step resumes later
+//! from the same position. After a restart, the unfinished partitions start over.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -23,40 +23,40 @@ use crate::shard::in_flight::Pending;
 use crate::shard::{Common, LogSeq, Report};
 use crate::{KeyspaceId, Replica, RowVersion};
 
-/// How soon it is looked whether what was fetched last is durable.
+/// Polling interval while the last fetched entries become durable.
 const SOON: Duration = Duration::from_millis(20);
 
-/// How far a node that may lack something, or one of its shards, is with fetching it.
+/// The resync progress of a node or one of its shards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PullProgress {
-    /// The partitions that are done.
+    /// Number of partitions finished.
     pub pulled: u32,
-    /// All that must be.
+    /// Total number of partitions to resync.
     pub of: u32,
     /// The bytes read and fetched so far. It keeps rising while a rate limit delays the next step.
     pub bytes: u64,
 }
 
-/// What is left to do.
+/// The streaming that remains to be done.
 #[derive(Debug, Default)]
 pub(super) struct Filling {
     queue: VecDeque<Share>,
-    /// What is here again, and does not count yet.
+    /// Partitions that are synced, but that the cluster has not recorded as such yet.
     filled: Vec<Filled>,
     of: usize,
-    /// How many shares were put off in a row: when it was all of them, there is a pause.
+    /// Number of consecutive postponed partitions. Streaming pauses once all have been postponed.
     put_off: usize,
     told: Option<Duration>,
-    /// Of how many partitions it was told then that they are here.
+    /// Number of synced partitions in the last report.
     told_filled: usize,
 }
 
-/// One partition's.
+/// The streaming state of one partition.
 #[derive(Debug)]
 struct Share {
     partition: PartitionId,
     row: RowVersion,
-    /// Who is left to be visited; none until it is first looked at.
+    /// The remaining sessions, one per source; `None` until the partition is first processed.
     visits: Option<VecDeque<Visit>>,
 }
 
@@ -64,13 +64,12 @@ struct Share {
 struct Filled {
     partition: PartitionId,
     row: RowVersion,
-    /// What must be durable, too: others' trees were compared with it.
+    /// The WAL position that must be durable too, because the compared trees included it.
     settles_at: LogSeq,
 }
 
 impl Filling {
-    /// Takes note of what this node may lack now. Gives whether a step that is under way is of no
-    /// use any more.
+    /// Updates the partitions to resync. Returns whether the step in progress is now obsolete.
     pub(super) fn adopt(&mut self, common: &Common) -> bool {
         let silent = common.view.layout.iter().flat_map(|layout| layout.to_fill(common.me.node));
         let mut silent: BTreeMap<PartitionId, RowVersion> =
@@ -94,14 +93,14 @@ impl Filling {
         first.is_some() && first != self.queue.front().map(|share| (share.partition, share.row))
     }
 
-    /// When it has something to tell.
+    /// When the next report is due.
     pub(super) fn next_timeout(&self) -> Option<Duration> {
         let pause = if self.filled.len() > self.told_filled { SOON } else { AGAIN };
         let is_idle = self.queue.is_empty() && self.filled.is_empty();
         (!is_idle).then(|| self.told.map_or(Duration::ZERO, |told| told.saturating_add(pause)))
     }
 
-    /// Begins the next step.
+    /// Starts the next step.
     pub(super) fn go_on(&mut self, common: &mut Common) -> Turn {
         while let Some(share) = self.queue.pop_front() {
             if let Some(next) = self.visit(common, share) {
@@ -111,7 +110,7 @@ impl Filling {
         Turn::Wait(Duration::MAX)
     }
 
-    /// Goes on with a partition, or puts it off; none if it is done.
+    /// Advances or postpones a partition. Returns `None` to move on to the next one.
     fn visit(&mut self, common: &mut Common, mut share: Share) -> Option<Turn> {
         let (partition, row) = (share.partition, share.row);
         let unread = common.trees.next_unread(common.now.elapsed, Some(partition));
@@ -130,7 +129,7 @@ impl Filling {
             visits.swap(0, up);
             let has_begun = visits[0].begin(common);
             if !has_begun {
-                visits.pop_front(); // Nothing of that one is missing.
+                visits.pop_front(); // This source has nothing more to fetch.
             }
             self.queue.push_front(share);
             return has_begun.then_some(Turn::Begun);
@@ -144,7 +143,7 @@ impl Filling {
         Some(Turn::Wait(common.now.elapsed.saturating_add(AGAIN)))
     }
 
-    /// Whether a replica is missing until the partition that is under way is here.
+    /// Whether the current partition is under-replicated until streaming finishes.
     pub(super) fn is_urgent(&self, common: &Common) -> bool {
         self.queue.front().is_some_and(|share| {
             let is_lost = |replica: &Replica| replica.removed || replica.silent;
@@ -152,7 +151,7 @@ impl Filling {
         })
     }
 
-    /// A step is done, or cannot be done now.
+    /// Handles the result of a step.
     pub(super) fn done(&mut self, outcome: Outcome) {
         let visits = self.queue.front_mut().and_then(|share| share.visits.as_mut());
         let visit = visits.and_then(VecDeque::front_mut);
@@ -173,14 +172,14 @@ impl Filling {
             | Outcome::Cleared(_)
             | Outcome::Wanted(..)
             | Outcome::Agreed(..) => {}
-            // Others may have what they need.
+            // Other partitions may be able to make progress.
             Outcome::Compared(None) | Outcome::Fetched(None) | Outcome::Swept(None) => {
                 self.queue.rotate_left(usize::from(!self.queue.is_empty()));
             }
         }
     }
 
-    /// Tells how far it is, now and then: reports may be lost.
+    /// Reports progress periodically, because reports may be lost.
     pub(super) fn report(&mut self, common: &mut Common, meter: &Meter) {
         let now = common.now.elapsed;
         if self.next_timeout().is_none_or(|at| at > now) {
@@ -198,7 +197,7 @@ impl Filling {
     }
 }
 
-/// Every other replica of a partition, for all keyspaces.
+/// One session over all keyspaces for each other replica of the partition.
 fn visits(common: &Common, partition: PartitionId) -> VecDeque<Visit> {
     let keyspaces = common.view.catalog.keyspaces().iter();
     let keyspaces: Vec<KeyspaceId> = keyspaces.map(|keyspace| keyspace.id).collect();

@@ -1,4 +1,4 @@
-//! Reading what this node holds, a page at a time, to build a tree.
+//! Builds a Merkle tree by scanning local data, one page at a time.
 
 use super::Outcome;
 use crate::shard::common::{Common, Next};
@@ -11,7 +11,7 @@ use crate::{KeyRange, Op, row_weight};
 
 use core::time::Duration;
 
-/// When that is tried again which could not be read.
+/// Delay before retrying a failed read.
 const AGAIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub(in crate::shard) struct Sweep {
 
 #[derive(Debug, PartialEq)]
 enum Stage {
-    /// Looks for the next partition that has any data.
+    /// Seeking the next non-empty partition.
     Searching,
     Reading,
 }
@@ -33,8 +33,8 @@ impl Sweep {
         Self { op: Op::UNNAMED, tree, stage: Stage::Searching }
     }
 
-    /// Reads when all that was appended before is durable: from now on trees follow what is
-    /// appended, and before that nothing did.
+    /// Waits for earlier appends to become durable before reading, because the tree tracks only
+    /// appends from now on.
     fn read_when_durable(&self, common: &mut Common) {
         match common.log.undurable() {
             Some(seq) => common.log.wait(seq, AfterDurable::Stored(self.op)),

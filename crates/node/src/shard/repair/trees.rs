@@ -1,12 +1,12 @@
-//! Trees: what this node holds of each partition, summed up for other replicas to compare with
-//! (`kvorum-merkle`). Every keyspace has one for each partition.
+//! Merkle trees over this node's data, for comparison with other replicas (`kvorum-merkle`). There
+//! is one per keyspace and partition.
 //!
-//! A tree follows each record that is appended. What an earlier process has left is read once, page
-//! by page, while writes go on; until then the tree is not known. Nothing of it is stored, so it is
-//! the same for every engine.
+//! A tree is updated on every append. Data from an earlier process is scanned once, page by page,
+//! while writes continue; until then the tree is unavailable. Trees are not persisted, so they work
+//! with every engine.
 //!
-//! A record counts by the dots of its versions. What else may differ between replicas that agree,
-//! such as expired values that one has taken away, does not count.
+//! Only the dots of a record's versions are hashed. Other differences between replicas that are in
+//! sync, such as expired values that one has already removed, are ignored.
 
 mod slots;
 
@@ -20,42 +20,42 @@ use crate::shard::{LogSeq, Page};
 use crate::{KeyspaceId, Record, StoredKey, View};
 use slots::{Slot, Slots};
 
-/// What a tree is of.
+/// Identifies a tree.
 pub(in crate::shard) type TreeName = (KeyspaceId, PartitionId);
 
-/// A bucket has so many keys when its tree was just built, at most. Fewer cost memory, and more
-/// cost bytes for each difference. Sixteen times as many make the tree be built anew.
+/// Maximum keys per bucket in a newly built tree. Fewer cost memory, and more cost traffic for each
+/// difference. The tree is rebuilt at sixteen times this number.
 const BUCKET_KEYS: u64 = 4;
-/// The finest tree that is built: half a megabyte.
+/// The level of the finest tree, which takes half a megabyte.
 const FINEST: u8 = 8;
 
 #[derive(Debug)]
 pub(in crate::shard) struct Trees {
-    /// None where no trees are kept, or while the cluster is not known.
+    /// `None` if trees are disabled or the cluster secret is not known yet.
     secret: Option<Secret>,
     limit_bytes: usize,
     shards: usize,
-    /// By keyspace, and by the partition's number among those of this shard.
+    /// Indexed by keyspace, then by the partition's index within this shard.
     slots: BTreeMap<KeyspaceId, Slots>,
-    /// That of a partition without data.
+    /// The tree of an empty partition.
     empty: Tree,
-    /// The partitions that this node holds together with others.
+    /// The partitions replicated both here and on another node.
     partitions: Vec<PartitionId>,
-    /// The keyspace that is searched for a partition with any data, and whether something was
-    /// written meanwhile where no tree follows it.
+    /// The keyspace being searched for a non-empty partition, and whether it has had an untracked
+    /// write since the search started.
     searched: Option<(KeyspaceId, bool)>,
-    /// Where to look for the next tree that is not known.
+    /// Where to resume the search for unbuilt trees.
     unread_from: Option<TreeName>,
-    /// Trees for which nothing could be read, and when that is tried again.
+    /// Trees whose data could not be read, with the time of the next attempt.
     unreadable: BTreeMap<TreeName, Duration>,
     /// Trees that have outgrown their buckets.
     crowded: BTreeSet<TreeName>,
-    /// The bytes of all buckets, and how fine a tree may be for them to stay within the limit.
+    /// Total size of all buckets. `finest` is the highest level that keeps it within the limit.
     bytes: usize,
     finest: u8,
 }
 
-/// A tree while it is built.
+/// A tree under construction.
 #[derive(Debug)]
 struct Unfinished {
     tree: Tree,
@@ -65,7 +65,7 @@ struct Unfinished {
     recent: BTreeMap<StoredKey, (LogSeq, Item)>,
 }
 
-/// What a key adds to its tree before it is written to.
+/// A key's contribution to its tree before a write.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::shard) struct Before {
     key: Option<KeyHash>,
@@ -73,7 +73,7 @@ pub(in crate::shard) struct Before {
 }
 
 impl Trees {
-    /// Keeps no trees if there is no room for them.
+    /// A `limit_bytes` of zero disables trees.
     pub(in crate::shard) fn new(limit_bytes: usize, shards: usize) -> Self {
         Self {
             secret: None,
@@ -91,8 +91,7 @@ impl Trees {
         }
     }
 
-    /// Takes note of the keyspaces there are, and of the partitions that this shard holds together
-    /// with other nodes.
+    /// Updates the set of keyspaces, and of partitions that this shard shares with other nodes.
     pub(in crate::shard) fn adopt(&mut self, view: &View, partitions: Vec<PartitionId>) {
         let Some(shared) = view.catalog.secret().filter(|_| self.limit_bytes > 0) else { return };
         if self.secret.is_none() {
@@ -107,8 +106,8 @@ impl Trees {
         if is_known && self.slots.len() == keyspaces().count() && partitions == self.partitions {
             return;
         }
-        // Nothing follows what becomes of a partition while it is not held with others. What was
-        // read of it meanwhile may have been erased since.
+        // Changes to a partition are not tracked while it is unshared, and its data may have been
+        // erased since it was scanned.
         let before: BTreeSet<PartitionId> = self.partitions.drain(..).collect();
         let after: BTreeSet<PartitionId> = partitions.iter().copied().collect();
         self.partitions = partitions;
@@ -129,7 +128,7 @@ impl Trees {
         self.measure();
     }
 
-    /// Whether it keeps trees at all.
+    /// Whether trees are being maintained.
     pub(in crate::shard) fn are_kept(&self) -> bool {
         self.secret.is_some()
     }
@@ -148,7 +147,7 @@ impl Trees {
         self.slots.get_mut(&keyspace)?.get_mut(place)
     }
 
-    /// The tree, once it is whole.
+    /// The tree, if it is complete.
     pub(in crate::shard) fn tree(&self, (keyspace, partition): TreeName) -> Option<&Tree> {
         let (slots, place) = (self.slots.get(&keyspace)?, self.place(partition));
         match slots.get(place) {
@@ -158,13 +157,13 @@ impl Trees {
         }
     }
 
-    /// A key at the version that it has in a record.
+    /// The tree item for a key at the version in `record`.
     pub(in crate::shard) fn item(&self, key: &StoredKey, record: &Record) -> Option<Item> {
         let secret = self.secret.as_ref()?;
         Some(record.with_dots(|dots| secret.item(secret.key(key.as_bytes()), dots)))
     }
 
-    /// What a key that is about to be written to adds to its tree.
+    /// Captures a key's contribution to its tree before it is overwritten.
     pub(in crate::shard) fn before(&self, key: &StoredKey, stored: Option<&Record>) -> Before {
         let Some(secret) = &self.secret else { return Before::default() };
         let place = self.place(key.partition());
@@ -177,7 +176,7 @@ impl Trees {
         Before { key: Some(hash), item: stored.map(item) }
     }
 
-    /// A record was appended that replaces what was there before.
+    /// Updates the tree for an appended record.
     pub(in crate::shard) fn appended(
         &mut self,
         key: &StoredKey,
@@ -221,7 +220,7 @@ impl Trees {
         }
     }
 
-    /// The next tree to be read: of a partition if one is named, else of any.
+    /// The next tree to build, within the partition `of` if one is given.
     pub(in crate::shard) fn next_unread(
         &mut self,
         now: Duration,
@@ -257,8 +256,8 @@ impl Trees {
         self.crowded.first().copied()
     }
 
-    /// Begins to look for data in a keyspace, if nothing is known of this tree: many partitions may
-    /// be empty. What was appended before must be durable before it is searched.
+    /// Starts a search for data in the keyspace if the tree's state is unknown, because many
+    /// partitions may be empty. Earlier appends must be durable before the search runs.
     pub(in crate::shard) fn search(&mut self, name: TreeName) -> bool {
         let place = self.place(name.1);
         let is_unread = |slots: &Slots| !slots.is_known(place) && slots.get(place).is_none();
@@ -267,8 +266,8 @@ impl Trees {
         is_unread
     }
 
-    /// The first partition with any data, from this one on, was found, if there is one. Gives
-    /// whether this one is empty; then the tree is known, as are those up to that partition.
+    /// Handles a search result: `first` is the first non-empty partition from this one on. Marks
+    /// those before it as empty, and returns whether that completes this tree.
     pub(in crate::shard) fn found(&mut self, name: TreeName, first: Option<PartitionId>) -> bool {
         let Some((keyspace, false)) = self.searched.take() else { return false };
         let is_empty = |it: &PartitionId| *it >= name.1 && first.is_none_or(|first| *it < first);
@@ -284,8 +283,8 @@ impl Trees {
         self.tree(name).is_some()
     }
 
-    /// Begins to build a tree, unless that has begun. Gives whether nothing was read for it yet:
-    /// then what was appended before must be durable before the first page is read.
+    /// Starts or resumes building a tree. Returns true if no page has been read yet, in which case
+    /// earlier appends must become durable first.
     pub(in crate::shard) fn begin(&mut self, name: TreeName) -> bool {
         self.crowded.remove(&name);
         let finest = self.finest;
@@ -297,13 +296,13 @@ impl Trees {
         let tree = Tree::new(finest);
         let reading = Unfinished { tree, after: None, recent: BTreeMap::new() };
         slots.set(place, Slot::Unfinished(Box::new(reading)));
-        // Where one outgrew its buckets, it is looked for like any other from now on.
+        // From now on, an outgrown tree is found like any other unbuilt tree.
         self.unread_from = self.unread_from.map_or(Some(name), |from| Some(from.min(name)));
         self.measure();
         true
     }
 
-    /// What a tree is of cannot be read: it is tried again at that moment.
+    /// Discards a tree whose data cannot be read, and retries at `again`.
     pub(in crate::shard) fn give_up(&mut self, name: TreeName, again: Duration) {
         let place = self.place(name.1);
         if let Some(slots) = self.slots.get_mut(&name.0) {
@@ -320,7 +319,7 @@ impl Trees {
         }
     }
 
-    /// A page behind the last key was read, while everything up to `durable` was.
+    /// Adds the next page to a tree. Appends up to `durable` were durable when it was read.
     pub(in crate::shard) fn read(&mut self, name: TreeName, page: &Page, durable: LogSeq) {
         let rows: Vec<_> = page
             .rows
@@ -333,7 +332,8 @@ impl Trees {
             let newer = reading.recent.remove(key).map(|(_, item)| item);
             reading.tree.insert(newer.unwrap_or(item));
         }
-        // What is new within the page, and what the next page may not show yet.
+        // Add new keys within the page's range, and keep appends that the next page may not show
+        // yet.
         let is_within = |key: &StoredKey| last.is_none_or(|last| key <= last);
         for (key, (_, item)) in &reading.recent {
             if is_within(key) {
@@ -359,7 +359,7 @@ impl Trees {
         }
     }
 
-    /// How many trees are known, and the bytes they take.
+    /// The number of complete trees, and their size in bytes.
     pub(in crate::shard) fn count(&self) -> (u64, u64) {
         let places: usize = self.slots.values().map(Slots::place_bytes).sum();
         (self.slots.values().map(Slots::count).sum(), (self.bytes + places) as u64)
@@ -373,8 +373,8 @@ impl Trees {
         self.bytes = self.whole().map(|tree| tree.heap_bytes()).sum();
     }
 
-    /// Merges the buckets of the finest trees until all fit. Coarser trees find the same
-    /// differences, at more bytes for each.
+    /// Coarsens the finest trees until all fit in memory. Coarser trees find the same differences,
+    /// with more traffic for each.
     fn save_memory(&mut self) {
         while self.bytes > self.limit_bytes && self.finest > 0 {
             self.finest -= 1;
@@ -385,7 +385,7 @@ impl Trees {
     }
 }
 
-/// How fine a tree of so many keys is.
+/// The level for a tree with this many keys.
 fn level_for(keys: u64) -> u8 {
     (0..MAX_LEVEL).find(|level| keys <= BUCKET_KEYS << (2 * level)).unwrap_or(MAX_LEVEL)
 }

@@ -1,5 +1,5 @@
-//! What follows when appends are durable, when a stored record is known that others wait for, and
-//! when the log fails.
+//! Resumes waiters when appends become durable, when a base record is loaded, and when the
+//! write-ahead log fails.
 
 use super::Newest;
 use super::log::AfterDurable;
@@ -17,7 +17,7 @@ impl Shard {
         }
     }
 
-    /// What was waited for is durable.
+    /// Runs an action whose append has become durable.
     pub(in crate::shard) fn come_due(&mut self, then: AfterDurable) {
         match then {
             AfterDurable::Stored(op) => self.tell(op, |it, common| it.stored(common, Ok(()))),
@@ -37,8 +37,8 @@ impl Shard {
         }
     }
 
-    /// Nothing that waits will become durable: every waiter is told, and the shard serves no more.
-    /// Writes that wait for a stored record end too, for they could not be appended.
+    /// Handles a log failure: fails all waiters and stops serving. Writes that wait for a base
+    /// record fail too, because they could not be appended.
     pub(in crate::shard) fn log_failed(&mut self, error: &StoreError) {
         if !self.common.log.fail(error) {
             return;
@@ -64,8 +64,8 @@ impl Shard {
         }
     }
 
-    /// A stored record is known: whoever waited for it goes on, in the order they came. Into one
-    /// that is damaged nothing may be merged: it may hide an acknowledged version.
+    /// Resumes the waiters of a base record in arrival order. Merging into a corrupt record is not
+    /// allowed, because it may hide an acknowledged version.
     pub(in crate::shard) fn base_loaded(
         &mut self,
         op: Op,
@@ -76,7 +76,7 @@ impl Shard {
         let failure = self.common.log.failure().cloned();
         let stored = failure.map_or(found, Err);
         for waiter in self.common.overlay.loaded(&load.key) {
-            // One of those before may have written.
+            // An earlier waiter may have written the key.
             let newest = stored.clone().map(|stored| {
                 let newest = self.common.overlay.newest(&load.key);
                 newest.map_or((stored, None), |(record, seq)| (record.cloned(), Some(seq)))
@@ -95,7 +95,7 @@ impl Shard {
             (Waiter::Merge { record, then }, Ok(newest)) => {
                 let is_told = common.came_before_change(&then, key.partition());
                 if !is_told && !common.holds(key.partition()) {
-                    // It has no place there any more.
+                    // This node is no longer a replica.
                     if let Merged::Tell(op) = then {
                         self.tell(op, |it, common| it.stored(common, Err(StoreError::TooLate)));
                     }

@@ -1,5 +1,5 @@
-//! Waiting for durability: appends get their sequence here, and every answer that rests on one
-//! waits here for it.
+//! Durability tracking: assigns sequence numbers to appends, and queues the actions that wait for
+//! them.
 
 use std::collections::VecDeque;
 
@@ -11,25 +11,25 @@ use crate::shard::common::Asker;
 use crate::shard::{LogSeq, StoreError};
 use crate::{ActorId, Digest, NodeId, Op, Record};
 
-/// What is due once a sequence is durable.
+/// An action to run once a sequence number is durable.
 #[derive(Debug)]
 pub(in crate::shard) enum AfterDurable {
-    /// An operation is told that what it had stored is durable.
+    /// Notify an operation that its write is durable.
     Stored(Op),
-    /// An operation is told what this node holds.
+    /// Pass the local record to an operation.
     Loaded { op: Op, record: Record },
-    /// Who coordinates a write is told the newest version that is held here.
+    /// Acknowledge a write to its coordinator, with the newest local version.
     Written { asker: Asker, newest: Dot<ActorId> },
-    /// Who coordinates a read is told what is held here.
+    /// Send the local record to a read's coordinator.
     Read { asker: Asker, record: Record, known: Option<Digest> },
-    /// A hint is erased, which had grown by so much since it was new.
+    /// Account for an erased hint that had grown by `grown` bytes.
     HintGone { target: NodeId, partition: PartitionId, seq: Seq, grown: i64 },
-    /// No operation waits for it.
+    /// No action.
     Nothing,
 }
 
 impl AfterDurable {
-    /// Whether another node waits for it. The rest belongs to operations of this shard.
+    /// Whether the action is a response to another node, rather than to a local operation.
     fn is_for_others(&self, me: NodeId) -> bool {
         match self {
             Self::Written { asker, .. } | Self::Read { asker, .. } => asker.shard.node != me,
@@ -44,9 +44,9 @@ pub(in crate::shard) struct Log {
     appended: LogSeq,
     durable: LogSeq,
     waiting: VecDeque<(LogSeq, AfterDurable)>,
-    /// The answers to other nodes among them.
+    /// Number of responses to other nodes in `waiting`.
     answers: usize,
-    /// The size of each append that is not durable yet, and their sum.
+    /// The size of each append that is not yet durable. `undurable_bytes` is their sum.
     sizes: VecDeque<(LogSeq, usize)>,
     undurable_bytes: usize,
     failure: Option<StoreError>,
@@ -70,14 +70,14 @@ impl Log {
         self.failure.as_ref()
     }
 
-    /// Nothing that waits will become durable. Tells whether that is new.
+    /// Marks the log as failed. Returns false if it had already failed.
     pub(in crate::shard) fn fail(&mut self, error: &StoreError) -> bool {
         let is_new = self.failure.is_none();
         self.failure.get_or_insert_with(|| error.clone());
         is_new
     }
 
-    /// Everything up to here is durable.
+    /// The highest durable sequence number.
     pub(in crate::shard) fn durable(&self) -> LogSeq {
         self.durable
     }
@@ -96,16 +96,16 @@ impl Log {
         self.undurable_bytes
     }
 
-    /// Answers to other nodes that wait for durability.
+    /// Number of responses to other nodes that wait for durability.
     pub(in crate::shard) fn answers(&self) -> usize {
         self.answers
     }
 
-    /// Keeps `then` until `seq` is durable, which it is not yet. What is due together is kept in
-    /// the order it came.
+    /// Queues `then` until `seq`, which must still be pending, is durable. Actions for the same
+    /// sequence number keep their order.
     pub(in crate::shard) fn wait(&mut self, seq: LogSeq, then: AfterDurable) {
-        assert!(seq > self.durable, "what is durable need not be waited for");
-        assert!(self.failure.is_none(), "a log that failed is not waited for");
+        assert!(seq > self.durable, "cannot wait for a sequence number that is already durable");
+        assert!(self.failure.is_none(), "cannot wait on a failed log");
         self.answers += usize::from(then.is_for_others(self.me));
         if seq == self.appended {
             return self.waiting.push_back((seq, then));
@@ -114,14 +114,14 @@ impl Log {
         self.waiting.insert(at, (seq, then));
     }
 
-    /// The first that was waiting for nothing beyond `durable`.
+    /// Pops the next action with a sequence number up to `durable`.
     pub(in crate::shard) fn next_due(&mut self, durable: LogSeq) -> Option<AfterDurable> {
         let (_, then) = self.waiting.pop_front_if(|(waiting, _)| *waiting <= durable)?;
         self.answers -= usize::from(then.is_for_others(self.me));
         Some(then)
     }
 
-    /// Gives an append its sequence; `then` is due when it is durable.
+    /// Assigns the next sequence number to an append, and queues `then` for it.
     pub(in crate::shard) fn append(&mut self, size: usize, then: AfterDurable) -> LogSeq {
         self.appended = LogSeq(self.appended.0 + 1);
         self.sizes.push_back((self.appended, size));
@@ -131,7 +131,7 @@ impl Log {
     }
 
     pub(in crate::shard) fn settle(&mut self, seq: LogSeq) {
-        assert!(seq <= self.appended, "only what was appended becomes durable");
+        assert!(seq <= self.appended, "a sequence number must be appended before it is durable");
         self.durable = self.durable.max(seq);
         while let Some((_, size)) = self.sizes.pop_front_if(|(at, _)| *at <= seq) {
             self.undurable_bytes -= size;

@@ -1,9 +1,8 @@
-//! The overlay: the newest record of every key that the engine does not durably hold yet, with the
-//! log sequence that will make it so, and the keys whose stored record is being read before a write
-//! can merge into it.
+//! The overlay holds the newest record of each key that is not yet durable in the engine, with its
+//! log sequence number. It also tracks the keys whose base record is being loaded for a write.
 //!
-//! The log is ordered, so a later durable write of a key implies the earlier ones: writes merge
-//! here at once, and only answers wait.
+//! The log is ordered, so a durable write implies all earlier ones. Writes can therefore merge here
+//! immediately, and only their responses wait.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::Entry;
@@ -15,30 +14,30 @@ use crate::shard::common::Asker;
 use crate::shard::hints::Missed;
 use crate::{LogSeq, NodeId, Op, Record, StoredKey};
 
-/// What waits for a key's stored record.
+/// A waiter for a key's base record.
 #[derive(Debug)]
 pub(in crate::shard) enum Waiter {
-    /// An operation that goes on from there.
+    /// An operation to resume.
     Operation(Op),
-    /// A record that merges into it.
+    /// A record to merge into the base.
     Merge { record: Record, then: Merged },
-    /// A write that merges into the hint that is kept there.
+    /// A missed write to merge into the stored hint.
     Hint(Missed),
 }
 
-/// Who wants to know that a record was merged into what is stored, and is durable.
+/// The party to notify once a merged record is durable.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::shard) enum Merged {
     /// An operation of this shard.
     Tell(Op),
-    /// Who coordinates the write: it is told the newest version.
+    /// The write's coordinator, which receives the newest version.
     Answer(Asker),
-    /// No answer is owed.
+    /// No notification.
     Quietly,
 }
 
 impl Merged {
-    /// Whether another node's write waits for it.
+    /// Whether the merge is for another node's write.
     pub(in crate::shard) fn is_for_others(&self, me: NodeId) -> bool {
         matches!(self, Self::Answer(asker) if asker.shard.node != me)
     }
@@ -53,7 +52,7 @@ impl Merged {
 }
 
 impl Waiter {
-    /// What another coordinator's write holds on to while it waits.
+    /// The size of the waiting record, if it belongs to another coordinator's write.
     fn record_bytes(&self, me: NodeId) -> Option<usize> {
         let (record, then) = match self {
             Self::Operation(_) => return None,
@@ -67,14 +66,14 @@ impl Waiter {
 #[derive(Debug)]
 enum Slot {
     Loading(Vec<Waiter>),
-    /// None when the record was erased.
+    /// `record` is `None` if the key was erased.
     Newest {
         record: Option<Record>,
         seq: LogSeq,
     },
 }
 
-#[expect(clippy::disallowed_types, reason = "its hasher is fixed, and nothing iterates it")]
+#[expect(clippy::disallowed_types, reason = "its hasher is fixed, and it is never iterated")]
 type Slots = std::collections::HashMap<StoredKey, Slot, FixedState>;
 
 #[derive(Debug)]
@@ -83,30 +82,31 @@ pub(in crate::shard) struct Overlay {
     slots: Slots,
     /// The keys by the sequence of each append, oldest first.
     unsettled: VecDeque<(LogSeq, StoredKey)>,
-    /// The other coordinators' writes among the waiters, and the bytes of their records.
+    /// Number of waiting writes from other coordinators. `waiting_bytes` is the size of their
+    /// records.
     waiting_writes: usize,
     waiting_bytes: usize,
 }
 
-/// What a write finds.
+/// The result of looking up a write's base record.
 #[derive(Debug)]
 pub(in crate::shard) enum Base {
-    /// The newest record, if there is any, and when that is durable.
+    /// The newest record, if any, and its log sequence number.
     Known(Option<Record>, LogSeq),
-    /// The waiter was queued behind a read that is under way.
+    /// The waiter was queued behind a load in progress.
     Waiting,
-    /// The waiter was queued, and the caller must have the record of this detached key read.
+    /// The waiter was queued, and the caller must load this detached key.
     Unknown(StoredKey),
 }
 
 impl Overlay {
-    /// The hash is seeded, so that nobody outside can choose keys that collide.
+    /// The hash is seeded, so that clients cannot choose colliding keys.
     pub(in crate::shard) fn new(seed: u64, me: NodeId) -> Self {
         let slots = Slots::with_hasher(FixedState::with_seed(seed));
         Self { me, slots, unsettled: VecDeque::new(), waiting_writes: 0, waiting_bytes: 0 }
     }
 
-    /// The newest record of a key if the engine does not durably hold it yet.
+    /// A key's newest record, if it is not yet durable in the engine.
     pub(in crate::shard) fn newest(&self, key: &StoredKey) -> Option<(Option<&Record>, LogSeq)> {
         match self.slots.get(key)? {
             Slot::Newest { record, seq } => Some((record.as_ref(), *seq)),
@@ -114,13 +114,13 @@ impl Overlay {
         }
     }
 
-    /// Whether nobody waits for what is stored of a key, and it was not erased a moment ago.
+    /// Whether the key has neither waiters nor a pending erasure.
     pub(in crate::shard) fn can_erase(&self, key: &StoredKey) -> bool {
         let slot = self.slots.get(key);
         slot.is_none_or(|slot| matches!(slot, Slot::Newest { record: Some(_), .. }))
     }
 
-    /// Asks for the record that a write merges into.
+    /// Looks up a write's base record, and queues the waiter if it has to be loaded.
     pub(in crate::shard) fn base_for(
         &mut self,
         key: &StoredKey,
@@ -145,7 +145,7 @@ impl Overlay {
         }
     }
 
-    /// An operation has ended before the stored record was known.
+    /// Removes an operation that ended before its base record was loaded.
     pub(in crate::shard) fn forget_waiter(&mut self, key: &StoredKey, op: Op) {
         if let Some(Slot::Loading(waiters)) = self.slots.get_mut(key) {
             waiters
@@ -153,7 +153,7 @@ impl Overlay {
         }
     }
 
-    /// Ends the reading of a key's stored record: who waited for it, in order.
+    /// Completes a load and returns its waiters in order.
     pub(in crate::shard) fn loaded(&mut self, key: &StoredKey) -> Vec<Waiter> {
         let waiters = match self.slots.remove(key) {
             Some(Slot::Loading(waiters)) => waiters,
@@ -166,7 +166,7 @@ impl Overlay {
         waiters
     }
 
-    /// A record was appended to the log, or its removal.
+    /// Records an append or an erasure.
     pub(in crate::shard) fn appended(
         &mut self,
         key: StoredKey,
@@ -178,12 +178,12 @@ impl Overlay {
                 let Slot::Newest { record: before, .. } = slot.get() else {
                     panic!("a write appends only once the stored record is known");
                 };
-                assert!(record != *before, "a record is replaced by newer ones only");
+                assert!(record != *before, "a record is only replaced by a newer one");
                 if let (Some(record), Some(before)) = (&record, before) {
-                    // One that keeps siblings may have forgotten what was replaced long ago.
+                    // A causal record may have pruned old context entries.
                     debug_assert!(
                         record.is_causal() || record.covers(before),
-                        "a record is replaced by what has absorbed it"
+                        "a record is only replaced by one that covers it"
                     );
                 }
                 slot.insert(Slot::Newest { record, seq });
@@ -195,7 +195,7 @@ impl Overlay {
         self.unsettled.push_back((seq, key));
     }
 
-    /// Everything up to this sequence is durable and visible in the engine.
+    /// Drops the records up to `durable`, which the engine now serves.
     pub(in crate::shard) fn settle(&mut self, durable: LogSeq) {
         while let Some((_, key)) = self.unsettled.pop_front_if(|(seq, _)| *seq <= durable) {
             if matches!(self.slots.get(&key), Some(Slot::Newest { seq, .. }) if *seq <= durable) {
@@ -204,8 +204,7 @@ impl Overlay {
         }
     }
 
-    /// The other coordinators' writes that wait for a stored record, and the bytes of their
-    /// records.
+    /// The number and total size of other coordinators' writes that wait for a base record.
     pub(in crate::shard) fn waiting(&self) -> (usize, usize) {
         (self.waiting_writes, self.waiting_bytes)
     }
@@ -248,7 +247,7 @@ mod tests {
         overlay.appended(key("k"), Some(record(2)), LogSeq(2));
         overlay.settle(LogSeq(1));
         assert_eq!(overlay.newest(&key("k")), Some((Some(&record(2)), LogSeq(2))));
-        let base = overlay.base_for(&key("k"), || unreachable!("nobody waits for what is known"));
+        let base = overlay.base_for(&key("k"), || unreachable!("a known base needs no waiter"));
         assert!(matches!(base, Base::Known(found, LogSeq(2)) if found == Some(record(2))));
         overlay.settle(LogSeq(2));
         assert_eq!(overlay.len(), 0);

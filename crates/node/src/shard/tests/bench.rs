@@ -1,5 +1,5 @@
-//! A shard on a bench: its engine is a map that answers at once or when told, what it sends is kept
-//! to be looked at, and whatever a peer would say is said by the test.
+//! A test harness for one shard. Its engine is a map that responds immediately or on demand,
+//! outgoing messages are captured, and the test plays the peers.
 
 mod cluster;
 mod setup;
@@ -20,11 +20,11 @@ pub(super) struct Bench {
     pub(super) shard: Shard,
     pub(super) now: Now,
     pub(super) sight: Sight,
-    /// What the engine durably holds.
+    /// The engine's durable contents.
     pub(super) store: BTreeMap<StoredKey, Record>,
-    /// What was appended and is not durable.
+    /// Appends that are not yet durable.
     pub(super) log: VecDeque<(LogSeq, StoredKey, Record)>,
-    /// The removals among it.
+    /// Erasures that are not yet durable.
     pub(super) erased: VecDeque<(LogSeq, StoredKey)>,
     last_seq: LogSeq,
     /// Loads and scans wait for [`Bench::release`].
@@ -34,7 +34,7 @@ pub(super) struct Bench {
     replies: Vec<(u64, Response)>,
     sent: Vec<(u64, Lane, Message)>,
     reports: Vec<Report>,
-    /// What was reported last of the hints that are kept.
+    /// The most recently reported hint queues.
     pub(super) queues: Vec<HintQueue>,
 }
 
@@ -85,7 +85,7 @@ impl Bench {
         }
     }
 
-    /// Hands over an input, and answers the engine's effects if it is to answer at once.
+    /// Feeds an input to the shard, and serves its reads unless they are held.
     pub(super) fn tell(&mut self, input: Input) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
@@ -101,7 +101,7 @@ impl Bench {
                 Effect::Reply { to, response } => self.replies.push((to.request, response)),
                 Effect::Send { to, lane, message, row, .. } => {
                     assert!(!message.is_request() || row == self.sight.row, "{message:?}: {row:?}");
-                    assert_ne!(to.node, NodeId(self.sight.me), "nobody writes to himself");
+                    assert_ne!(to.node, NodeId(self.sight.me), "a shard never sends to its own node");
                     self.sent.push((to.node.0, lane, message));
                 }
                 Effect::Append { seq, key, record } => {
@@ -129,7 +129,7 @@ impl Bench {
         self.last_seq = seq;
     }
 
-    /// What the engine answers.
+    /// The engine's response to a read.
     fn read(&self, effect: Effect) -> Input {
         match effect {
             Effect::Load { op, key, .. } => {
@@ -139,26 +139,26 @@ impl Bench {
                 let page = page(&self.store, &range, limit_bytes);
                 Input::Scanned { op, result: Ok(page) }
             }
-            other => panic!("{other:?} asks nothing of the engine"),
+            other => panic!("{other:?} is not an engine read"),
         }
     }
 
-    /// Answers the oldest read that is held.
+    /// Completes the oldest held read.
     pub(super) fn release(&mut self) {
         let effect = self.held.pop_front().expect("a read is held");
         let input = self.read(effect);
         self.tell(input);
     }
 
-    /// Fails the oldest load that is held.
+    /// Fails the oldest held load.
     pub(super) fn fail_load(&mut self, error: StoreError) {
         let Some(Effect::Load { op, .. }) = self.held.pop_front() else { panic!("a load is held") };
         self.tell(Input::Loaded { op, result: Err(error) });
     }
 
-    /// Makes the oldest so many appends durable, in one group.
+    /// Makes the oldest `count` appends durable as one group.
     pub(super) fn sync_some(&mut self, count: usize) {
-        if let Some((last, ..)) = self.log.get(count.checked_sub(1).expect("something is synced")) {
+        if let Some((last, ..)) = self.log.get(count.checked_sub(1).expect("count is at least 1")) {
             let last = *last;
             self.sync_to(last);
         }
@@ -179,7 +179,7 @@ impl Bench {
                 break;
             }
             if appended < erased {
-                let (_, key, record) = self.log.pop_front().expect("it was seen just now");
+                let (_, key, record) = self.log.pop_front().expect("the log is not empty");
                 self.store.insert(key, record);
             } else if let Some((_, key)) = self.erased.pop_front() {
                 self.store.remove(&key);
@@ -188,7 +188,7 @@ impl Bench {
         self.tell(Input::Durable(last));
     }
 
-    /// A client asks, with a second of patience. Tells the number of the request.
+    /// Sends a client request with a timeout of one second, and returns its number.
     pub(super) fn ask(&mut self, operation: Operation) -> u64 {
         self.ask_for(operation, Duration::from_secs(1))
     }
@@ -197,7 +197,7 @@ impl Bench {
         self.request(request(operation, timeout))
     }
 
-    /// A client asks in a keyspace.
+    /// Sends a client request to a keyspace.
     pub(super) fn ask_in(&mut self, keyspace: KeyspaceId, operation: Operation) -> u64 {
         self.request(Request { keyspace, ..request(operation, Duration::from_secs(1)) })
     }
@@ -209,13 +209,13 @@ impl Bench {
         self.requests
     }
 
-    /// A peer says something.
+    /// Delivers a message from a peer.
     pub(super) fn peer(&mut self, node: u64, message: Message) {
         let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
         self.tell(Input::Peer { from, row: self.sight.row, until: Duration::MAX, message });
     }
 
-    /// A peer refuses a request of this node.
+    /// Delivers a peer's rejection of a request.
     pub(super) fn refuse(&mut self, node: u64, op: Op) {
         self.peer(
             node,
@@ -223,18 +223,18 @@ impl Bench {
         );
     }
 
-    /// The nodes that are down from now on.
+    /// Sets the nodes that are down.
     pub(super) fn down(&mut self, down: &[u64]) {
         self.sees(|sight| sight.down = down.to_vec());
     }
 
-    /// The cluster has changed.
+    /// Changes the cluster view.
     pub(super) fn sees(&mut self, change: impl FnOnce(&mut Sight)) {
         change(&mut self.sight);
         self.tell(Input::View(self.sight.view()));
     }
 
-    /// Restarts the node with what its store holds durably; time has gone on.
+    /// Restarts the node with its durable data, keeping the current time.
     pub(super) fn restarted(self, setup: Setup) -> Self {
         let Self { store, now, .. } = self;
         let mut after =
@@ -243,18 +243,18 @@ impl Bench {
         after
     }
 
-    /// Everything of the engine that belongs to clients.
+    /// All client entries in the engine.
     pub(super) fn pairs(&self) -> Vec<(StoredKey, Record)> {
         let pairs = self.store.iter().filter(|(key, _)| key.keyspace() != HINTS_KEYSPACE);
         pairs.map(|(key, record)| (key.clone(), record.clone())).collect()
     }
 
-    /// The rows of hints in the engine.
+    /// Number of hint rows in the engine.
     pub(super) fn hint_rows(&self) -> usize {
         self.store.len() - self.pairs().len()
     }
 
-    /// Lets time pass, and calls the shard whenever it wants to be.
+    /// Advances time, firing the shard's timers.
     pub(super) fn wait(&mut self, span: Duration) {
         let end = self.now.elapsed + span;
         let start = self.now;
@@ -266,7 +266,7 @@ impl Bench {
             self.shard.handle_timeout(self.now, &mut effects);
             assert!(
                 self.shard.next_timeout() != Some(next),
-                "what was due at {next:?} is looked at once"
+                "the timer at {next:?} fires only once"
             );
             let mut inputs = VecDeque::new();
             self.perform(effects, &mut inputs);
@@ -276,32 +276,32 @@ impl Bench {
         self.now.unix_ms = start.unix_ms + u64::try_from(span.as_millis()).unwrap();
     }
 
-    /// What was answered to clients since the last time, by the number of the request.
+    /// Takes the replies to clients, with their request numbers.
     pub(super) fn replies(&mut self) -> Vec<(u64, Response)> {
         core::mem::take(&mut self.replies)
     }
 
-    /// The only answer since the last time.
+    /// Takes the only reply.
     pub(super) fn reply(&mut self) -> Response {
         let mut replies = self.replies();
         assert_eq!(replies.len(), 1, "{replies:?}");
         replies.remove(0).1
     }
 
-    /// What was sent to peers since the last time.
+    /// Takes the messages sent to peers.
     pub(super) fn sent(&mut self) -> Vec<(u64, Message)> {
         self.sent_in_lanes().into_iter().map(|(node, _, message)| (node, message)).collect()
     }
 
-    /// What was sent to peers since the last time, and on which lane.
+    /// Takes the messages sent to peers, with their connections.
     pub(super) fn sent_in_lanes(&mut self) -> Vec<(u64, Lane, Message)> {
         core::mem::take(&mut self.sent)
     }
 
-    /// To whom something was sent since the last time, and the operation all of it belongs to.
+    /// Takes the requests sent to peers, and returns their recipients and common operation id.
     pub(super) fn asked(&mut self) -> (Vec<u64>, Op) {
         let sent = self.sent();
-        let op = sent.first().expect("something was sent").1.op();
+        let op = sent.first().expect("a request was sent").1.op();
         assert!(
             sent.iter().all(|(_, message)| message.op() == op && message.is_request()),
             "{sent:?}"
@@ -309,12 +309,12 @@ impl Bench {
         (sent.iter().map(|(node, _)| *node).collect(), op)
     }
 
-    /// What was reported since the last time, without what hints are kept.
+    /// Takes the reports, except those of hint queues.
     pub(super) fn reports(&mut self) -> Vec<Report> {
         core::mem::take(&mut self.reports)
     }
 
-    /// Nothing is in flight any more, nothing was said that was not looked at.
+    /// Asserts that no operation is in flight and all output has been consumed.
     pub(super) fn assert_idle(&mut self) {
         assert_eq!(self.shard.operations(), 0, "operations are left");
         assert_eq!((self.replies(), self.sent(), self.reports()), (vec![], vec![], vec![]));

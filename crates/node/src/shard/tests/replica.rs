@@ -1,5 +1,4 @@
-//! Serving other coordinators: merging their writes, never overwriting, and showing only what is
-//! durable.
+//! Serving other coordinators: their writes are merged, and reads return only durable data.
 
 use kvorum_gossip as gossip;
 use kvorum_quorum::Level;
@@ -20,7 +19,7 @@ fn acked(slot: u32, record: &Record) -> (u64, Message) {
 fn refusal(bench: &mut Bench) -> (Op, FailureKind) {
     let sent = bench.sent();
     let [(_, Message::Refused { op, failure })] = &sent[..] else {
-        panic!("expected a refusal, not {sent:?}")
+        panic!("expected a rejection, not {sent:?}")
     };
     (*op, failure.kind)
 }
@@ -106,7 +105,7 @@ fn a_read_shows_nothing_that_is_not_durable() {
     bench.peer(2, write(1, &new));
     bench
         .peer(3, Message::Read { op: their_op(2), key: key("k"), known: None, stand_in_for: None });
-    assert_eq!(bench.sent(), [], "neither the undurable one nor the one it replaces");
+    assert_eq!(bench.sent(), [], "returns neither the pending record nor the one it replaces");
     bench.sync();
     let read = |record: Option<&Record>| {
         (3, Message::ReadReply { op: their_op(2), record: record.cloned() })
@@ -218,7 +217,7 @@ fn answers_to_operations_that_do_not_exist_are_ignored() {
         bench.tell(Input::Loaded { op, result: Ok(None) });
         bench.tell(Input::Scanned { op, result: Ok(Default::default()) });
     }
-    // Live operations, but the wrong kind of answer, or from a node that was not asked.
+    // Live operations, but the wrong kind of response, or from a node that was not queried.
     bench.peer(2, Message::ScanReply { op: get_op, rows: vec![], more: true, digest: None });
     bench.peer(2, Message::ReadReply { op: put_op, record: None });
     bench.peer(5, Message::ReadReply { op: get_op, record: None });
@@ -239,7 +238,7 @@ fn a_write_beyond_the_drift_bound_is_refused_and_does_not_carry_the_clock_away()
     let mut bench = Bench::node(1);
     bench.peer(3, write(1, &record(500, "just within")));
     bench.ask(put("other", "v", Level::One));
-    assert!(bench.log[1].2.time() > at(500), "an accepted one does");
+    assert!(bench.log[1].2.time() > at(500), "an accepted write advances the clock");
 }
 
 #[test]

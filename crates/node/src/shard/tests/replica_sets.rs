@@ -1,4 +1,4 @@
-//! Rows that change while requests are under way.
+//! Replica set changes during requests.
 
 use kvorum_quorum::Level;
 
@@ -12,7 +12,7 @@ use crate::{
 const NEWER: RowVersion = RowVersion(2);
 
 impl Bench {
-    /// The cluster has agreed that these may lack what they had acknowledged.
+    /// Marks `nodes` as recovering, under a new replica set version.
     fn lost(&mut self, nodes: &[u64]) {
         self.sees(|sight| (sight.in_doubt, sight.row) = (nodes.to_vec(), NEWER));
     }
@@ -49,7 +49,7 @@ fn who_goes_by_a_newer_row_is_answered_when_this_node_knows_it_too() {
     let mut bench = Bench::node(1);
     bench.says(2, NEWER, their_write(1, key("k"), record(0, "v")));
     bench.says(3, NEWER, read(2));
-    assert_eq!(bench.reports(), [Report::RowChanged { known_by: NodeId(2) }], "it is told once");
+    assert_eq!(bench.reports(), [Report::RowChanged { known_by: NodeId(2) }], "reported only once");
     assert_eq!((bench.sent(), bench.log.len()), (vec![], 0));
     bench.lost(&[]);
     bench.sync();
@@ -80,7 +80,7 @@ fn who_waits_in_vain_for_a_newer_row_is_refused() {
     bench.wait(ms(5010));
     let sent = bench.sent();
     let [(2, Message::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
-    assert!(failure.message.contains("n1 has not heard yet"), "{failure}");
+    assert!(failure.message.contains("n1 has not received the latest cluster state yet"), "{failure}");
     bench.lost(&[]);
     assert_eq!((bench.sent(), bench.log.len()), (vec![], 0));
 }
@@ -110,7 +110,7 @@ fn an_answer_from_before_a_replica_lost_its_disk_does_not_count() {
     let sent = bench.sent();
     let again = sent.iter().map(|(node, message)| match message {
         Message::Write { op: again, record: sent, .. } => {
-            assert!(*again != op && *sent == record, "the same record under another name");
+            assert!(*again != op && *sent == record, "the same record under a new operation id");
             (*node, *again)
         }
         other => panic!("{other:?}"),
@@ -118,7 +118,7 @@ fn an_answer_from_before_a_replica_lost_its_disk_does_not_count() {
     let again: Vec<(u64, Op)> = again.collect();
     bench.acknowledge(2, op, &record);
     bench.acknowledge(2, again[0].1, &record);
-    assert_eq!(bench.replies(), [], "what 3 had stored is lost");
+    assert_eq!(bench.replies(), [], "node 3 has lost its copy");
     bench.acknowledge(3, again[0].1, &record);
     written(&bench.reply());
 }
@@ -159,9 +159,9 @@ fn a_write_that_cannot_be_sent_again_may_have_taken_effect() {
     bench.lost(&[2, 3]);
     let response = bench.reply();
     assert_eq!(failure(&response).kind, FailureKind::Indeterminate);
-    assert!(failure(&response).message.contains("n2 and n3 are in doubt"), "{response:?}");
+    assert!(failure(&response).message.contains("n2 and n3 are recovering"), "{response:?}");
     bench.ask(ask);
-    assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected, "one that was never sent");
+    assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected, "this write was never sent");
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn who_fetches_what_it_lost_finds_all_that_was_answered_for() {
     let range = KeyRange::of_partition(key("k").keyspace(), PARTITION, &[], None);
     let scan = Message::Scan { op: their_op(2), range, limit_bytes: 1000, fetches: true };
     bench.peer(3, scan);
-    assert_eq!(bench.sent(), [], "it is about to be durable, and answered for");
+    assert_eq!(bench.sent(), [], "the scan waits for the pending write");
     bench.sync();
     let sent = bench.sent();
     let found =
@@ -219,7 +219,7 @@ fn a_read_begins_anew_and_asks_who_can_tell() {
     assert_eq!(value(&bench.reply()).0.as_deref(), Some(&b"v"[..]));
 }
 
-/// A write may be held by nodes 1, 2 and 3 alone.
+/// A write may exist only on nodes 1, 2 and 3.
 #[test]
 fn a_majority_is_one_of_all_replicas_and_not_of_those_that_can_tell() {
     let setup = || Setup { me: 4, replicas: 5, in_doubt: vec![1, 2], ..Setup::default() };
@@ -230,7 +230,7 @@ fn a_majority_is_one_of_all_replicas_and_not_of_those_that_can_tell() {
     nodes.sort_unstable();
     assert_eq!(nodes, [3, 5]);
     bench.peer(5, Message::ReadReply { op, record: Some(record(0, "v")) });
-    assert_eq!(bench.replies(), [], "two of the three that can tell are not enough");
+    assert_eq!(bench.replies(), [], "two of the three readable replicas are not enough");
     bench.peer(3, Message::ReadReply { op, record: Some(record(0, "v")) });
     assert_eq!(value(&bench.reply()).0.as_deref(), Some(&b"v"[..]));
 

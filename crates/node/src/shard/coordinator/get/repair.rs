@@ -1,5 +1,4 @@
-//! Repairing replicas that a read has found behind: in the background, or before a strict read is
-//! answered.
+//! Read repair: updates stale replicas in the background, or before a strict read responds.
 
 use core::time::Duration;
 
@@ -12,7 +11,8 @@ use crate::shard::store::overlay::Merged;
 use crate::{Failure, FailureKind, Message};
 
 impl Get {
-    /// Has as many replicas hold what was found as the client is promised, before it is answered.
+    /// Starts the write-back, which makes the result durable on `requirement` before the read
+    /// responds.
     pub(super) fn make_last(&mut self, common: &mut Common, requirement: Requirement) {
         let place = &self.reading.place;
         self.repair = Some(Box::new(quorum::Repair::start(
@@ -25,11 +25,11 @@ impl Get {
             self.reading.deadline,
             &mut self.decided,
         )));
-        // What still answers the read says nothing of the repair.
+        // Late responses to the read must not count towards the write-back.
         common.begin_anew();
     }
 
-    /// Repairs those that hold less than what was found, unless that is done already.
+    /// Repairs stale replicas in the background, unless a write-back has covered them.
     pub(super) fn repair_behind(&self, common: &mut Common) {
         if self.repair.is_none() {
             for replica in self.behind.iter() {
@@ -44,8 +44,8 @@ impl Get {
         }
     }
 
-    /// Merges what was found into a replica that holds less, and tells whether that can be done.
-    /// Whoever does not wait for it has ended, and its answer is ignored.
+    /// Merges the result into a stale replica, and returns false if that is not possible. With
+    /// background repair, the operation has ended by the time of the response, which is ignored.
     fn repair_replica(&self, common: &mut Common, replica: usize, then: Merged) -> bool {
         let Some(record) = self.newest.clone() else { return true };
         let place = &self.reading.place;
@@ -63,7 +63,7 @@ impl Get {
         true
     }
 
-    /// A replica that was behind holds what a read returns, or will not.
+    /// Counts a replica's acknowledgement or failure towards the write-back.
     pub(super) fn repair_voted(&mut self, common: &mut Common, vote: quorum::Input) {
         let Some(repair) = &mut self.repair else { return };
         let mut decisions = common.decisions();
@@ -71,7 +71,7 @@ impl Get {
         self.carry_out(common, decisions);
     }
 
-    /// What a strict read says when what it found could not be made to last.
+    /// The error of a strict read whose write-back failed.
     pub(super) fn repair_failure(&self, repair: &quorum::Repair, outcome: Outcome) -> Failure {
         let is_late = outcome == Outcome::TimedOut;
         let kind = if is_late { FailureKind::TimedOut } else { FailureKind::Rejected };
@@ -79,8 +79,7 @@ impl Get {
         let place = &self.reading.place;
         let missing = place.missing(Standing { answered, failed, silent, outcome });
         let message = format!(
-            "a strict read returns what {} of {} replicas durably hold, and {} do; {missing}. Try \
-             again",
+            "a strict read needs its result to be durable on {} of {} replicas, but it is on {}; {missing}. Try again",
             repair.requirement().minimum(),
             place.len(),
             answered.len(),

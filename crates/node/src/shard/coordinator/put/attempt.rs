@@ -1,14 +1,14 @@
-//! Writes that their clients may ask for more than once, by an id. Such a write is given one
-//! version for good, so that it takes effect once however often it is asked for:
+//! Idempotent writes, which carry an id so that clients can retry them. Each id gets exactly one
+//! version, so the write takes effect at most once:
 //!
-//! - Its coordinator first reads who may know of what was acknowledged before, and mints above all
-//!   that, so that it never has to mint again. (Attiya, Bar-Noy and Dolev write that way; other
-//!   writes save the reading, and mint again where they lose.)
-//! - A retry, which may have come to another node, reads as many replicas as meet every write that
-//!   could have been acknowledged. The version that it finds is made to last. Where it finds none,
-//!   nobody can tell whether one is still on its way, and the write stays indeterminate.
-//! - A process that alone was ever asked for the write, and has not begun it, knows that there is
-//!   none: it begins, and will not begin again when the lost request comes after all
+//! - The coordinator first reads a quorum and mints above all acknowledged versions, so it never
+//!   has to mint again. (This is the write protocol of Attiya, Bar-Noy and Dolev. Other writes skip
+//!   the pre-read and mint again if they lose.)
+//! - A retry, which may arrive at another node, reads enough replicas to intersect every write
+//!   quorum. If it finds the version, it writes that back to a quorum. Otherwise the first attempt
+//!   may still be in flight, and the write remains indeterminate.
+//! - If all attempts went to one process, which has not started the write, no version exists. The
+//!   process starts the write, and will not start it again if the lost request arrives later
 //!   (`started_writes.rs`).
 
 use core::time::Duration;
@@ -22,10 +22,9 @@ use crate::shard::in_flight::Pending;
 use crate::shard::{Common, READ_FIRST};
 use crate::{Attempt, Consistency, Failure, FailureKind, Record, Replicas, Response};
 
-/// How many replicas must be read to meet every write of that requirement: where it asks W of N,
-/// N - W + 1. To meet it in one of its sets is enough; in the smallest it takes the fewest. While
-/// the row changes, earlier writes may have gone by the places as they were, or by those that will
-/// be, only: then each set must be met.
+/// The read quorum that intersects every `write` quorum: N - W + 1 for W of N. Intersecting one of
+/// its sets is enough, so the cheapest is used. While the replica set changes, an earlier write may
+/// have used only the old or only the new set, so all sets must be intersected.
 fn meeting(write: &Requirement, is_changing: bool) -> Requirement {
     let meets = |set: &QuorumSet| {
         let need = set.members.len() + 1 - usize::from(set.need);
@@ -39,13 +38,13 @@ fn meeting(write: &Requirement, is_changing: bool) -> Requirement {
     Requirement::from_sets(&met).unwrap_or_else(|_| write.clone())
 }
 
-/// Who says what a version must stand above: as many as are to hold it, as with other writes. Where
-/// some cannot tell, fewer, but as many as meet every write of that level.
+/// The quorum for the pre-read: as large as the write quorum, as for other writes. It shrinks if
+/// some replicas are unreadable, but always intersects every write at this level.
 fn knowing(write: &Requirement, unreadable: ReplicaSet) -> Requirement {
     let knows = |set: &QuorumSet| {
         let (of, need) = (set.members.len(), usize::from(set.need));
         let readable = set.members.difference(unreadable).len();
-        // Where writes need not meet (W + W <= N) nobody knows, and W replicas say what they can.
+        // If write quorums need not intersect (W + W <= N), reading W replicas is best effort.
         let need = need.min(readable).max(need.min(of + 1 - need));
         QuorumSet { members: set.members, need: u8::try_from(need).unwrap_or(u8::MAX) }
     };
@@ -54,16 +53,16 @@ fn knowing(write: &Requirement, unreadable: ReplicaSet) -> Requirement {
 }
 
 impl Put {
-    /// Finds out what became of the earlier attempts.
+    /// Reads the outcome of the earlier attempts.
     pub(super) fn find_earlier_attempts(&mut self, common: &mut Common) {
         let (write, deadline) = (self.requirement.clone(), self.deadline);
         let meets = meeting(&write, self.place.is_changing());
         self.read_first(common, meets, Some(write), deadline);
     }
 
-    /// Finds out what the version must stand above.
+    /// Reads the timestamp that the new version must exceed.
     pub(super) fn survey(&mut self, common: &mut Common) {
-        // A sloppy write promises less, and goes on without.
+        // A sloppy write has weaker guarantees and proceeds if the pre-read is slow.
         let soon = common.now.elapsed.saturating_add(COVER_AFTER);
         let until = if self.is_sloppy() { self.deadline.min(soon) } else { self.deadline };
         let knows = knowing(&self.requirement, self.place.unreadable());
@@ -74,7 +73,7 @@ impl Put {
         self.consistency == Consistency::Sloppy
     }
 
-    /// So many replicas must answer, and so many hold what is found, if that must last.
+    /// Starts a read with the quorum `read` and, if given, the write-back quorum `hold`.
     fn read_first(
         &mut self,
         common: &mut Common,
@@ -89,7 +88,7 @@ impl Put {
         }
     }
 
-    /// What the replicas hold is known, or cannot be.
+    /// Handles the result of the pre-read.
     pub(super) fn has_read_first(
         &mut self,
         common: &mut Common,
@@ -107,14 +106,15 @@ impl Put {
             (_, Err(_)) if self.is_sloppy() => self.load(common),
             (_, Err(failure)) => {
                 let why = failure.message;
-                let message = format!("a write that may be asked for again reads first: {why}");
+                let message = format!("the pre-read of a retryable write failed: {why}");
                 let failure = Failure::new(FailureKind::Rejected, message);
                 self.end(common, Response::Failed(failure));
             }
         }
     }
 
-    /// The version that was found lasts; or none was found.
+    /// The response to a retry: success if its version was found and written back, otherwise
+    /// indeterminate.
     fn outcome_of_earlier_attempts(
         &self,
         id: u64,
@@ -128,20 +128,21 @@ impl Put {
             Ok((Some(record), replicas)) if let Some(dot) = record.attempt(id) => {
                 let version = record.versions().find(|version| version.dot == dot);
                 let expires_at_ms = version.and_then(|version| version.expires_at_ms);
-                // Who agrees holds it durably, as one who answers a write.
+                // A replica that agrees holds the version durably, so it counts as an
+                // acknowledgement.
                 let wanted = u8::try_from(self.requirement.minimum()).unwrap_or(u8::MAX);
                 let replicas = Replicas { wanted, answered: replicas.agreed, ..replicas };
                 Response::Written { dot, expires_at_ms, replicas }
             }
-            Ok(_) => unknown("nothing is found of the earlier attempts, which may yet take effect"),
+            Ok(_) => unknown("found no trace of the earlier attempts, which may still take effect"),
             Err(failure) => unknown(&format!(
-                "what became of the earlier attempts cannot be found out: {}",
+                "cannot determine the outcome of the earlier attempts: {}",
                 facts(&failure.message)
             )),
         }
     }
 
-    /// Ends a write that need not, or must not, be carried out.
+    /// Responds and ends the operation without writing.
     pub(super) fn end(&mut self, common: &mut Common, response: Response) {
         self.answer(common, response);
         common.end();
@@ -166,7 +167,7 @@ mod tests {
         assert_eq!(meeting(&centres, false), asked(&[(&[0, 1, 2], 2)]));
         let shrinks = asked(&[(&[0, 1, 2], 2), (&[0, 1], 2)]);
         assert_eq!(meeting(&shrinks, true), asked(&[(&[0, 1, 2], 2), (&[0, 1], 1)]));
-        // All places go to other nodes.
+        // All replicas move to other nodes.
         let moves = asked(&[(&[0], 1), (&[1], 1)]);
         assert_eq!(meeting(&moves, true), moves);
     }

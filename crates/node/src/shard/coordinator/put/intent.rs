@@ -1,4 +1,4 @@
-//! What is to be written: as the client asked for it, and as the record that replicas store.
+//! Turns a client's write request into the record that replicas store.
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
@@ -14,19 +14,18 @@ use crate::{
     Unwritable,
 };
 
-/// What this node holds need not be what the deletion is meant for: it would be acknowledged, and
-/// the value stand.
-const BLIND_DELETE: &str = "a delete in a causal keyspace must say what it deletes: read the key, \
-                            and delete with the context of that read";
+/// The local record may not contain the versions that the client means to delete, so a blind delete
+/// could be acknowledged and still leave the value in place.
+const BLIND_DELETE: &str = "a delete in a causal keyspace needs a context: read the key, and delete with the context of that read";
 
-/// What a client wants written.
+/// A write as the client requested it.
 #[derive(Debug)]
 pub(in crate::shard) struct NewValue {
     pub(in crate::shard) key: StoredKey,
     /// `None` deletes.
     pub(in crate::shard) value: Option<Bytes>,
     pub(in crate::shard) lifetime: Lifetime,
-    /// As the client holds it.
+    /// The causal context, in its encoded client form.
     pub(in crate::shard) context: Bytes,
     pub(in crate::shard) level: Option<Level>,
     pub(in crate::shard) consistency: Option<Consistency>,
@@ -34,12 +33,12 @@ pub(in crate::shard) struct NewValue {
     pub(in crate::shard) copy: Option<Copied>,
 }
 
-/// How long a value lives.
+/// When a value expires.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::shard) enum Lifetime {
-    /// A deletion has no end.
+    /// Tombstones do not expire.
     None,
-    /// In milliseconds; as long as the keyspace says when none is given, for ever when 0.
+    /// A TTL in milliseconds. `None` uses the keyspace's default, and 0 means no expiry.
     Asked(Option<u64>),
     /// Milliseconds since the Unix epoch.
     Until(u64),
@@ -58,13 +57,13 @@ impl Lifetime {
 }
 
 impl NewValue {
-    /// What replicas are asked for.
+    /// The requested consistency level, with the keyspace's default and minimum.
     pub(super) fn asked(&self, common: &Common) -> Terms {
         let settings = keyspace(common, &self.key).settings;
         Terms { level: self.level, own: settings.write, least: settings.min_write }
     }
 
-    /// Reads the context as the client holds it.
+    /// Verifies and decodes the client's causal context.
     fn open_context(&self, common: &Common) -> Result<Option<Context<u64>>, Failure> {
         match common.view.catalog.secret() {
             _ if self.context.is_empty() => Ok(None),
@@ -73,8 +72,7 @@ impl NewValue {
                 .map_err(|bad| Failure::new(FailureKind::Invalid, bad.to_string())),
             None => {
                 let message = format!(
-                    "{} has not learned the cluster's secret yet, by which it knows a context; \
-                     retry",
+                    "{} does not have the cluster secret yet and cannot verify the context; retry",
                     common.my_name()
                 );
                 Err(Failure::new(FailureKind::Rejected, message))
@@ -85,10 +83,10 @@ impl NewValue {
 
 fn keyspace<'a>(common: &'a Common, key: &StoredKey) -> &'a Keyspace {
     let keyspace = common.view.keyspace(key.keyspace());
-    keyspace.expect("a request is admitted only for a keyspace there is")
+    keyspace.expect("a request is admitted only for an existing keyspace")
 }
 
-/// What is to be written.
+/// A validated write.
 #[derive(Debug)]
 pub(super) struct Intent {
     pub(super) key: StoredKey,
@@ -96,16 +94,16 @@ pub(super) struct Intent {
     /// `None` deletes.
     value: Option<Bytes>,
     pub(super) expires_at_ms: Option<u64>,
-    /// What the client has seen; none if it writes blindly.
+    /// The client's causal context; `None` for a blind write.
     pub(super) context: Option<Context<u64>>,
     pub(super) attempt: Option<Attempt>,
-    /// The version's name, if it does not get one here: see `copy.rs`.
+    /// A predetermined dot, for imports (see `copy.rs`).
     pub(super) name: Option<Dot<ActorId>>,
 }
 
 impl Intent {
     /// # Errors
-    /// Why nobody could write that.
+    /// The write is invalid, or its context cannot be verified.
     pub(super) fn new(common: &Common, wanted: NewValue) -> Result<Self, Failure> {
         let context = wanted.open_context(common)?;
         let (keyspace, now) = (keyspace(common, &wanted.key), common.now);
@@ -121,8 +119,8 @@ impl Intent {
         Ok(Self { key, mode, value, expires_at_ms, context, attempt, name })
     }
 
-    /// The record to store, and what was pruned from it. The value then lives
-    /// in it, and the slice of the receive buffer is let go.
+    /// Builds the record to store and returns it with the pruned context entries. The value moves
+    /// into the record, which releases the slice of the receive buffer.
     pub(super) fn record(
         &mut self,
         stored: Option<&Record>,
@@ -152,8 +150,8 @@ impl Intent {
                 Ok((record, Pruned::new()))
             }
             Mode::Causal => {
-                // Nothing is lost if a blind write replaces what nobody can see: deletions and
-                // expired values.
+                // A blind write can safely replace invisible versions: tombstones and expired
+                // values.
                 let is_hidden = |stored: &&Record| !stored.is_live(unix_ms);
                 let here = || stored.filter(is_hidden).map(Record::context);
                 let mut context = self.context.take().or_else(here).unwrap_or_default();

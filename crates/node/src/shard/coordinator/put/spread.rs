@@ -1,6 +1,6 @@
-//! How a write reaches the replicas, and what becomes of it where it does not: one copy to each
-//! remote data centre, whose replica hands it on to the others there; stand-ins in the places of
-//! absent replicas; hints for those that have missed it.
+//! Sends a write to its replicas. Each remote data centre gets one copy, which a relay forwards
+//! there. Fallbacks substitute for unavailable replicas, and replicas that miss the write get a
+//! hint.
 
 use core::time::Duration;
 
@@ -15,11 +15,11 @@ use crate::shard::hints::Missed;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::Merged;
 
-/// How long a remote data centre's replica may be silent that was to hand the write on there.
+/// How long to wait for a relay before sending to its data centre's replicas directly.
 const RELAY_PATIENCE: Duration = Duration::from_millis(250);
 
 impl Put {
-    /// One replica of each remote data centre gets the write for all there.
+    /// Picks one replica in each remote data centre to relay the write to the others there.
     pub(super) fn choose_relays(&mut self, common: &Common, sent: ReplicaSet) {
         for centre in self.place.remote_centres() {
             let mut members = centre.intersection(sent);
@@ -33,7 +33,7 @@ impl Put {
         }
     }
 
-    /// Sends the record to a replica, unless another is to hand it on to that one.
+    /// Sends the record to a replica, unless a relay covers it.
     pub(super) fn send_by_relay(&mut self, common: &mut Common, replica: usize) {
         if !self.relays.iter().any(|(_, others)| others.contains(replica)) {
             let others = self.relays.iter().find(|(relay, _)| *relay == replica);
@@ -46,7 +46,7 @@ impl Put {
         let Minting { minted, record, before, .. } = version.clone();
         let key = &self.intent.key;
         if self.place.is_me(replica) {
-            // A copy that is written again may be on its way to the disk already.
+            // A repeated import may already be in the WAL, waiting to become durable.
             let is_copy = self.intent.name.is_some();
             let then = AfterDurable::Stored(self.op);
             let held = common.overlay.newest(key).filter(|(held, _)| *held == Some(&record));
@@ -64,7 +64,7 @@ impl Put {
         }
     }
 
-    /// Who was to hand the write on has had its time: those who have not answered get it from here.
+    /// After the relay deadline, sends the record directly to replicas that have not responded.
     pub(super) fn relays_are_due(&mut self, common: &mut Common) {
         if common.now.elapsed >= self.relays_until {
             let relays: Vec<usize> = self.relays.iter().map(|(relay, _)| *relay).collect();
@@ -72,8 +72,7 @@ impl Put {
         }
     }
 
-    /// Who was to hand the write on in its data centre does not, as far as is known: the others
-    /// there get it from here.
+    /// Abandons a relay and sends the record directly to its replicas that have not responded.
     pub(super) fn relay_failed(&mut self, common: &mut Common, relay: usize) {
         let Stage::Writing(Writing { tally, .. }) = &self.stage else { return };
         let Some(at) = self.relays.iter().position(|(replica, _)| *replica == relay) else {
@@ -86,7 +85,7 @@ impl Put {
         }
     }
 
-    /// Has the next node that may stand in for a replica keep the write: perhaps this one.
+    /// Asks the next fallback, which may be this node, to store the write for `replica`.
     pub(super) fn ask_stand_in(&mut self, common: &mut Common, replica: usize) {
         let Stage::Writing(Writing { version, .. }) = &self.stage else { return };
         let mut candidates = self.place.stand_ins(replica);
@@ -100,7 +99,8 @@ impl Put {
         drop(candidates);
         self.stand_ins.ask(node, replica);
         if node == common.me.node {
-            // It was chosen and minted here: what a replica checks of others' writes holds already.
+            // This node selected the replicas and minted the version, so the checks on peer writes
+            // are unnecessary.
             let then = Merged::Answer(Asker { shard: common.me, op, row });
             let missed = Missed { target, key, record, kind: Kind::Owed, then };
             return common.then(Next::KeepHint(missed));
@@ -110,13 +110,13 @@ impl Put {
         common.ask(node, row, Duration::MAX, message);
     }
 
-    /// Keeps what a replica has missed, until it can be told.
+    /// Stores a best-effort hint for a replica that missed the write.
     pub(super) fn keep_hint(&self, common: &mut Common, replica: usize) {
         let Stage::Writing(Writing { version: Minting { record, .. }, .. }) = &self.stage else {
             return;
         };
         if self.place.is_me(replica) {
-            return; // What this node cannot store it cannot keep for itself.
+            return; // A failed local write cannot be hinted locally.
         }
         let (target, key) = (self.place.replica(replica).id, self.intent.key.clone());
         let (record, kind, then) = (record.clone(), Kind::Spare, Merged::Quietly);

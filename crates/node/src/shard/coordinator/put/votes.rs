@@ -1,4 +1,4 @@
-//! Counting the answers to a write, and telling the client.
+//! Counts a write's acknowledgements and responds to the client.
 
 use core::time::Duration;
 
@@ -10,12 +10,12 @@ use crate::shard::coordinator::shortage::{Standing, lower_level};
 use crate::shard::{Common, READ_FIRST};
 use crate::{ActorId, Failure, FailureKind, Mode, Replicas, Response};
 
-/// How many writes that are done may wait for silent replicas, and what they may hold, of what all
-/// in flight may; the rest keep hints at once.
+/// Settling writes may use one part in this many of the limits on operations and bytes. Beyond
+/// that, a write stores its hints immediately instead of waiting for unresponsive replicas.
 const SETTLING_PART: usize = 2;
 
 impl Put {
-    /// Notes what a replica, or who stands in for it, holds by now.
+    /// Records the newest version reported by a replica or its fallback.
     pub(super) fn notice(&mut self, replica: usize, newest: Dot<ActorId>) {
         let Stage::Writing(Writing { version, newer, ahead, .. }) = &mut self.stage else { return };
         if newest > version.dot && self.intent.mode == Mode::Lww {
@@ -44,7 +44,7 @@ impl Put {
     }
 
     pub(super) fn carry_out(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
-        // What is decided of the others may end the write, or have it go on in a second try.
+        // `Done` goes last, because it may end or restart the write.
         decisions.sort_by_key(|decision| match decision {
             quorum::Effect::Send { .. } => 0,
             quorum::Effect::Hint { .. } => 1,
@@ -65,7 +65,7 @@ impl Put {
                 quorum::Effect::StandIn { replica } => self.ask_stand_in(common, replica),
                 quorum::Effect::Hint { replica } => self.keep_hint(common, replica),
                 quorum::Effect::Done(outcome) => self.finish(common, outcome),
-                quorum::Effect::Repair { .. } => unreachable!("a write repairs nobody"),
+                quorum::Effect::Repair { .. } => unreachable!("a write does no read repair"),
             }
         }
         common.keep_decisions(decisions);
@@ -73,15 +73,14 @@ impl Put {
     }
 
     fn finish(&mut self, common: &mut Common, outcome: Outcome) {
-        let Stage::Writing(writing) = &self.stage else { unreachable!("a tally is done once") };
+        let Stage::Writing(writing) = &self.stage else { unreachable!("a tally completes only once") };
         let Writing { tally, newer, version: Minting { dot, record, .. }, ahead, .. } = writing;
-        // One that may be asked for again has read first, so what it loses against is concurrent.
+        // An idempotent write has done a pre-read, so any newer version is concurrent.
         let may_have_lost = self.intent.attempt.is_none() && self.lost_to.is_none();
         if outcome == Outcome::Reached && newer.is_some() && may_have_lost {
-            // Some hold a newer version, which may have been acknowledged before this write began:
-            // it tries once more, above the newest of them. Each version acknowledged by then is
-            // known to one of these replicas (W + W > N), so what a second try loses against is
-            // concurrent.
+            // A newer version may have been acknowledged before this write started, so retry once
+            // above the newest one. Every version acknowledged by then is on one of these replicas
+            // (W + W > N), so the second attempt can only lose to a concurrent write.
             (self.lost_to, self.was_sent) = (*newer, true);
             self.stage = Stage::Loading;
             return common.begin_anew();
@@ -97,8 +96,7 @@ impl Put {
                 if newer.is_some() && self.intent.attempt.is_some() && !self.has_surveyed =>
             {
                 let message = format!(
-                    "indeterminate: a newer value is stored, which may have been there before. \
-                     {READ_FIRST}"
+                    "indeterminate: a newer value is stored, which may predate this write. {READ_FIRST}"
                 );
                 Response::Failed(Failure::new(FailureKind::Indeterminate, message))
             }
@@ -114,7 +112,7 @@ impl Put {
                 Response::Written { dot: *dot, expires_at_ms, replicas }
             }
             Outcome::Impossible | Outcome::TimedOut if is_unsent => {
-                // It came to nothing: another request may begin it.
+                // Nothing was sent, so a retry may start the write.
                 common.begun.undo(self.intent.attempt);
                 let least = common.settings(self.intent.key.keyspace()).min_write;
                 let level = lower_level(answered.len(), wanted, Some(least));
@@ -126,14 +124,14 @@ impl Put {
                 Response::Failed(Failure::new(FailureKind::Indeterminate, message))
             }
         };
-        // From now on it only keeps hints for those who do not answer.
+        // From here on, the write only stores hints for replicas that do not respond.
         common.settling += 1;
         common.settling_bytes += record.as_bytes().len();
         common.report_silent(&self.place, silent, outcome);
         self.answer(common, response);
     }
 
-    /// A write that is done stays until each replica has answered or is hinted.
+    /// Keeps a completed write alive until every replica has responded or has a hint.
     fn settle(&mut self, common: &mut Common) {
         let Stage::Writing(Writing { tally, version, .. }) = &self.stage else { return };
         if !common.goes_on() {
@@ -151,7 +149,7 @@ impl Put {
             }
             common.end();
         } else if is_answered && are_many() {
-            // As if the time for the silent ones were over.
+            // Expire the wait for unresponsive replicas early.
             let over = tally.next_timeout().unwrap_or(now);
             self.tally_is_due(common, over);
         } else {

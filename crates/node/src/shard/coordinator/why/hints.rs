@@ -1,9 +1,8 @@
-//! Asking the members of the cluster what they keep as hints of one key, for its replicas. Anybody
-//! may: whoever coordinated a write that a replica missed, and whoever stood in for it.
+//! Queries the cluster's members for their hints of one key. Any member may have one, as the
+//! coordinator of a write that a replica missed or as a fallback.
 //!
-//! This is an operation of its own beside the one that asks the replicas, so that a refusal, or
-//! what was not sent, says which of the two questions is meant. One question goes to each member,
-//! and at most [`MOST_ASKED`] in all.
+//! This is a separate operation from the replica query, so that a rejection or send failure
+//! identifies which of the two failed. Each member gets one request, up to [`MOST_ASKED`] in total.
 
 use core::iter;
 use core::time::Duration;
@@ -16,11 +15,11 @@ use crate::shard::common::{Common, Next, NoAnswer};
 use crate::shard::in_flight::{InFlight, Told};
 use crate::{KeptHint, Message, NodeId, Op, StoredKey};
 
-/// The most members that are sent a question. In larger clusters those are left out that are the
-/// least likely to keep anything.
+/// Maximum number of members queried. In larger clusters, those least likely to have a hint are
+/// skipped.
 const MOST_ASKED: usize = 64;
 
-/// Asks, and tells the operation that asks the replicas.
+/// The hint query. It passes its result to the `Why` operation.
 #[derive(Debug)]
 pub(in crate::shard) struct WhyHints {
     op: Op,
@@ -30,22 +29,22 @@ pub(in crate::shard) struct WhyHints {
     hints: HintsOfKey,
 }
 
-/// What the members keep of a key.
+/// The members' hints for one key.
 #[derive(Debug, Default)]
 pub(in crate::shard) struct HintsOfKey {
-    /// The likeliest first.
+    /// Ordered by how likely each is to have a hint.
     members: Vec<(NodeId, Word)>,
-    /// How many more there are that could have been asked.
+    /// Number of members skipped because of the limit.
     unasked: usize,
 }
 
-/// What a member said.
+/// The state of the query to one member.
 #[derive(Debug)]
 enum Word {
-    /// It has not answered yet.
+    /// The response is outstanding.
     Awaited,
     Told(Vec<KeptHint>),
-    /// It will not answer, or it is away and was not asked.
+    /// The request failed, or the member is down and was not queried.
     Silent,
 }
 
@@ -54,7 +53,7 @@ impl HintsOfKey {
         self.unasked
     }
 
-    /// What is kept for a replica, and by whom.
+    /// The hints for `target`, each with the node that stores it.
     pub(super) fn kept_for(&self, target: NodeId) -> Vec<(NodeId, KeptHint)> {
         let told = self.members.iter().filter_map(|(holder, word)| match word {
             Word::Told(hints) => Some((*holder, hints)),
@@ -65,7 +64,7 @@ impl HintsOfKey {
         for_target.map(|(holder, hint)| (holder, hint.clone())).collect()
     }
 
-    /// Who has not told.
+    /// The members that did not respond.
     pub(super) fn silent(&self) -> Vec<NodeId> {
         let silent = self.members.iter().filter(|(_, word)| !matches!(word, Word::Told(_)));
         silent.map(|(id, _)| *id).collect()
@@ -73,7 +72,7 @@ impl HintsOfKey {
 }
 
 impl WhyHints {
-    /// Every member that is up, this node among them, and the replicas in any case.
+    /// Queries every live member, including this node, and all replicas even if they are down.
     pub(super) fn new(
         common: &Common,
         why: Op,
@@ -96,7 +95,7 @@ impl WhyHints {
         Self { op: Op::UNNAMED, why, key, until, hints }
     }
 
-    /// The first word of a member counts.
+    /// Records a member's response, ignoring duplicates.
     fn heard(&mut self, common: &mut Common, node: NodeId, said: Word) {
         let mut members = self.hints.members.iter_mut();
         let awaited = members.find(|(id, word)| *id == node && matches!(word, Word::Awaited));
@@ -151,8 +150,8 @@ impl InFlight for WhyHints {
     }
 }
 
-/// All members: this node, the replicas, who may stand in for them - first whoever is the first to
-/// do so for one of them - and the others.
+/// All members, by likelihood of having a hint: this node, the replicas, their fallbacks (each
+/// replica's first choice first), then the rest.
 fn likely_holders(common: &Common, place: &Preference) -> Vec<NodeId> {
     let positions = 0..place.len();
     let stand_ins = positions.clone().map(|at| place.stand_ins(at).collect());

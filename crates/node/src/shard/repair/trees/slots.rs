@@ -1,5 +1,5 @@
-//! What is known of the trees of one keyspace, by the partitions' numbers. Most keyspaces have data
-//! in few partitions, and there may be thousands of them: what holds nothing takes one bit.
+//! The trees of one keyspace, by partition index. There may be thousands of keyspaces, most with
+//! data in few partitions, so an empty partition takes one bit.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::Unfinished;
 
 #[derive(Debug, Default)]
 pub(super) struct Slots {
-    /// Which partitions are known to hold nothing.
+    /// Bitmap of the partitions known to be empty.
     empty: Vec<u64>,
     held: BTreeMap<usize, Slot>,
 }
@@ -20,7 +20,7 @@ pub(super) enum Slot {
     Whole(Tree),
 }
 
-/// What a tree takes besides its buckets, with its place in the map.
+/// Overhead of a tree besides its buckets, including its map entry.
 const PLACE_BYTES: usize = 2 * size_of::<(usize, Slot)>();
 
 impl Slots {
@@ -28,7 +28,7 @@ impl Slots {
         self.empty.get(place / 64).is_some_and(|bits| bits >> (place % 64) & 1 == 1)
     }
 
-    /// A partition holds nothing.
+    /// Marks a partition as empty.
     pub(super) fn set_empty(&mut self, place: usize) {
         self.forget(place);
         if self.empty.len() <= place / 64 {
@@ -37,7 +37,7 @@ impl Slots {
         self.empty[place / 64] |= 1 << (place % 64);
     }
 
-    /// Nothing is known of a partition any more.
+    /// Resets a partition's state to unknown.
     pub(super) fn forget(&mut self, place: usize) {
         self.held.remove(&place);
         if let Some(bits) = self.empty.get_mut(place / 64) {
@@ -45,12 +45,12 @@ impl Slots {
         }
     }
 
-    /// What is known of a partition that holds something, or is read.
+    /// The slot of a partition that has data or is being scanned.
     pub(super) fn get(&self, place: usize) -> Option<&Slot> {
         self.held.get(&place)
     }
 
-    /// The same, to be changed; for one that held nothing an empty tree.
+    /// Like `get`, but creates an empty tree for an empty partition.
     pub(super) fn get_mut(&mut self, place: usize) -> Option<&mut Slot> {
         if self.is_empty(place) {
             self.set(place, Slot::Whole(Tree::default()));
@@ -74,14 +74,14 @@ impl Slots {
         })
     }
 
-    /// How many trees are known.
+    /// Number of complete trees.
     pub(super) fn count(&self) -> u64 {
         let whole = self.held.values().filter(|slot| matches!(slot, Slot::Whole(_))).count();
         let empty: u32 = self.empty.iter().map(|bits| bits.count_ones()).sum();
         whole as u64 + u64::from(empty)
     }
 
-    /// What they take besides the buckets of the trees.
+    /// Memory used besides the trees' buckets.
     pub(super) fn place_bytes(&self) -> usize {
         self.empty.capacity() * size_of::<u64>() + self.held.len() * PLACE_BYTES
     }

@@ -1,4 +1,4 @@
-//! The clusters that benches stand in: layouts, keyspaces and views.
+//! Cluster fixtures: layouts, keyspaces and views.
 
 use std::sync::Arc;
 
@@ -12,8 +12,7 @@ use crate::{
     Settings, ViewMember,
 };
 
-/// A layout of nodes that stand in these data centres; row by row who holds a partition and who may
-/// stand in.
+/// A layout of nodes in the given data centres, with the replicas and fallbacks of each partition.
 fn layout_of(centres: &[&str], rows: Vec<Vec<u16>>, fallbacks: Vec<Vec<u16>>) -> Arc<Layout> {
     let member = |(n, dc): (u64, &&str)| LayoutMember {
         id: NodeId(n),
@@ -30,26 +29,25 @@ fn layout_of(centres: &[&str], rows: Vec<Vec<u16>>, fallbacks: Vec<Vec<u16>>) ->
     )
 }
 
-/// A layout of five nodes in which the first so many hold the one partition, and the others may
-/// stand in for them.
+/// Five nodes and one partition. The first `replicas` nodes hold it, and the rest are optionally
+/// fallbacks.
 pub(in super::super) fn layout(replicas: u16, fallbacks: bool) -> Arc<Layout> {
     let others = if fallbacks { (replicas..5).collect() } else { Vec::new() };
     layout_of(&["dc"; 5], vec![(0..replicas).collect()], vec![others])
 }
 
-/// The same in which nodes 2 to 4 hold it.
+/// Five nodes and one partition, held by nodes 2 to 4.
 pub(in super::super) fn without_the_first() -> Arc<Layout> {
     layout_of(&["dc"; 5], vec![vec![1, 2, 3]], vec![vec![]])
 }
 
-/// A layout of so many nodes, of which the first three hold the one partition, and the last may
-/// stand in for them.
+/// One partition, held by the first three nodes, with the last node as its fallback.
 pub(in super::super) fn large(nodes: u16) -> Arc<Layout> {
     layout_of(&vec!["dc"; usize::from(nodes)], vec![(0..3).collect()], vec![vec![nodes - 1]])
 }
 
-/// A layout of two data centres, of which each holds the one partition three times: nodes 1 to 3 in
-/// `dc`, 4 to 6 in `far`. A seventh and an eighth node, one in each, may stand in for them.
+/// One partition with three replicas in each of two data centres: nodes 1 to 3 in `dc`, 4 to 6 in
+/// `far`. Nodes 7 and 8, one in each, are optionally fallbacks.
 pub(in super::super) fn two_centres(fallbacks: bool) -> Arc<Layout> {
     let others = if fallbacks { vec![6, 7] } else { Vec::new() };
     layout_of(
@@ -59,7 +57,7 @@ pub(in super::super) fn two_centres(fallbacks: bool) -> Arc<Layout> {
     )
 }
 
-/// Nodes 1 to 3 in `dc` hold the one partition, and node 4, the only one in `far` so far.
+/// One partition, held by nodes 1 to 3 in `dc` and by node 4, so far the only node in `far`.
 pub(in super::super) fn incomplete_centre() -> Arc<Layout> {
     layout_of(&["dc", "dc", "dc", "far"], vec![(0..4).collect()], vec![vec![]])
 }
@@ -69,14 +67,14 @@ pub(in super::super) fn one_centre_beside_a_node() -> Arc<Layout> {
     layout_of(&["dc", "dc", "far"], vec![vec![0, 1]], vec![vec![]])
 }
 
-/// Two data centres with three replicas each, as above; in each two nodes may stand in, the one of
-/// the higher number first.
+/// Two data centres with three replicas and two fallbacks each. The higher-numbered fallback comes
+/// first.
 pub(in super::super) fn two_centres_that_stand_in() -> Arc<Layout> {
     let centres = ["dc", "dc", "dc", "far", "far", "far", "dc", "far", "dc", "far"];
     layout_of(&centres, vec![(0..6).collect()], vec![vec![8, 6, 9, 7]])
 }
 
-/// A layout of so many partitions, all of which node 3 alone holds.
+/// A layout in which node 3 is the only replica of every partition.
 pub(in super::super) fn all_on_the_third(partitions: usize) -> Arc<Layout> {
     layout_of(&["dc"; 5], vec![vec![2]; partitions], vec![vec![0, 1]; partitions])
 }
@@ -88,18 +86,17 @@ pub(in super::super) fn four_partitions() -> Arc<Layout> {
     layout_of(&["dc"; 5], rows, vec![Vec::new(); 4])
 }
 
-/// The keyspace whose versions may be concurrent.
+/// A `causal` keyspace.
 pub(in super::super) const CARTS: KeyspaceId = KeyspaceId(3);
-/// An `lww` keyspace with settings of its own: values live for 100 ms, reads and writes ask at
-/// least two replicas.
+/// An `lww` keyspace with a TTL of 100 ms, in which reads and writes need at least two replicas.
 pub(in super::super) const CODES: KeyspaceId = KeyspaceId(4);
-/// One that was dropped.
+/// A dropped keyspace.
 pub(in super::super) const DROPPED: KeyspaceId = KeyspaceId(2);
-/// One that nobody has heard of.
+/// A keyspace that is not in the catalog yet.
 pub(in super::super) const UNHEARD: KeyspaceId = KeyspaceId(5);
 pub(in super::super) const SECRET: Secret = Secret([7; 32]);
 
-/// Beside the default keyspace those above.
+/// The default keyspace and those above.
 pub(in super::super) fn catalog() -> Arc<Catalog> {
     let settings = Settings { ttl_ms: Some(100), min_read: 2, min_write: 2, ..Settings::default() };
     let create =
@@ -114,18 +111,18 @@ pub(in super::super) fn catalog() -> Arc<Catalog> {
     Arc::new(changes.iter().fold(founded, |catalog, change| catalog.changed(change).unwrap().0))
 }
 
-/// What a node sees of its cluster.
+/// The inputs of a node's cluster view.
 #[derive(Clone)]
 pub(in super::super) struct Sight {
     pub(in super::super) me: u64,
     pub(in super::super) layout: Option<Arc<Layout>>,
     pub(in super::super) catalog: Arc<Catalog>,
-    /// The version of the newest catalog that another member is said to have.
+    /// The newest catalog version that other members advertise.
     pub(in super::super) newest_catalog: u64,
     pub(in super::super) down: Vec<u64>,
-    /// Those who may lack what they acknowledged, this node perhaps among them.
+    /// The recovering nodes, which may include this one.
     pub(in super::super) in_doubt: Vec<u64>,
-    /// The version of every row.
+    /// The version of every replica set.
     pub(in super::super) row: RowVersion,
 }
 
@@ -157,7 +154,7 @@ impl Sight {
     }
 }
 
-/// The view of a node that takes some others for down.
+/// The view of a node that considers the nodes in `down` to be down.
 pub(in super::super) fn view(me: u64, layout: Option<Arc<Layout>>, down: &[u64]) -> Arc<View> {
     Sight {
         me,

@@ -1,4 +1,4 @@
-//! What a bench is set up with, and what its engine answers to a scan.
+//! Harness configuration, and the mock engine's range scan.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,23 +9,23 @@ use super::super::super::*;
 use super::catalog;
 use crate::{Catalog, KeyRange, Layout, Record};
 
-/// What a bench is set up with: five nodes, of which the first three hold all keys, unless a layout
-/// is given.
+/// Harness configuration. The default layout has five nodes, of which the first three hold all
+/// keys.
 pub(in super::super) struct Setup {
     pub(in super::super) me: u64,
     pub(in super::super) replicas: u16,
-    /// Whether the others may stand in for them.
+    /// Whether the other nodes are fallbacks.
     pub(in super::super) fallbacks: bool,
     pub(in super::super) layout: Option<Arc<Layout>>,
     pub(in super::super) catalog: Arc<Catalog>,
     pub(in super::super) down: Vec<u64>,
     pub(in super::super) in_doubt: Vec<u64>,
     pub(in super::super) limits: Limits,
-    /// Whether it compares itself with others.
+    /// Whether anti-entropy is enabled.
     pub(in super::super) repairs: bool,
     pub(in super::super) hedge_after: Duration,
     pub(in super::super) clock_floor: Timestamp,
-    /// Which of how many shards it is.
+    /// The shard's index, and the number of shards.
     pub(in super::super) shard: (u16, usize),
 }
 
@@ -48,7 +48,7 @@ impl Default for Setup {
     }
 }
 
-/// A page of what an engine holds.
+/// Reads one page from the mock engine.
 pub(in super::super) fn page(
     store: &BTreeMap<StoredKey, Record>,
     range: &KeyRange,

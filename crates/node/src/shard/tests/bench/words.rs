@@ -1,4 +1,4 @@
-//! What tests say to a bench and what they look for in its answers: operations, records, messages.
+//! Builders and accessors for the operations, records and messages used in tests.
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
@@ -13,19 +13,19 @@ pub(in super::super) const PARTITION: PartitionId = PartitionId(0);
 /// The wall clock when a bench is set up, in milliseconds.
 pub(in super::super) const WALL: u64 = 1_000_000;
 
-/// The version of every row, unless that is what a test is about.
+/// The default replica set version.
 pub(in super::super) const ROW: RowVersion = RowVersion(1);
 
 pub(in super::super) fn key(name: &str) -> StoredKey {
     StoredKey::new(DEFAULT_KEYSPACE, PARTITION, name.as_bytes())
 }
 
-/// A timestamp so many milliseconds after (or before) the wall clock at the start.
+/// A timestamp at an offset from the initial wall clock.
 pub(in super::super) fn at(offset_ms: i64) -> Timestamp {
     Timestamp::from_parts(WALL.checked_add_signed(offset_ms).unwrap(), 0)
 }
 
-/// A dot that another node minted then.
+/// Another node's dot at that offset.
 pub(in super::super) fn dot(offset_ms: i64) -> Dot<ActorId> {
     Dot { time: at(offset_ms), actor: ActorId(99) }
 }
@@ -84,7 +84,7 @@ pub(in super::super) fn delete(key: &str, level: Level) -> Operation {
     }
 }
 
-/// Makes the client of an operation insist on replicas.
+/// Makes an operation `strict`.
 pub(in super::super) fn strict(operation: Operation) -> Operation {
     let mut operation = operation;
     match &mut operation {
@@ -92,7 +92,7 @@ pub(in super::super) fn strict(operation: Operation) -> Operation {
         | Operation::Put { consistency, .. }
         | Operation::Delete { consistency, .. } => *consistency = Some(Consistency::Strict),
         Operation::Why { .. } | Operation::Scan(_) => {
-            panic!("{operation:?} asks replicas alone anyway")
+            panic!("{operation:?} never uses fallbacks")
         }
     }
     operation
@@ -102,7 +102,7 @@ pub(in super::super) fn request(operation: Operation, timeout: Duration) -> Requ
     Request { keyspace: DEFAULT_KEYSPACE, timeout, operation }
 }
 
-/// A write that another node coordinates: freshly minted.
+/// A freshly minted write from another coordinator.
 pub(in super::super) fn their_write(slot: u32, key: StoredKey, record: Record) -> Message {
     let minted = Some(record.time());
     Message::Write {
@@ -115,7 +115,7 @@ pub(in super::super) fn their_write(slot: u32, key: StoredKey, record: Record) -
     }
 }
 
-/// What a response failed with.
+/// The failure in a response.
 pub(in super::super) fn failure(response: &Response) -> &Failure {
     match response {
         Response::Failed(failure) => failure,

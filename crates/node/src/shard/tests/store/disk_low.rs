@@ -1,5 +1,4 @@
-//! A disk that is almost full: nothing more is stored, everything is read, and it goes on when
-//! there is room.
+//! Low disk space: writes are rejected, reads are served, and writes resume once space is freed.
 
 use kvorum_quorum::Level;
 
@@ -7,7 +6,7 @@ use crate::shard::Input;
 use crate::shard::tests::bench::*;
 use crate::{FailureKind, Message, NodeId, Response};
 
-/// Whom a refusal was sent to, and of what kind it is; everything else is none.
+/// The recipient and kind of each rejection sent. Other messages are ignored.
 fn refusals(bench: &mut Bench) -> Vec<(u64, FailureKind)> {
     let refusal = |(node, message)| match message {
         Message::Refused { failure, .. } => {
@@ -32,7 +31,7 @@ fn with_little_room_writes_are_refused_and_reads_served_until_there_is_room_agai
         assert_eq!(
             failure(&reply).kind,
             FailureKind::Rejected,
-            "it is certain that nothing was done"
+            "the write certainly had no effect"
         );
         assert!(
             failure(&reply).message.contains("disk is almost full"),
@@ -58,7 +57,7 @@ fn with_little_room_writes_are_refused_and_reads_served_until_there_is_room_agai
     assert_eq!(
         refusals(&mut bench),
         [(2, FailureKind::Rejected), (3, FailureKind::Rejected)],
-        "who coordinates"
+        "rejections go to the coordinators"
     );
     bench
         .peer(2, Message::Read { op: their_op(3), key: key("k"), known: None, stand_in_for: None });
@@ -66,7 +65,7 @@ fn with_little_room_writes_are_refused_and_reads_served_until_there_is_room_agai
         &bench.sent()[..],
         [(2, Message::ReadReply { record: Some(found), .. })] if *found == stored
     ));
-    assert_eq!(bench.log.len(), 0, "nothing takes up room");
+    assert_eq!(bench.log.len(), 0, "nothing is appended");
 
     bench.tell(Input::DiskLow(false));
     bench.peer(2, write);
@@ -92,7 +91,7 @@ fn with_little_room_a_node_does_not_repair_itself_and_still_answers_what_others_
     let (to, op) = bench.asked();
     bench.peer(to[0], Message::ReadReply { op, record: Some(new.clone()) });
     assert!(is_new(bench.reply()));
-    // A strict read is answered when two replicas hold it: the third must, since this one cannot.
+    // A strict read needs two replicas to hold its result. This one cannot, so the third must.
     bench.ask(strict(get("k", Level::Quorum)));
     let (to, op) = bench.asked();
     bench.peer(to[0], Message::ReadReply { op, record: Some(new.clone()) });

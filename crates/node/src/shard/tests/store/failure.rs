@@ -1,4 +1,4 @@
-//! What a shard does when its store fails or holds damaged data.
+//! Store failures and corrupt data.
 
 use kvorum_quorum::Level;
 
@@ -65,7 +65,7 @@ fn when_the_log_fails_everybody_is_told_and_nothing_more_is_taken_on() {
     assert_eq!(refusals(&mut bench), [(1, rejected), (2, rejected), (3, rejected)]);
     assert_eq!(bench.reports(), [Report::StoreFailed(no_space())]);
 
-    // Nothing more is taken on, appended or reported.
+    // From now on, nothing is accepted, appended or reported.
     let appended = bench.log.len();
     bench.release();
     bench.tell(Input::LogFailed(no_space()));
@@ -114,7 +114,7 @@ fn a_damaged_record_is_not_overwritten() {
     assert_eq!(refusals(&mut bench), [(2, FailureKind::DataLoss)]);
     bench.assert_idle();
 
-    // It may be a passing trouble: the next one tries again.
+    // The error may be transient, so the next write tries again.
     bench.ask(put("k", "v", Level::One));
     bench.release();
     bench.sync();

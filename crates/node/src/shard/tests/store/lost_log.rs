@@ -1,5 +1,5 @@
-//! The log fails at any step of a node's life with hints, stand-ins, repairs and retries: nothing
-//! panics, and whoever waits is told.
+//! Fails the log at every step of a scenario with hints, fallbacks, repairs and retries. The shard
+//! must not panic, and every request must get a response.
 
 use std::collections::BTreeSet;
 
@@ -9,12 +9,12 @@ use crate::shard::tests::bench::*;
 use crate::shard::{Input, StoreError};
 use crate::{Message, NodeId, Record};
 
-/// A bench, and what it owes: answers to clients and to other coordinators.
+/// A harness with its outstanding requests from clients and other coordinators.
 struct Life {
     bench: Bench,
     requests: BTreeSet<u64>,
     theirs: BTreeSet<u32>,
-    /// Requests of it that are not answered.
+    /// The shard's own requests that have no response yet.
     outbox: Vec<(u64, Message)>,
     has_failed: bool,
 }
@@ -34,7 +34,7 @@ impl Life {
         self.requests.insert(request);
     }
 
-    /// Another coordinator has this node keep a write for node 3, or tell what it keeps.
+    /// Uses this node as a fallback for node 3: writes `record`, or reads if it is `None`.
     fn stand_in(&mut self, slot: u32, record: Option<Record>) {
         self.theirs.insert(slot);
         let (op, key, stand_in_for) = (their_op(slot), key("b"), Some(NodeId(3)));
@@ -60,7 +60,7 @@ impl Life {
         }
     }
 
-    /// What was sent is looked at; the others answer what they were asked.
+    /// Checks the shard's output and, if `answers` is set, responds to its requests.
     fn hear(&mut self, answers: bool) {
         for (node, message) in self.bench.sent() {
             if message.is_request() {
@@ -68,7 +68,7 @@ impl Life {
             } else if message.op().generation == their_op(0).generation {
                 assert!(
                     self.theirs.remove(&message.op().slot),
-                    "{message:?} answers what was answered"
+                    "{message:?} is a duplicate response"
                 );
             }
         }
@@ -88,7 +88,7 @@ impl Life {
             }
         }
         for (request, _) in self.bench.replies() {
-            assert!(self.requests.remove(&request), "request {request} was answered before");
+            assert!(self.requests.remove(&request), "request {request} got a duplicate reply");
         }
     }
 
@@ -129,7 +129,7 @@ impl Life {
         self.bench.tell(Input::LogFailed(StoreError::Io("no space left".into())));
     }
 
-    /// Lets everything come to its end.
+    /// Runs all operations to completion.
     fn end(&mut self) {
         for _ in 0..20 {
             self.release_all();
@@ -141,7 +141,7 @@ impl Life {
         assert_eq!(
             (&self.requests, &self.theirs),
             (&BTreeSet::new(), &BTreeSet::new()),
-            "who waits was told"
+            "every request got a response"
         );
     }
 }
