@@ -4,7 +4,8 @@ use super::{Common, Shard};
 use crate::{Bar, Failure, FailureKind, KeyspaceId, Operation, Request};
 
 /// The reason and remedy reported when a node rejects writes for lack of disk space.
-pub const DISK_LOW: &str = "its disk is almost full, so it rejects writes but still serves reads; free up space there and writes resume automatically";
+pub const DISK_LOW: &str = "its disk is almost full, so it rejects writes but still serves reads; free up space there and \
+     writes resume automatically";
 
 impl Shard {
     /// Whether the operation limit is reached. Besides operations in flight, this counts replica
@@ -140,7 +141,8 @@ fn check_pair(
         format!("the key has {key} bytes; at most {key_limit} are allowed")
     } else if key + value > pair_limit {
         format!(
-            "key and value together have {} bytes; at most {pair_limit} are allowed (--max-pair, set when the cluster was bootstrapped)",
+            "key and value together have {} bytes; at most {pair_limit} are allowed (--max-pair, \
+             set when the cluster was bootstrapped)",
             key + value
         )
     } else {

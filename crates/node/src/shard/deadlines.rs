@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn years_of_uptime_are_no_reason_to_be_early() {
+    fn timers_are_accurate_after_years_of_uptime() {
         let mut deadlines = Deadlines::default();
         let year = Duration::from_secs(365 * 24 * 60 * 60);
         let (now, at) = (10 * year, 10 * year + Duration::from_millis(20));
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_due_far_away_is_not_kept_until_then() {
+    fn distant_deadlines_are_capped_at_the_horizon() {
         let mut deadlines = Deadlines::default();
         deadlines.add(Duration::ZERO, Duration::from_secs(300), Op { slot: 1, generation: 0 });
         assert!(deadlines.next() <= Some(HORIZON));

@@ -138,7 +138,8 @@ impl InFlight for Forward {
             let why = match self.place.all() == self.place.down() {
                 true => format!("no replica of that key is up: {down}. Start one"),
                 false => format!(
-                    "no replica of that key in this data centre is up: {down}. Start one, or use level `quorum`"
+                    "no replica of that key in this data centre is up: {down}. Start one, or use \
+                     level `quorum`"
                 ),
             };
             return self.stay(common, why);
@@ -188,7 +189,8 @@ impl InFlight for Forward {
             NoAnswer::Lost => {
                 let name = common.view.name_of(from);
                 let why = format!(
-                    "indeterminate: lost the connection to {name}, which coordinated the write. {READ_FIRST}"
+                    "indeterminate: lost the connection to {name}, which coordinated the write. \
+                     {READ_FIRST}"
                 );
                 self.fail(common, FailureKind::Indeterminate, why);
             }
@@ -205,7 +207,8 @@ impl InFlight for Forward {
         let name = common.view.name_of(node);
         if self.request.operation.is_write() {
             let why = format!(
-                "indeterminate: {name}, which coordinates the write, did not respond in time. {READ_FIRST}"
+                "indeterminate: {name}, which coordinates the write, did not respond in time. \
+                 {READ_FIRST}"
             );
             self.fail(common, FailureKind::Indeterminate, why);
         } else {

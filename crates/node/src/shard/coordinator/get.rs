@@ -322,7 +322,8 @@ impl Get {
         let context = self.seal_context(common, newest.as_ref());
         let record = newest.filter(|record| record.is_live(as_of_ms));
         if record.is_none() && self.reading.tally.answered().is_empty() {
-            let message = "only fallback nodes were reachable, and only a replica can confirm that a key is absent. Try again";
+            let message = "only fallback nodes were reachable, and only a replica can confirm that a key is \
+                 absent. Try again";
             return Response::Failed(Failure::new(FailureKind::Rejected, message));
         }
         Response::Value { record, context, as_of_ms, replicas }

@@ -140,7 +140,9 @@ impl Preference {
 
     pub(in crate::shard) fn replica(&self, position: usize) -> Replica {
         assert!(position < self.len, "a position lies within the preference list");
-        self.view.replica(self.partition, self.index(position)).expect("the replica set does not change")
+        self.view
+            .replica(self.partition, self.index(position))
+            .expect("the replica set does not change")
     }
 
     /// Whether a replica is in this node's data centre.
@@ -264,7 +266,8 @@ impl Preference {
         })?;
         if requirement.minimum() < usize::from(asked.least) {
             let message = format!(
-                "level `{level}` requires {} of the replicas, but the keyspace requires at least {}; use a higher level",
+                "level `{level}` requires {} of the replicas, but the keyspace requires at least \
+                 {}; use a higher level",
                 requirement.minimum(),
                 asked.least
             );
@@ -373,7 +376,8 @@ impl Preference {
             }
             if known > members.difference(self.down).len() {
                 let message = format!(
-                    "{}: the write needs {known} other replicas to determine the newest version. Try again after recovery, or write with consistency `sloppy`",
+                    "{}: the write needs {known} other replicas to determine the newest version. \
+                     Try again after recovery, or write with consistency `sloppy`",
                     self.who_is_silent(silent)
                 );
                 return Err(Failure::new(FailureKind::Rejected, message));

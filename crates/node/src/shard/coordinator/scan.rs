@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_told_beyond_the_shortest_page() {
+    fn a_merged_page_ends_with_the_shortest_page() {
         // The second replica has a newer `c`, but its page ends before it.
         let (rows, next) = merged(vec![
             Page { rows: vec![row("a", 1, Some("a")), row("c", 1, Some("old"))], more: false },

@@ -12,7 +12,8 @@ const REMEMBERED: usize = 1 << 16;
 /// Margin added to the age that a client reports for its first attempt, to allow for clock drift.
 const AGE_SLACK: Duration = Duration::from_secs(1);
 /// The error for a duplicate request.
-const BEGUN_ELSEWHERE: &str = "indeterminate: another request for the same write arrived first. Read the key before you write it again";
+const BEGUN_ELSEWHERE: &str = "indeterminate: another request for the same write arrived first. Read the key before you \
+     write it again";
 
 #[derive(Debug, Default)]
 pub(in crate::shard) struct Begun {
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_is_begun_once_unless_it_came_to_nothing() {
+    fn a_write_starts_once_unless_it_was_undone() {
         let mut begun = Begun::default();
         assert!(begun.certainly_not(1, at(1)));
         assert!(begun.note(1, at(1)) && !begun.note(1, at(2)));
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_remembered_any_more_is_not_certain() {
+    fn evicted_ids_are_uncertain() {
         let mut begun = Begun::default();
         assert!(begun.note(0, at(1)));
         begun.undo(first(0));
@@ -124,10 +125,7 @@ mod tests {
         for id in 1..REMEMBERED as u64 - 1 {
             assert!(begun.note(id, at(3)));
         }
-        assert!(
-            begun.note(u64::MAX, at(4)),
-            "the entry that was undone is evicted first"
-        );
+        assert!(begun.note(u64::MAX, at(4)), "the entry that was undone is evicted first");
         assert!(!begun.certainly_not(0, at(5)) && begun.certainly_not(7 << 32, at(1)));
         assert!(begun.note(u64::MAX - 1, at(4)), "this evicts id 0");
         assert!(!begun.certainly_not(0, at(2)) && begun.certainly_not(0, at(3)));

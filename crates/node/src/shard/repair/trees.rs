@@ -61,7 +61,7 @@ struct Unfinished {
     tree: Tree,
     /// The last key that was read.
     after: Option<StoredKey>,
-    /// What was appended behind that key since it was last read there.
+    /// Appends to keys beyond `after` that the scan may not see.
     recent: BTreeMap<StoredKey, (LogSeq, Item)>,
 }
 

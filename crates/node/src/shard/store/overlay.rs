@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_for_a_load_is_counted_and_who_has_ended_waits_no_more() {
+    fn waiters_are_counted_and_finished_operations_are_removed() {
         let mut overlay = Overlay::new(1, NodeId(1));
         let op = |slot| Op { slot, generation: 0 };
         let write = |node, slot| {

@@ -101,7 +101,11 @@ impl Bench {
                 Effect::Reply { to, response } => self.replies.push((to.request, response)),
                 Effect::Send { to, lane, message, row, .. } => {
                     assert!(!message.is_request() || row == self.sight.row, "{message:?}: {row:?}");
-                    assert_ne!(to.node, NodeId(self.sight.me), "a shard never sends to its own node");
+                    assert_ne!(
+                        to.node,
+                        NodeId(self.sight.me),
+                        "a shard never sends to its own node"
+                    );
                     self.sent.push((to.node.0, lane, message));
                 }
                 Effect::Append { seq, key, record } => {

@@ -1,4 +1,4 @@
-//! What nobody waits for any more is not done.
+//! Expired requests are not executed.
 
 use core::time::Duration;
 
@@ -31,7 +31,7 @@ fn forward() -> Message {
 }
 
 #[test]
-fn what_a_peer_has_given_up_is_not_begun() {
+fn an_expired_peer_request_is_not_started() {
     let mut bench = Bench::node(1);
     bench.wait(ms(50));
     let now = bench.now.elapsed;
@@ -41,12 +41,12 @@ fn what_a_peer_has_given_up_is_not_begun() {
         assert_eq!(bench.sent(), []);
         bench.tell(from_peer(now + ms(1), message.clone()));
         bench.sync();
-        assert!(!bench.sent().is_empty(), "{message:?} is still waited for");
+        assert!(!bench.sent().is_empty(), "{message:?} has not expired");
     }
 }
 
 #[test]
-fn a_disk_is_told_how_long_a_read_is_waited_for_and_may_leave_it() {
+fn engine_reads_carry_the_deadline_and_may_be_skipped() {
     let mut bench = Bench::node(1);
     bench.hold_reads = true;
     let until = bench.now.elapsed + ms(20);
@@ -59,17 +59,17 @@ fn a_disk_is_told_how_long_a_read_is_waited_for_and_may_leave_it() {
             Some(Effect::Scan { op, until, .. }) => {
                 (until, Input::Scanned { op, result: Err(StoreError::TooLate) })
             }
-            other => panic!("{other:?} reads nothing"),
+            other => panic!("{other:?} is not a read"),
         };
         assert_eq!(told, until);
         bench.tell(given_up);
-        // Nobody is there to be told.
+        // An expired request gets no response.
         bench.assert_idle();
     }
 }
 
 #[test]
-fn a_read_is_waited_for_as_long_as_its_client_waits_and_a_write_always() {
+fn reads_inherit_the_client_deadline_and_writes_have_none() {
     let mut bench = Bench::node(1);
     let mut asked = |operation| {
         let mut effects = Vec::new();

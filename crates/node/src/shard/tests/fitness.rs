@@ -1,4 +1,4 @@
-//! What a node holds back from: serving at all, coordinating writes, answering reads.
+//! Restrictions on an unfit node: serving at all, coordinating writes, and serving reads.
 
 use kvorum_quorum::Level;
 
@@ -9,13 +9,13 @@ use crate::shard::{Input, Report};
 use crate::{FailureKind, KeyRange, Message, NodeId, Operation, Record, Response, View};
 
 impl Bench {
-    /// This node must hold back from that.
+    /// Sets this node's fitness.
     fn fit(&mut self, fitness: Fitness) {
         let view = View::clone(&self.sight.view());
         self.tell(Input::View(view.with_fitness(fitness).into()));
     }
 
-    /// These may lack what they acknowledged.
+    /// Marks `nodes` as recovering.
     fn in_doubt(&mut self, nodes: &[u64]) {
         self.sees(|sight| sight.in_doubt = nodes.to_vec());
     }
@@ -23,7 +23,7 @@ impl Bench {
     fn refusal(&mut self) -> (u64, FailureKind, String) {
         let sent = self.sent();
         let [(to, Message::Refused { failure, .. })] = &sent[..] else {
-            panic!("expected a refusal, not {sent:?}")
+            panic!("expected a rejection, not {sent:?}")
         };
         (*to, failure.kind, failure.message.clone())
     }
@@ -61,7 +61,7 @@ fn a_node_whose_clock_is_wrong_coordinates_no_write_and_serves_all_else() {
             (vec![Report::WriteRefused], vec![], 0)
         );
     }
-    // Nor one that a client asked of another node.
+    // Forwarded writes are rejected too.
     let forwarded =
         Message::Forward { op: their_op(1), request: request(put("k", "v", Level::One), ms(900)) };
     bench.peer(4, forwarded);
@@ -77,13 +77,13 @@ fn a_node_whose_clock_is_wrong_coordinates_no_write_and_serves_all_else() {
     bench.sync();
     assert!(
         matches!(bench.sent()[..], [(2, Message::WriteReply { .. })]),
-        "it stores what others coordinate"
+        "writes from other coordinators are stored"
     );
     bench.assert_idle();
 }
 
 #[test]
-fn a_node_without_a_replica_forwards_whatever_its_clock_shows() {
+fn a_non_replica_forwards_despite_a_wrong_clock() {
     let mut bench = Bench::node(5);
     bench.fit(WRONG_CLOCK);
     bench.ask(put("k", "v", Level::One));
@@ -92,7 +92,7 @@ fn a_node_without_a_replica_forwards_whatever_its_clock_shows() {
 }
 
 #[test]
-fn a_process_that_may_not_speak_for_its_node_serves_nobody() {
+fn a_fenced_process_rejects_all_requests() {
     let mut bench = Bench::node(1);
     for bar in [Bar::ComparingNotes, Bar::Claiming, Bar::Twin, Bar::NameTaken] {
         bench.fit(Fitness { bar: Some(bar), ..Fitness::default() });
@@ -102,7 +102,8 @@ fn a_process_that_may_not_speak_for_its_node_serves_nobody() {
             assert_eq!(failure(&response).kind, FailureKind::Rejected);
             assert!(failure(&response).message.contains(&bar.to_string()), "{response:?}");
         }
-        // An acknowledgement would be another's, whose store will never hold it.
+        // An acknowledgement would count for another process, whose store will never have the
+        // write.
         for message in [
             their_write(1, key("k"), record(0, "v")),
             Message::Read { op: their_op(2), key: key("k"), known: None, stand_in_for: None },
@@ -116,7 +117,7 @@ fn a_process_that_may_not_speak_for_its_node_serves_nobody() {
 }
 
 #[test]
-fn a_node_in_doubt_takes_writes_and_answers_no_reads() {
+fn a_recovering_node_accepts_writes_but_rejects_reads() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "perhaps not the newest"));
     bench.in_doubt(&[1]);
@@ -129,12 +130,12 @@ fn a_node_in_doubt_takes_writes_and_answers_no_reads() {
         bench.peer(2, read);
         let (to, kind, message) = bench.refusal();
         assert_eq!((to, kind), (2, FailureKind::Rejected));
-        assert!(message.contains("in doubt: may have lost acknowledged writes"), "{message}");
+        assert!(message.contains("recovering: may have lost acknowledged writes"), "{message}");
     }
     bench.peer(2, their_write(3, key("k"), record(0, "new")));
     bench.sync();
     assert!(matches!(bench.sent()[..], [(2, Message::WriteReply { .. })]));
-    // What it has written itself since is no better: something newer may be lost.
+    // Even a key written since then is unreadable, because a newer version may have been lost.
     bench
         .peer(2, Message::Read { op: their_op(4), key: key("k"), known: None, stand_in_for: None });
     assert_eq!(bench.refusal().1, FailureKind::Rejected);
@@ -144,7 +145,7 @@ fn a_node_in_doubt_takes_writes_and_answers_no_reads() {
 }
 
 #[test]
-fn a_write_that_must_win_hears_enough_replicas_that_know_what_they_held() {
+fn a_write_needs_enough_responses_from_readable_replicas() {
     let mut bench = Bench::node(1);
     bench.in_doubt(&[2]);
     bench.ask(put("k", "v", Level::Quorum));
@@ -155,10 +156,9 @@ fn a_write_that_must_win_hears_enough_replicas_that_know_what_they_held() {
     assert_eq!(
         (nodes, bench.replies().len()),
         (vec![2, 3], 0),
-        "two have stored it, but one knows nothing"
+        "two replicas have stored it, but one is recovering"
     );
-    // The third knows of a version that was acknowledged before: the write is minted again above
-    // it.
+    // The third has an earlier acknowledged version, so the write is minted again above it.
     bench.peer(3, Message::WriteReply { op, newest: dot(200) });
     let (_, op) = bench.asked();
     bench.sync();
@@ -168,7 +168,7 @@ fn a_write_that_must_win_hears_enough_replicas_that_know_what_they_held() {
 }
 
 #[test]
-fn a_read_asks_those_in_doubt_last_this_node_included() {
+fn a_read_queries_recovering_replicas_last_including_this_node() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "perhaps not the newest"));
     bench.in_doubt(&[1]);
@@ -178,21 +178,21 @@ fn a_read_asks_those_in_doubt_last_this_node_included() {
     }
     bench.in_doubt(&[2]);
     bench.ask(get("k", Level::Two));
-    assert_eq!(bench.asked().0, [3], "itself and the third");
-    // With too few others it says who is in doubt.
+    assert_eq!(bench.asked().0, [3], "this node and the third");
+    // With too few others, the error names the recovering replicas.
     bench.in_doubt(&[1, 2]);
     bench.ask(get("k", Level::Two));
     let (_, op) = bench.asked();
     bench.refuse(2, op);
     bench.refuse(3, op);
     let replies = bench.replies();
-    let (_, response) = replies.last().expect("it is impossible");
+    let (_, response) = replies.last().expect("the quorum is impossible");
     assert_eq!(failure(response).kind, FailureKind::Rejected);
-    assert!(failure(response).message.contains("in doubt"), "{response:?}");
+    assert!(failure(response).message.contains("recovering"), "{response:?}");
 }
 
 #[test]
-fn whose_doubt_ends_is_asked_again() {
+fn a_recovered_replica_is_read_again() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "v"));
     bench.in_doubt(&[1]);
@@ -204,7 +204,7 @@ fn whose_doubt_ends_is_asked_again() {
 }
 
 #[test]
-fn a_clock_that_was_just_set_far_ahead_mints_nothing_before_it_is_judged() {
+fn a_clock_jump_blocks_writes_until_the_clock_is_checked() {
     let mut bench = Bench::node(1);
     let judged = |bench: &Bench| Fitness {
         wall_at_zero_ms: Some(bench.now.wall_at_zero_ms()),
@@ -214,14 +214,14 @@ fn a_clock_that_was_just_set_far_ahead_mints_nothing_before_it_is_judged() {
     bench.fit(before);
     bench.now.unix_ms += 9_000;
     bench.ask(put("k", "v", Level::One));
-    assert!(!bench.log.is_empty(), "peers accept as much");
+    assert!(!bench.log.is_empty(), "peers accept this much drift");
     bench.sync();
     bench.reply();
     bench.now.unix_ms += 3_600_000;
     bench.ask(put("k", "v", Level::One));
     let failure = failure(&bench.reply()).clone();
     assert_eq!(failure.kind, FailureKind::Rejected);
-    assert!(failure.message.contains("it was just set 3609.0 s ahead"), "{}", failure.message);
+    assert!(failure.message.contains("it just jumped 3609.0 s ahead"), "{}", failure.message);
     let after = judged(&bench);
     bench.fit(after);
     bench.ask(put("k", "v", Level::One));
@@ -229,7 +229,7 @@ fn a_clock_that_was_just_set_far_ahead_mints_nothing_before_it_is_judged() {
 }
 
 #[test]
-fn a_wrong_clock_neither_ends_values_early_nor_late() {
+fn a_wrong_clock_does_not_shift_expiry() {
     for by_ms in [61_200, -61_200] {
         let mut bench = Bench::node(1);
         bench.now.unix_ms = WALL.checked_add_signed(by_ms).unwrap();

@@ -1,4 +1,4 @@
-//! Keeping what an absent replica has missed, and delivering it when it returns.
+//! Hinted handoff: storing the writes that a replica missed, and delivering them when it returns.
 
 use kvorum_quorum::Level;
 
@@ -6,15 +6,15 @@ use super::bench::*;
 use crate::shard::{HINTS_KEYSPACE, HintQueue, Input, Limits, Report};
 use crate::{CatalogChange, FailureKind, Lane, Message, NodeId, Op, Record, StoredKey};
 
-/// A bench that was told that its store is open.
+/// A harness that has received `Input::Started`.
 pub(super) fn started(setup: Setup) -> Bench {
     let mut bench = Bench::new(setup);
     bench.tell(Input::Started);
     bench
 }
 
-/// The rows of hints that were appended and are not durable: whether it is an order row (0) or the
-/// content of an owed (1) or spare (2) one, and for whom.
+/// The type and target of each hint row that is not yet durable: 0 for an order row, 1 for counted
+/// content, 2 for best-effort content.
 pub(super) fn appended(bench: &Bench) -> Vec<(u8, u64)> {
     bench.log.iter().filter_map(|(_, key, _)| row(key)).collect()
 }
@@ -25,7 +25,7 @@ fn row(key: &StoredKey) -> Option<(u8, u64)> {
         .then(|| (row[0], u64::from_be_bytes(row[1..9].try_into().unwrap())))
 }
 
-/// A write while node 3 is down, which the others hold: a hint is durable here. What was written.
+/// Completes a write while node 3 is down, leaving a durable hint. Returns the record.
 fn hinted(bench: &mut Bench, value: &str) -> Record {
     bench.down(&[3]);
     bench.ask(put("k", value, Level::Quorum));
@@ -38,7 +38,7 @@ fn hinted(bench: &mut Bench, value: &str) -> Record {
     record
 }
 
-/// What is sent to node 3 in the background, as which operation.
+/// Takes the hint delivery to node 3.
 pub(super) fn delivered(bench: &mut Bench) -> (Op, StoredKey, Record) {
     let sent = bench.sent_in_lanes();
     let [
@@ -55,7 +55,7 @@ pub(super) fn delivered(bench: &mut Bench) -> (Op, StoredKey, Record) {
     (*op, key.clone(), record.clone())
 }
 
-/// What is told to be kept, some time later.
+/// Waits for the next report of the hint queues, and returns it.
 pub(super) fn told(bench: &mut Bench) -> Vec<HintQueue> {
     bench.wait(ms(250));
     bench.queues.clone()
@@ -68,20 +68,16 @@ fn assert_nothing_is_kept(bench: &mut Bench) {
 }
 
 #[test]
-fn a_replica_that_is_down_gets_one_hint_at_once_whose_order_row_comes_first() {
+fn a_down_replica_is_hinted_immediately_with_the_order_row_first() {
     let mut bench = started(Setup { down: vec![3], ..Setup::default() });
     bench.ask(put("k", "v", Level::Quorum));
-    assert_eq!(
-        appended(&bench),
-        [(0, 3), (2, 3)],
-        "with the write itself, before anybody has answered"
-    );
+    assert_eq!(appended(&bench), [(0, 3), (2, 3)], "appended with the write, before any response");
     assert_eq!(bench.log[0].1, key("k"));
-    assert_eq!(bench.log[2].2, bench.log[0].2, "it is the record that the others get");
+    assert_eq!(bench.log[2].2, bench.log[0].2, "the hint holds the replicated record");
 }
 
 #[test]
-fn a_replica_that_fails_gets_its_hint_at_once_and_a_silent_one_when_it_was_waited_for() {
+fn a_failed_replica_is_hinted_immediately_and_an_unresponsive_one_later() {
     let mut bench = started(Setup::default());
     bench.ask(put("k", "v", Level::One));
     let (_, op) = bench.asked();
@@ -97,7 +93,7 @@ fn a_replica_that_fails_gets_its_hint_at_once_and_a_silent_one_when_it_was_waite
 }
 
 #[test]
-fn who_has_answered_gets_no_hint() {
+fn a_replica_that_acknowledged_gets_no_hint() {
     let mut bench = started(Setup::default());
     bench.ask(put("k", "v", Level::One));
     let (_, op) = bench.asked();
@@ -135,7 +131,7 @@ fn a_further_write_of_the_key_merges_into_its_hint() {
         other => panic!("{other:?}"),
     };
     let values: Vec<_> = bench.sent().into_iter().map(value).collect();
-    assert_eq!(values, ["c", "x"], "the oldest hint first, as it is by now");
+    assert_eq!(values, ["c", "x"], "oldest hint first, with its current content");
 }
 
 #[test]
@@ -153,7 +149,7 @@ fn hints_outlive_a_restart() {
 }
 
 #[test]
-fn a_hint_that_is_taken_before_those_of_an_earlier_process_are_counted_counts_once() {
+fn a_hint_stored_before_recovery_is_counted_once() {
     let mut bench = started(Setup::default());
     hinted(&mut bench, "v");
     let mut bench = bench.restarted(Setup { down: vec![3], ..Setup::default() });
@@ -165,26 +161,26 @@ fn a_hint_that_is_taken_before_those_of_an_earlier_process_are_counted_counts_on
 }
 
 #[test]
-fn a_hint_is_sent_when_its_target_returns_and_erased_when_that_has_it() {
+fn a_hint_is_sent_when_its_target_returns_and_erased_once_acknowledged() {
     let mut bench = started(Setup::default());
     let record = hinted(&mut bench, "v");
     bench.down(&[]);
     let (op, of, sent) = delivered(&mut bench);
     assert_eq!((of, sent), (key("k"), record.clone()));
-    assert_eq!(bench.erased.len(), 0, "not before it has answered");
+    assert_eq!(bench.erased.len(), 0, "not before the acknowledgement");
     bench.peer(3, Message::WriteReply { op, newest: record.dot() });
     let rows: Vec<_> = bench.erased.iter().filter_map(|(_, key)| row(key)).collect();
     assert_eq!(rows, [(2, 3), (0, 3)], "the content first");
     assert!(
         matches!(told(&mut bench)[..], [HintQueue { count: 1, .. }]),
-        "as long as that is not durable"
+        "until the erasure is durable"
     );
     assert_nothing_is_kept(&mut bench);
     bench.assert_idle();
 }
 
 #[test]
-fn what_merged_into_a_hint_while_it_was_sent_is_sent_too() {
+fn a_write_merged_into_a_hint_during_delivery_is_sent_too() {
     let mut bench = started(Setup::default());
     let old = hinted(&mut bench, "old");
     bench.down(&[]);
@@ -202,7 +198,7 @@ fn what_merged_into_a_hint_while_it_was_sent_is_sent_too() {
 }
 
 #[test]
-fn a_hint_that_cannot_be_delivered_now_is_tried_again_later() {
+fn a_failed_delivery_is_retried_later() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 4] = [
         |bench, op| bench.refuse(3, op),
@@ -216,7 +212,7 @@ fn a_hint_that_cannot_be_delivered_now_is_tried_again_later() {
         bench.down(&[]);
         let (op, ..) = delivered(&mut bench);
         fail(&mut bench, op);
-        assert_eq!((bench.sent(), bench.hint_rows()), (vec![], 2), "it is left alone for a while");
+        assert_eq!((bench.sent(), bench.hint_rows()), (vec![], 2), "delivery backs off");
         bench.wait(ms(600));
         let (op, _, sent) = delivered(&mut bench);
         assert_eq!(sent, record);
@@ -227,7 +223,7 @@ fn a_hint_that_cannot_be_delivered_now_is_tried_again_later() {
 
 #[test]
 fn a_hint_of_a_keyspace_that_was_dropped_is_erased() {
-    // Its target knows it.
+    // The target knows of the drop.
     let mut bench = started(Setup::default());
     hinted(&mut bench, "v");
     bench.down(&[]);
@@ -235,7 +231,7 @@ fn a_hint_of_a_keyspace_that_was_dropped_is_erased() {
     let failure = crate::Failure::new(FailureKind::Invalid, "keyspace 1 was dropped");
     bench.peer(3, Message::Refused { op, failure });
     assert_nothing_is_kept(&mut bench);
-    // This node knows it.
+    // This node knows of the drop.
     let mut bench = started(Setup { down: vec![3], ..Setup::default() });
     bench.ask_in(CARTS, put("k", "v", Level::One));
     bench.sync();
@@ -248,7 +244,7 @@ fn a_hint_of_a_keyspace_that_was_dropped_is_erased() {
 }
 
 #[test]
-fn what_there_is_no_room_for_is_dropped_and_said_so() {
+fn a_hint_beyond_the_limits_is_dropped_and_reported() {
     let hints = |bytes| kvorum_hints::Config { bytes, ..kvorum_hints::Config::default() };
     let too_few = Limits { hints: hints(40), ..Limits::default() };
     let slow_disk = Limits { undurable_bytes: 1, ..Limits::default() };
@@ -261,12 +257,12 @@ fn what_there_is_no_room_for_is_dropped_and_said_so() {
         );
         assert_eq!(appended(&bench), []);
         bench.sync();
-        assert_eq!(written(&bench.reply()).1.answered, 1, "the write itself is well");
+        assert_eq!(written(&bench.reply()).1.answered, 1, "the write itself succeeds");
     }
 }
 
 #[test]
-fn a_hint_that_grew_too_old_is_dropped_and_said_so() {
+fn an_expired_hint_is_dropped_and_reported() {
     let hints = kvorum_hints::Config { max_age: ms(1000), ..kvorum_hints::Config::default() };
     let mut bench =
         started(Setup { limits: Limits { hints, ..Limits::default() }, ..Setup::default() });
@@ -301,7 +297,7 @@ fn a_hint_of_a_keyspace_that_is_not_known_yet_is_kept() {
     );
     bench.sync();
     assert!(matches!(bench.sent()[..], [(1, Message::WriteReply { .. })]));
-    // It comes back with an older catalog.
+    // The node restarts with an older catalog.
     let mut bench = bench.restarted(Setup { me: 4, ..Setup::default() });
     bench.tell(Input::Started);
     bench.sync();
@@ -316,14 +312,14 @@ fn a_hint_of_a_keyspace_that_is_not_known_yet_is_kept() {
 }
 
 #[test]
-fn of_too_many_writes_that_wait_for_silent_replicas_the_latest_keep_hints_at_once() {
+fn writes_beyond_the_settling_limit_store_hints_immediately() {
     let limits = Limits { operations: 8, ..Limits::default() };
     let mut bench = started(Setup { limits, ..Setup::default() });
     for n in 1..=8 {
         bench.ask(put(&format!("k{n}"), "v", Level::One));
         bench.sync();
         written(&bench.reply());
-        assert_eq!(bench.shard.settling(), n.min(4), "half of what may be in flight");
+        assert_eq!(bench.shard.settling(), n.min(4), "half of the operation limit");
     }
     bench.sync();
     assert_eq!(told(&mut bench).iter().map(|queue| queue.count).sum::<u64>(), 2 * 4);
@@ -332,7 +328,7 @@ fn of_too_many_writes_that_wait_for_silent_replicas_the_latest_keep_hints_at_onc
 }
 
 #[test]
-fn a_hint_that_grows_and_shrinks_counts_as_large_as_it_is() {
+fn a_hint_that_grows_and_shrinks_counts_at_its_current_size() {
     let hints = kvorum_hints::Config { bytes: 20_000, ..kvorum_hints::Config::default() };
     let limits = Limits { hints, ..Limits::default() };
     let mut bench = started(Setup { limits, down: vec![3], ..Setup::default() });
@@ -341,12 +337,12 @@ fn a_hint_that_grows_and_shrinks_counts_as_large_as_it_is() {
         bench.ask(put("k", value, Level::One));
         bench.sync();
         written(&bench.reply());
-        assert_eq!(bench.reports(), [], "there is room");
+        assert_eq!(bench.reports(), [], "the hint fits");
     }
 }
 
 #[test]
-fn writes_that_wait_for_silent_replicas_are_measured_by_what_they_hold() {
+fn settling_writes_are_limited_by_size() {
     let layout = crate::Layout::clone(&layout(3, false)).with_pair_bytes(1 << 20).unwrap();
     let limits = Limits { operation_bytes: 4 << 20, ..Limits::default() };
     let layout = Some(std::sync::Arc::new(layout));
@@ -363,5 +359,5 @@ fn writes_that_wait_for_silent_replicas_are_measured_by_what_they_hold() {
         bench.ask(put(&format!("large{n}"), &large, Level::One));
         bench.sync();
     }
-    assert!(bench.hint_rows() > 0, "they hold half of what all may");
+    assert!(bench.hint_rows() > 0, "settling writes may use half of the byte limit");
 }

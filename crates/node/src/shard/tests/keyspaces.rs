@@ -1,5 +1,4 @@
-//! What a keyspace's settings do to its requests, and what becomes of requests to keyspaces that
-//! are not there.
+//! Keyspace settings, and requests to keyspaces that do not exist.
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
@@ -33,11 +32,11 @@ fn expiry(bench: &mut Bench, keyspace: KeyspaceId, ttl_ms: Option<u64>) -> Optio
 }
 
 #[test]
-fn a_value_lives_as_long_as_it_says_or_else_its_keyspace_and_inherits_nothing() {
+fn the_ttl_comes_from_the_write_or_keyspace_and_is_not_inherited() {
     let mut bench = Bench::node(1);
     assert_eq!(expiry(&mut bench, CODES, None), Some(100));
     assert_eq!(expiry(&mut bench, CODES, Some(7)), Some(7));
-    assert_eq!(expiry(&mut bench, CODES, Some(0)), None, "for ever, whatever the keyspace says");
+    assert_eq!(expiry(&mut bench, CODES, Some(0)), None, "0 overrides the keyspace's TTL");
     assert_eq!(expiry(&mut bench, crate::DEFAULT_KEYSPACE, Some(7)), Some(7));
     assert_eq!(
         expiry(&mut bench, crate::DEFAULT_KEYSPACE, None),
@@ -50,28 +49,24 @@ fn a_value_lives_as_long_as_it_says_or_else_its_keyspace_and_inherits_nothing() 
     }
     bench.ask_in(CODES, restored);
     let stored = bench.log.back().unwrap().2.versions().next().unwrap().expires_at_ms;
-    assert_eq!(
-        stored,
-        Some(4_102_444_800_000),
-        "an end that is given holds, whatever the lifetime"
-    );
+    assert_eq!(stored, Some(4_102_444_800_000), "an explicit expiry overrides the TTL");
 }
 
 #[test]
-fn a_level_below_the_least_that_the_keyspace_allows_is_refused() {
+fn a_level_below_the_keyspace_minimum_is_rejected() {
     let mut bench = Bench::node(1);
     for operation in [get("k", Level::One), put("k", "v", Level::One), delete("k", Level::One)] {
         bench.ask_in(CODES, operation);
         let reply = bench.reply();
         assert_eq!(failure(&reply).kind, FailureKind::Invalid);
-        assert!(failure(&reply).message.contains("demands at least 2"), "{reply:?}");
+        assert!(failure(&reply).message.contains("requires at least 2"), "{reply:?}");
     }
     bench.ask_in(CODES, get("k", Level::Two));
     assert_eq!(bench.asked().0.len(), 1, "this node and one more");
 }
 
 #[test]
-fn requests_and_writes_to_no_keyspace_are_refused() {
+fn requests_to_a_missing_keyspace_are_rejected() {
     let mut bench = Bench::node(1);
     for (keyspace, kind) in [(DROPPED, FailureKind::Invalid), (UNHEARD, FailureKind::Rejected)] {
         bench.ask_in(keyspace, get("k", Level::One));
@@ -86,9 +81,9 @@ fn requests_and_writes_to_no_keyspace_are_refused() {
 }
 
 #[test]
-fn a_write_that_has_seen_a_version_is_newer_whatever_the_clocks_say() {
+fn a_write_exceeds_the_versions_in_its_context_despite_clock_skew() {
     let mut bench = Bench::node(1);
-    // Somebody else's clock is ahead, within the bound, and this node has not heard of it.
+    // Another node's clock is ahead, within the limit, and this node has not seen its timestamp.
     let seen = context::seal(&SECRET, &key("k"), &record(400, "theirs").context());
     let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"mine"));
     bench.ask(Operation::Put {

@@ -1,5 +1,4 @@
-//! What is refused before anything is done about it: sizes, overload, and a clock that may not go
-//! on.
+//! Admission control: size limits, overload and clock limits.
 
 use kvorum_quorum::Level;
 
@@ -7,7 +6,7 @@ use super::bench::*;
 use crate::shard::{Input, Limits};
 use crate::{FailureKind, Message, Response};
 
-/// What a request fails with; nothing if it is taken on.
+/// The kind of the request's failure, or `None` if it was admitted.
 fn refused(bench: &mut Bench) -> Option<FailureKind> {
     let replies = bench.replies();
     match &replies[..] {
@@ -18,7 +17,7 @@ fn refused(bench: &mut Bench) -> Option<FailureKind> {
 }
 
 #[test]
-fn keys_and_pairs_have_a_size() {
+fn key_and_entry_sizes_are_limited() {
     let mut bench = Bench::node(1);
     for (key, value, taken) in [
         (0, 0, false),
@@ -73,11 +72,11 @@ fn operations_in_flight_are_bounded() {
     bench.wait(ms(1010));
     bench.replies();
     bench.ask(get("k", Level::One));
-    assert!(matches!(bench.reply(), Response::Value { .. }), "there is room again");
+    assert!(matches!(bench.reply(), Response::Value { .. }), "capacity is available again");
 }
 
 #[test]
-fn operations_in_flight_are_bounded_by_the_pairs_they_may_hold() {
+fn operations_in_flight_are_bounded_by_the_maximum_entry_size() {
     let limits =
         Limits { operation_bytes: 3 * crate::DEFAULT_PAIR_BYTES as usize, ..Limits::default() };
     let mut bench = Bench::new(Setup { limits, ..Setup::default() });
@@ -90,7 +89,7 @@ fn operations_in_flight_are_bounded_by_the_pairs_they_may_hold() {
 }
 
 #[test]
-fn what_other_coordinators_wait_for_is_bounded() {
+fn waiting_peer_requests_are_bounded() {
     let limits = Limits { operations: 10, ..Limits::default() };
     let mut bench = Bench::new(Setup { limits, ..Setup::default() });
     bench.hold_reads = true;
@@ -151,7 +150,7 @@ fn records_that_wait_for_a_load_count_as_undurable() {
     for slot in 0..4 {
         bench.peer(2, their_write(slot, key("k"), large.clone()));
     }
-    assert_eq!(bench.sent().len(), 1, "the fourth is refused");
+    assert_eq!(bench.sent().len(), 1, "the fourth is rejected");
     bench.release();
     bench.sync();
     assert_eq!(bench.sent().len(), 3);
@@ -160,7 +159,7 @@ fn records_that_wait_for_a_load_count_as_undurable() {
 }
 
 #[test]
-fn a_key_that_was_written_in_the_future_can_be_written_again_and_carries_no_clock_away() {
+fn a_key_with_a_future_timestamp_can_be_overwritten_without_advancing_clocks() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(3_600_000, "an hour ahead"));
     for value in ["v", "w"] {
@@ -174,7 +173,7 @@ fn a_key_that_was_written_in_the_future_can_be_written_again_and_carries_no_cloc
         let is_taken = |message: &Message| matches!(message, Message::Write { minted: None, .. });
         assert!(
             bench.sent().iter().all(|(_, message)| is_taken(message)),
-            "replicas do not hold it against their clocks"
+            "replicas skip the drift check"
         );
         bench.sync();
     }
@@ -194,7 +193,7 @@ fn without_a_layout_requests_are_rejected() {
 }
 
 #[test]
-fn a_request_without_time_is_rejected_and_one_with_endless_time_is_not() {
+fn a_zero_timeout_is_rejected_and_an_infinite_one_is_capped() {
     for node in [1, 4] {
         let mut bench = Bench::node(node);
         for operation in [get("k", Level::Quorum), put("k", "v", Level::Quorum)] {
@@ -217,7 +216,7 @@ fn a_request_without_time_is_rejected_and_one_with_endless_time_is_not() {
 }
 
 #[test]
-fn a_clock_at_the_end_of_its_range_panics_nowhere() {
+fn a_clock_at_its_maximum_does_not_panic() {
     let mut bench = Bench::new(Setup {
         limits: Limits { timeout: core::time::Duration::MAX, ..Limits::default() },
         ..Setup::default()
@@ -227,6 +226,6 @@ fn a_clock_at_the_end_of_its_range_panics_nowhere() {
     for operation in [get("k", Level::Quorum), put("k", "v", Level::Quorum)] {
         bench.ask_for(operation, core::time::Duration::MAX);
     }
-    assert_eq!(bench.shard.operations(), 1, "the read; a clock at its end mints nothing");
-    assert_eq!(bench.shard.next_timeout(), None, "what never ends is not looked at");
+    assert_eq!(bench.shard.operations(), 1, "only the read; a clock at its maximum cannot mint");
+    assert_eq!(bench.shard.next_timeout(), None, "an infinite deadline needs no timer");
 }

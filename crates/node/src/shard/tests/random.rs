@@ -1,6 +1,6 @@
-//! Several shards in a small world (`random/world.rs`), run from seeds and checked at the end.
-//! Whatever happens, every request ends once, what was acknowledged is there, and replicas that
-//! heard everything agree.
+//! Randomised tests of several shards (`random/world.rs`), run from seeds and checked at the end.
+//! Every request must complete once, acknowledged writes must survive, and replicas that received
+//! all messages must agree.
 
 mod faults;
 mod world;
@@ -32,7 +32,7 @@ impl World {
         let known = self.known_values();
         for call in &self.calls {
             let Some((_, response)) = &call.completed else {
-                assert!(call.is_lost, "a request got no answer");
+                assert!(call.is_lost, "a request got no response");
                 continue;
             };
             match response {
@@ -56,15 +56,15 @@ impl World {
         }
     }
 
-    /// What was acknowledged is held by two replicas, seen by later reads, and followed by later
-    /// writes, as far as those calls ask for it.
+    /// Checks, among the calls selected by `counts`, that each acknowledged write is on two
+    /// replicas, is visible to later reads, and loses to later writes.
     fn check_key(&self, key: usize, counts: impl Fn(&Call) -> bool) {
         let calls: Vec<&Call> =
             self.calls.iter().filter(|call| call.key == key && counts(call)).collect();
         for call in &calls {
             let (completed, dot) = match &call.completed {
                 Some((completed, Response::Written { dot, .. })) => (completed, *dot),
-                // What a strict read has returned, every later one returns.
+                // Later reads must not return older data than a strict read.
                 Some((completed, Response::Value { record: Some(record), .. }))
                     if call.is_strict =>
                 {
@@ -76,14 +76,14 @@ impl World {
             let held = |node: &&Node| node.store.get(&name).is_some_and(|held| held.dot() >= dot);
             assert!(
                 self.nodes.iter().filter(held).count() >= 2,
-                "an acknowledged write is held by too few"
+                "an acknowledged write is on too few replicas"
             );
             for later in calls.iter().filter(|later| later.invoked > *completed) {
                 match &later.completed {
                     Some((_, Response::Written { dot: next, .. })) => {
                         assert!(
                             *next > dot,
-                            "a write that began later must win: {next:?}, {dot:?}"
+                            "a write that started later must win: {next:?}, {dot:?}"
                         );
                     }
                     Some((_, Response::Value { record: seen, .. })) => {
@@ -99,12 +99,12 @@ impl World {
         }
     }
 
-    /// Whatever was kept is delivered, and without any read, replicas hold the same: the newest
-    /// that was acknowledged, strictly or not, or something newer that may have been.
+    /// Checks that all hints were delivered and that the replicas converged without reads, on the
+    /// newest acknowledged write (strict or not) or a newer indeterminate one.
     fn check_converged(&self) {
         for (number, node) in (1..).zip(&self.nodes) {
             let hints = node.store.keys().filter(|key| key.keyspace() == HINTS_KEYSPACE).count();
-            assert_eq!(hints, 0, "rows of hints are left at node {number}");
+            assert_eq!(hints, 0, "hint rows are left at node {number}");
             let expected = if number <= 3 { self.nodes[0].store.clone() } else { BTreeMap::new() };
             assert_eq!(node.store, expected, "node {number} differs");
         }
@@ -119,8 +119,8 @@ impl World {
     }
 }
 
-/// Whatever was lost, late or repeated: what is told belongs where it stands, and was told by who
-/// is not called silent.
+/// Checks that each hint is listed under its target and comes from a member that responded, despite
+/// lost, late and duplicate messages.
 fn check_explanation(told: &Explanation) {
     for replica in &told.replicas {
         for (holder, hint) in &replica.hints {
@@ -133,7 +133,8 @@ fn check_explanation(told: &Explanation) {
     }
 }
 
-/// Runs one world to its end and checks it. A seed that fails is printed and replays.
+/// Runs one world to completion and checks it. The seed is printed, so that a failure can be
+/// replayed.
 fn run(seed: u64, faults: Faults) -> World {
     println!("seed {seed}");
     let mut world = World::new(seed, faults);
@@ -144,16 +145,16 @@ fn run(seed: u64, faults: Faults) -> World {
 }
 
 #[test]
-fn replicas_that_heard_everything_agree() {
+fn replicas_that_received_all_messages_agree() {
     let mut acknowledged = 0;
     for seed in 0..300 {
         let world = run(seed, Faults { repetition: true, ..Faults::default() });
         assert_eq!(world.nodes[0].store, world.nodes[1].store);
         assert_eq!(world.nodes[1].store, world.nodes[2].store);
-        assert!(world.nodes[3].store.is_empty(), "it is no replica");
+        assert!(world.nodes[3].store.is_empty(), "node 4 is not a replica");
         acknowledged += world.acknowledged();
     }
-    assert!(acknowledged > 5000, "{acknowledged} writes are too few to tell");
+    assert!(acknowledged > 5000, "{acknowledged} writes are too few to be meaningful");
 }
 
 fn acknowledged_writes_survive_loss_and_repetition(seeds: core::ops::Range<u64>) {
@@ -162,37 +163,37 @@ fn acknowledged_writes_survive_loss_and_repetition(seeds: core::ops::Range<u64>)
         acknowledged +=
             run(seed, Faults { loss: true, repetition: true, ..Faults::default() }).acknowledged();
     }
-    assert!(acknowledged as u64 > many, "{acknowledged} writes are too few to tell");
+    assert!(acknowledged as u64 > many, "{acknowledged} writes are too few to be meaningful");
 }
 
 #[test]
-fn what_is_acknowledged_survives_loss_and_repetition() {
+fn acknowledged_writes_survive_loss_and_duplication() {
     acknowledged_writes_survive_loss_and_repetition(1000..1080);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests, which `cargo test` skips and `cargo xtask ci` runs.
 mod long {
     use super::*;
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn what_is_acknowledged_survives_loss_and_repetition() {
+    fn acknowledged_writes_survive_loss_and_duplication() {
         acknowledged_writes_survive_loss_and_repetition(1080..1300);
     }
 }
 
-/// How often what the runs are about has come to pass.
+/// Coverage counters: how often the events under test occurred.
 #[derive(Debug, Default)]
 struct Seen {
     strict: usize,
     sloppy: usize,
     hints: usize,
     lost: usize,
-    /// The hints that operators were told of.
+    /// Number of hints listed by `why`.
     told: usize,
 }
 
-/// Runs worlds in which nodes are away.
+/// Runs worlds in which nodes become unreachable.
 fn run_with_absences(seeds: core::ops::Range<u64>, faults: Faults) -> Seen {
     let mut seen = Seen::default();
     for seed in seeds {
@@ -200,8 +201,8 @@ fn run_with_absences(seeds: core::ops::Range<u64>, faults: Faults) -> Seen {
         let mut world = World::new(seed, Faults { absence: true, ..faults });
         world.run(4000);
         if faults.crashes {
-            // A coordinator that crashed leaves those who missed its write to reads, and to whoever
-            // compares replicas.
+            // If a coordinator crashes, only read repair or anti-entropy updates the replicas that
+            // missed its write.
             world.read_all();
         }
         world.check();
@@ -233,29 +234,29 @@ fn run_with_absences(seeds: core::ops::Range<u64>, faults: Faults) -> Seen {
 }
 
 #[test]
-fn strict_calls_find_what_they_acknowledged_and_all_replicas_become_equal() {
+fn strict_requests_are_consistent_and_replicas_converge() {
     let seen = run_with_absences(2000..2060, Faults::default());
     assert!(
         seen.strict > 600 && seen.sloppy > 120 && seen.hints > 600 && seen.told > 600,
-        "too few to tell: {seen:?}"
+        "too little coverage: {seen:?}"
     );
 }
 
 #[test]
-fn the_same_with_loss_and_repetition() {
+fn replicas_converge_despite_loss_and_duplication() {
     let seen =
         run_with_absences(3000..3060, Faults { loss: true, repetition: true, ..Faults::default() });
     assert!(
         seen.strict > 600 && seen.sloppy > 120 && seen.hints > 600 && seen.told > 600,
-        "too few to tell: {seen:?}"
+        "too little coverage: {seen:?}"
     );
 }
 
 #[test]
-fn the_same_when_nodes_crash() {
+fn replicas_converge_despite_crashes() {
     let seen = run_with_absences(4000..4060, Faults { crashes: true, ..Faults::default() });
     assert!(
         seen.strict > 600 && seen.sloppy > 120 && seen.lost > 30 && seen.told > 600,
-        "too few to tell: {seen:?}"
+        "too little coverage: {seen:?}"
     );
 }

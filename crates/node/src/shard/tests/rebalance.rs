@@ -1,5 +1,4 @@
-//! A partition that goes from one node to another while requests are under way: node 4 takes the
-//! place of node 3.
+//! Moving a partition while requests are in flight: node 4 replaces node 3.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +16,7 @@ use crate::{
 const MOVING: RowVersion = RowVersion(2);
 const MOVED: RowVersion = RowVersion(3);
 
-/// Node 4 is a newcomer, and node 3 goes when it is full.
+/// Node 4 is a pending replica, and node 3 leaves once node 4 is in sync.
 fn moving() -> Arc<Layout> {
     let before = layout(3, false);
     let new = LayoutMember::clone(&before.members()[3]);
@@ -58,7 +57,7 @@ fn read(slot: u32) -> Message {
     Message::Read { op: their_op(slot), key: key("k"), known: None, stand_in_for: None }
 }
 
-/// Who was sent a write, and under which name.
+/// The recipients and operation id of a write.
 fn written_to(bench: &mut Bench) -> (BTreeSet<u64>, Op) {
     let (nodes, op) = bench.asked();
     (nodes.into_iter().collect(), op)
@@ -69,7 +68,7 @@ fn acknowledge(bench: &mut Bench, node: u64, op: Op, record: &Record) {
 }
 
 #[test]
-fn a_write_is_acknowledged_when_enough_of_those_before_and_of_those_after_hold_it() {
+fn a_write_needs_a_quorum_of_both_old_and_new_replicas() {
     for (second, is_enough) in [(2, true), (3, false), (4, false)] {
         let mut bench = bench_of(1);
         bench.ask(put("k", "v", Level::Quorum));
@@ -89,7 +88,7 @@ fn a_write_is_acknowledged_when_enough_of_those_before_and_of_those_after_hold_i
 }
 
 #[test]
-fn what_only_the_leaver_took_is_sent_again_when_the_partition_has_moved() {
+fn a_write_is_resent_when_its_partition_has_moved() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, before) = written_to(&mut bench);
@@ -101,17 +100,18 @@ fn what_only_the_leaver_took_is_sent_again_when_the_partition_has_moved() {
     bench.sync();
     let record = bench.store[&key("k")].clone();
     acknowledge(&mut bench, 3, before, &record);
-    assert_eq!(bench.replies(), [], "its word does not count any more");
+    assert_eq!(bench.replies(), [], "the former replica's acknowledgement no longer counts");
     acknowledge(&mut bench, 4, op, &record);
     written(&bench.reply());
 }
 
 #[test]
-fn a_read_asks_the_newcomer_only_where_others_do_not_suffice() {
+fn a_read_queries_the_pending_replica_only_if_others_do_not_suffice() {
     let mut bench = bench_of(1);
     bench.ask(get("k", Level::Quorum));
     assert_eq!(bench.asked().0, [2]);
-    // Without node 2 it takes one that holds everything, and one who tells that nothing has moved.
+    // Without node 2, the read needs node 3 for the data, and node 4 to confirm that the move has
+    // not completed.
     let mut bench = bench_of(1);
     bench.down(&[2]);
     bench.ask(get("k", Level::Quorum));
@@ -122,11 +122,11 @@ fn a_read_asks_the_newcomer_only_where_others_do_not_suffice() {
     let record = record(5, "v");
     bench.peer(3, Message::ReadReply { op, record: Some(record) });
     let found = value(&bench.reply()).0;
-    assert_eq!(found, Some("v".into()), "what the newcomer lacks counts");
+    assert_eq!(found, Some("v".into()), "data that the pending replica lacks is returned");
 }
 
 #[test]
-fn who_has_left_answers_nobody_who_does_not_know_that_yet() {
+fn a_former_replica_serves_no_reads() {
     let mut bench = bench_of(3);
     bench.move_ends();
     bench.says_under(2, MOVING, read(1));
@@ -138,7 +138,7 @@ fn who_has_left_answers_nobody_who_does_not_know_that_yet() {
 }
 
 #[test]
-fn a_newcomer_fetches_from_everybody_and_hands_requests_on() {
+fn a_pending_replica_streams_from_all_replicas_and_forwards_requests() {
     let mut bench = bench_of(4);
     let asked = answer_all(&mut bench);
     assert_eq!(asked, BTreeSet::from([(1, 0), (2, 0), (3, 0)]));
@@ -147,14 +147,14 @@ fn a_newcomer_fetches_from_everybody_and_hands_requests_on() {
     bench.ask(get("k", Level::One));
     let sent = bench.sent();
     assert!(matches!(sent[..], [(1..=3, Message::Forward { .. })]), "{sent:?}");
-    // It takes writes all the same.
+    // The pending replica still accepts writes.
     bench.says_under(1, MOVING, their_write(1, key("k"), record(0, "v")));
     bench.sync();
     assert!(matches!(bench.sent()[..], [(1, Message::WriteReply { .. })]));
 }
 
 #[test]
-fn what_a_node_holds_is_erased_when_it_has_no_place_any_more_and_not_before() {
+fn a_partition_is_erased_only_after_it_has_moved_away() {
     let mut bench = Bench::node(3);
     bench.tell(Input::Started);
     for (n, name) in ["a", "b"].into_iter().enumerate() {
@@ -167,11 +167,15 @@ fn what_a_node_holds_is_erased_when_it_has_no_place_any_more_and_not_before() {
     bench.move_ends();
     bench.wait(ms(3000));
     bench.sync();
-    assert_eq!(bench.pairs().len(), 2, "others may have lost something, and not have said so yet");
+    assert_eq!(
+        bench.pairs().len(),
+        2,
+        "another replica may have lost data and not reported it yet"
+    );
     bench.wait(ms(3000));
     bench.sync();
     assert_eq!(bench.pairs(), []);
-    // It comes back, and takes what is written then.
+    // The partition moves back and accepts new writes.
     bench.sees(|sight| (sight.layout, sight.row) = (Some(layout(3, false)), RowVersion(4)));
     bench.says_under(1, RowVersion(4), their_write(7, key("a"), record(9, "new")));
     bench.sync();
@@ -179,7 +183,7 @@ fn what_a_node_holds_is_erased_when_it_has_no_place_any_more_and_not_before() {
     assert_eq!(bench.pairs().len(), 1);
 }
 
-/// A node that compares its replica with others.
+/// A node with anti-entropy enabled.
 fn comparing(me: u64, holds: Option<Record>) -> Bench {
     let mut bench = Bench::new(Setup { me, repairs: true, ..Setup::default() });
     bench.store.extend(holds.map(|record| (key("k"), record)));
@@ -188,12 +192,12 @@ fn comparing(me: u64, holds: Option<Record>) -> Bench {
 }
 
 #[test]
-fn who_has_lost_its_place_compares_with_nobody_and_nobody_with_it() {
+fn a_former_replica_is_excluded_from_anti_entropy() {
     for (me, others) in [(3, &[][..]), (1, &[2, 4])] {
         let mut bench = comparing(me, None);
         bench.move_ends();
         bench.sent();
-        // Nobody answers, so all that is wanted is tried again and again.
+        // No peer responds, so every scheduled comparison is retried repeatedly.
         bench.wait(ms(3_600_000));
         let mut asked = bench.sent().into_iter().map(|(node, _)| node);
         assert_eq!(asked.find(|node| !others.contains(node)), None, "by n{me}");
@@ -201,7 +205,7 @@ fn who_has_lost_its_place_compares_with_nobody_and_nobody_with_it() {
 }
 
 #[test]
-fn what_is_fetched_is_not_stored_when_the_place_is_lost_meanwhile() {
+fn fetched_entries_are_discarded_if_the_partition_has_moved_away() {
     let (mut leaver, mut other) = (comparing(3, None), comparing(1, Some(record(9, "fetched"))));
     other.sent();
     let fetched = (0..100).find_map(|_| {
@@ -215,8 +219,8 @@ fn what_is_fetched_is_not_stored_when_the_place_is_lost_meanwhile() {
         leaver.peer(node, answer);
         None
     });
-    let (node, fetched) = fetched.expect("it fetches what it lacks");
-    // While this is not durable, nothing is read before the next record of the key is stored.
+    let (node, fetched) = fetched.expect("the node fetches its missing entries");
+    // While this write is not durable, the key's next record is stored without a load.
     leaver.peer(2, their_write(1, key("k"), record(0, "written")));
     leaver.move_ends();
     leaver.peer(node, fetched);
@@ -224,10 +228,10 @@ fn what_is_fetched_is_not_stored_when_the_place_is_lost_meanwhile() {
     assert_eq!(leaver.pairs(), [(key("k"), record(0, "written"))]);
 }
 
-/// The partition is back at every step of the removal: before a page is read, while it is, and
-/// while what was erased is not durable.
+/// The partition returns at each step of the cleanup: before a page is read, during the read, and
+/// before the erasures are durable.
 #[test]
-fn a_slow_removal_takes_nothing_that_a_partition_gets_when_it_is_back() {
+fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
     const BACK: RowVersion = RowVersion(4);
     for steps in 0..3 {
         let mut bench = Bench::node(3);
@@ -272,7 +276,7 @@ fn a_slow_removal_takes_nothing_that_a_partition_gets_when_it_is_back() {
 }
 
 #[test]
-fn a_hint_for_a_node_that_has_no_place_any_more_is_written_to_all_that_have() {
+fn a_hint_for_a_former_replica_goes_to_all_current_replicas() {
     let mut bench = Bench::node(1);
     bench.tell(Input::Started);
     bench.down(&[3]);
@@ -304,10 +308,10 @@ fn a_hint_for_a_node_that_has_no_place_any_more_is_written_to_all_that_have() {
     assert_eq!(bench.hint_rows(), 0);
 }
 
-/// Few partitions begin to move at a time: the others have nobody for a while when the only holder
-/// is given up.
+/// Only a few partitions move at a time, so when their only replica is removed, the others
+/// temporarily have none.
 #[test]
-fn a_hint_stays_as_long_as_nobody_holds_its_partition() {
+fn a_hint_is_kept_while_its_partition_has_no_replica() {
     let before = all_on_the_third(128);
     let change = LayoutChange::Remove { node: NodeId(3), is_forced: true };
     let after = Arc::new(before.changed(&change, MOVING).unwrap());
@@ -326,11 +330,11 @@ fn a_hint_stays_as_long_as_nobody_holds_its_partition() {
         bench.wait(ms(1000));
         bench.sync();
     }
-    assert_eq!(bench.hint_rows(), 2, "it may be all that there is of a write");
+    assert_eq!(bench.hint_rows(), 2, "the hint may be the only copy of the write");
 }
 
 #[test]
-fn a_replica_that_is_down_does_not_keep_such_a_hint_from_the_others() {
+fn a_down_replica_does_not_block_a_redirected_hint() {
     let mut bench = Bench::node(1);
     bench.tell(Input::Started);
     bench.down(&[3]);
@@ -355,11 +359,11 @@ fn a_replica_that_is_down_does_not_keep_such_a_hint_from_the_others() {
     }
     assert_eq!(told, [2].into());
     let kept: Vec<u64> = bench.queues.iter().map(|queue| queue.target.0).collect();
-    assert_eq!(kept, [4], "it waits for the one that is down, and for nobody else");
+    assert_eq!(kept, [4], "only the replica that is down still has a hint");
 }
 
 #[test]
-fn such_a_hint_stays_when_the_log_here_fails_before_this_node_has_it_too() {
+fn a_redirected_hint_is_kept_if_the_local_log_fails() {
     let mut bench = Bench::node(1);
     bench.tell(Input::Started);
     bench.down(&[3]);
@@ -388,7 +392,7 @@ fn such_a_hint_stays_when_the_log_here_fails_before_this_node_has_it_too() {
 }
 
 #[test]
-fn who_has_no_place_yet_is_not_asked_to_carry_out_a_request() {
+fn requests_are_not_forwarded_to_a_pending_replica() {
     let mut bench = bench_of(5);
     bench.ask(strict(put("k", "v", Level::Quorum)));
     let mut asked = BTreeSet::new();
@@ -410,7 +414,7 @@ fn failure_of(reply: &Response) -> String {
 }
 
 #[test]
-fn what_a_node_has_no_place_for_stays_until_all_that_have_are_up() {
+fn cleanup_waits_until_all_replicas_are_up() {
     for disk_is_low in [false, true] {
         let mut bench = Bench::node(3);
         bench.tell(Input::Started);
@@ -426,12 +430,12 @@ fn what_a_node_has_no_place_for_stays_until_all_that_have_are_up() {
         bench.down(&[]);
         bench.wait(ms(8000));
         bench.sync();
-        assert_eq!(bench.pairs(), [], "also to make room: {disk_is_low}");
+        assert_eq!(bench.pairs(), [], "disk is low: {disk_is_low}");
     }
 }
 
 #[test]
-fn a_node_that_comes_back_is_one_other_writer_and_not_one_for_each_write() {
+fn a_returning_replica_uses_one_new_actor_for_all_its_writes() {
     let mut bench = Bench::node(1);
     bench.tell(Input::Started);
     let mut dots = Vec::new();
@@ -447,5 +451,5 @@ fn a_node_that_comes_back_is_one_other_writer_and_not_one_for_each_write() {
     }
     let [a, b, c, d, e, f] = dots[..] else { panic!("{dots:?}") };
     assert_eq!((a, c, e), (b, d, f));
-    assert!(a != c && c != e, "what it wrote before it left it does not know any more");
+    assert!(a != c && c != e, "the node no longer knows its writes from before it left");
 }

@@ -1,5 +1,5 @@
-//! What was found once: a failing log, a crash between two rows, refusals and answers that come
-//! late.
+//! Regression tests: a failing log, a crash between two hint rows, and late rejections and
+//! responses.
 
 use kvorum_quorum::Level;
 use kvorum_vclock::{Dot, Timestamp};
@@ -37,7 +37,7 @@ fn order_key(target: u64, seq: u64) -> StoredKey {
 }
 
 #[test]
-fn a_write_that_is_asked_for_again_while_the_log_fails_is_not_appended() {
+fn a_retryable_write_is_not_appended_if_the_log_fails_during_its_pre_read() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "first", Level::One));
     bench.sent();
@@ -56,9 +56,9 @@ fn a_write_that_is_asked_for_again_while_the_log_fails_is_not_appended() {
 }
 
 #[test]
-fn a_hint_of_nothing_does_not_take_a_new_hint_of_the_same_key_with_it() {
+fn erasing_an_orphaned_order_row_keeps_a_new_hint_of_the_same_key() {
     let mut bench = Bench::new(fallbacks(4, &[3]));
-    // What a crash between the two rows has left.
+    // An order row without content, as left by a crash between the two rows.
     let mut value = vec![1, 0, 0, 0, 9];
     value.extend_from_slice(key("k").as_bytes());
     let row = Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, Some(&value), None);
@@ -67,7 +67,7 @@ fn a_hint_of_nothing_does_not_take_a_new_hint_of_the_same_key_with_it() {
     bench.hold_reads = true;
     bench.down(&[]);
     while let Some(Effect::Scan { .. }) = bench.held.front() {
-        bench.release(); // The page of hints, and what is looked for to be cleared.
+        bench.release(); // The page of hints, and the cleanup scans.
     }
     bench.release(); // The order row; now the content is being read.
     bench.peer(1, stand_in(1, "k", &record(0, "v"), 3));
@@ -95,7 +95,7 @@ fn a_hint_of_nothing_does_not_take_a_new_hint_of_the_same_key_with_it() {
 }
 
 #[test]
-fn a_row_of_a_hint_that_says_nothing_is_not_erased_when_the_log_has_failed() {
+fn an_unparsable_hint_row_is_not_erased_after_a_log_failure() {
     let mut bench = Bench::new(Setup { down: vec![3], ..Setup::default() });
     bench.store.insert(order_key(3, (WALL + 10) << 20), record(0, "?"));
     bench.ask(put("k", "v", Level::One));
@@ -111,7 +111,7 @@ fn a_row_of_a_hint_that_says_nothing_is_not_erased_when_the_log_has_failed() {
 }
 
 #[test]
-fn what_is_kept_is_not_waited_for_when_the_log_has_failed() {
+fn undurable_hints_are_not_awaited_after_a_log_failure() {
     let mut bench = started(fallbacks(4, &[]));
     for target in 1..=3 {
         bench.peer(5, stand_in(target as u32, "k", &record(0, "v"), target));
@@ -130,7 +130,7 @@ fn what_is_kept_is_not_waited_for_when_the_log_has_failed() {
 }
 
 #[test]
-fn who_is_behind_is_repaired_after_a_strict_read_that_need_not_wait_for_it() {
+fn a_strict_read_also_repairs_replicas_that_it_need_not_wait_for() {
     let new = record(0, "new");
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), new.clone());
@@ -147,7 +147,7 @@ fn who_is_behind_is_repaired_after_a_strict_read_that_need_not_wait_for_it() {
 }
 
 #[test]
-fn who_has_missed_a_write_is_hinted_however_many_stand_ins_refuse() {
+fn a_replica_is_hinted_even_if_all_fallbacks_reject_the_write() {
     let mut bench = started(fallbacks(1, &[2, 3]));
     bench.ask(put("k", "v", Level::Quorum));
     bench.sync();
@@ -156,11 +156,11 @@ fn who_has_missed_a_write_is_hinted_however_many_stand_ins_refuse() {
         bench.refuse(node, op);
     }
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Indeterminate);
-    assert_eq!(appended(&bench), [(0, 2), (2, 2)], "that of 3 is durable already");
+    assert_eq!(appended(&bench), [(0, 2), (2, 2)], "node 3's hint is already durable");
 }
 
 #[test]
-fn a_hint_that_cannot_be_kept_because_the_store_is_damaged_is_said_to_be_dropped() {
+fn a_hint_lost_to_corruption_is_reported_as_dropped() {
     let mut bench = started(Setup { down: vec![3], ..Setup::default() });
     bench.hold_reads = true;
     bench.ask(put("k", "v", Level::One));
@@ -170,7 +170,7 @@ fn a_hint_that_cannot_be_kept_because_the_store_is_damaged_is_said_to_be_dropped
 }
 
 #[test]
-fn a_stand_in_tells_what_it_keeps_for_any_replica_of_the_key() {
+fn a_fallback_returns_its_hints_for_any_replica_of_the_key() {
     let mut bench = started(fallbacks(4, &[1, 2, 3]));
     bench.peer(5, stand_in(1, "k", &record(0, "v"), 2));
     bench.sync();
@@ -181,11 +181,11 @@ fn a_stand_in_tells_what_it_keeps_for_any_replica_of_the_key() {
             bench.peer(node, Message::ReadReply { op, record: None });
         }
     }
-    assert_eq!(value(&bench.reply()).0.as_deref(), Some(&b"v"[..]), "this node itself keeps it");
+    assert_eq!(value(&bench.reply()).0.as_deref(), Some(&b"v"[..]), "the hint is on this node");
 }
 
 #[test]
-fn a_refusal_of_the_read_says_nothing_of_the_repair() {
+fn a_late_read_rejection_does_not_fail_the_write_back() {
     let (new, mut bench) =
         (record(0, "new"), Bench::new(Setup { hedge_after: ms(50), ..Setup::default() }));
     bench.store.insert(key("k"), new.clone());
@@ -195,16 +195,16 @@ fn a_refusal_of_the_read_says_nothing_of_the_repair() {
     assert_eq!(bench.asked(), (vec![3], op), "hedged");
     bench.peer(3, Message::ReadReply { op, record: None });
     let (to, repair) = bench.asked();
-    assert_eq!(to, [3], "it is repaired");
+    assert_eq!(to, [3], "node 3 is repaired");
     bench.refuse(3, repair);
-    assert_eq!(bench.asked(), (vec![2], repair), "whose read is not answered either");
-    bench.refuse(2, op); // That was the read: the repair is on its way.
+    assert_eq!(bench.asked(), (vec![2], repair), "node 2, whose read is still outstanding");
+    bench.refuse(2, op); // This rejects the read, not the repair in flight.
     bench.peer(2, Message::WriteReply { op: repair, newest: new.dot() });
     assert!(matches!(bench.reply(), Response::Value { .. }));
 }
 
 #[test]
-fn what_is_kept_stays_within_its_bytes_when_hints_grow() {
+fn growing_hints_stay_within_the_size_limit() {
     let hints = kvorum_hints::Config { bytes: 2000, ..kvorum_hints::Config::default() };
     let limits = Limits { hints, ..Limits::default() };
     let mut bench = started(Setup { limits, down: vec![3], ..Setup::default() });

@@ -38,7 +38,7 @@ fn a_newer_record_is_stored_and_acknowledged_when_it_is_durable() {
 }
 
 #[test]
-fn an_older_record_changes_nothing_and_is_answered_with_the_newer_dot() {
+fn an_older_record_changes_nothing_and_returns_the_newer_dot() {
     let mut bench = Bench::node(1);
     let newest = record(-50, "newest");
     bench.store.insert(key("k"), newest.clone());
@@ -57,7 +57,7 @@ fn an_older_record_changes_nothing_and_is_answered_with_the_newer_dot() {
 }
 
 #[test]
-fn a_record_that_comes_twice_is_stored_once_and_answered_twice() {
+fn a_duplicate_record_is_stored_once_and_acknowledged_twice() {
     let mut bench = Bench::node(1);
     bench.hold_reads = true;
     let new = record(0, "new");
@@ -98,7 +98,7 @@ fn writes_of_several_coordinators_queue_behind_one_load_and_the_newest_stays() {
 }
 
 #[test]
-fn a_read_shows_nothing_that_is_not_durable() {
+fn a_read_returns_only_durable_data() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "old"));
     let new = record(0, "new");
@@ -122,7 +122,7 @@ fn a_read_shows_nothing_that_is_not_durable() {
 }
 
 #[test]
-fn a_tombstone_is_told_to_other_coordinators() {
+fn tombstones_are_returned_to_other_coordinators() {
     let mut bench = Bench::node(1);
     let tombstone = Record::lww(dot(-1), None, None);
     bench.store.insert(key("k"), tombstone.clone());
@@ -135,7 +135,7 @@ fn a_tombstone_is_told_to_other_coordinators() {
 }
 
 #[test]
-fn what_this_node_holds_no_replica_of_is_refused() {
+fn requests_for_partitions_not_replicated_here_are_rejected() {
     for (node, partition) in [(4, 0), (1, 1), (1, u16::MAX)] {
         let mut bench = Bench::node(node);
         let key = StoredKey::new(DEFAULT_KEYSPACE, PartitionId(partition), b"k");
@@ -153,7 +153,7 @@ fn what_this_node_holds_no_replica_of_is_refused() {
 }
 
 #[test]
-fn a_scan_is_refused_unless_its_range_is_one() {
+fn a_scan_with_an_invalid_range_is_rejected() {
     let mut bench = Bench::node(1);
     let key = |name| key(name).as_bytes().clone();
     for (start, after_start, end) in [
@@ -169,7 +169,7 @@ fn a_scan_is_refused_unless_its_range_is_one() {
 }
 
 #[test]
-fn a_page_is_bounded_whatever_a_peer_asks_for() {
+fn the_page_size_is_clamped() {
     let mut bench = Bench::node(1);
     bench.hold_reads = true;
     let range = KeyRange::of_partition(DEFAULT_KEYSPACE, PARTITION, b"", None);
@@ -187,7 +187,7 @@ fn a_page_is_bounded_whatever_a_peer_asks_for() {
 }
 
 #[test]
-fn answers_to_operations_that_do_not_exist_are_ignored() {
+fn responses_to_unknown_operations_are_ignored() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, put_op) = bench.asked();
@@ -226,7 +226,7 @@ fn answers_to_operations_that_do_not_exist_are_ignored() {
 }
 
 #[test]
-fn a_write_beyond_the_drift_bound_is_refused_and_does_not_carry_the_clock_away() {
+fn a_write_beyond_the_drift_limit_is_rejected_and_does_not_advance_the_clock() {
     let mut bench = Bench::node(1);
     bench.peer(3, write(1, &record(501, "far ahead")));
     assert_eq!(refusal(&mut bench), (their_op(1), FailureKind::Rejected));

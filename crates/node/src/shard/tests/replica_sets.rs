@@ -32,7 +32,7 @@ fn read(slot: u32) -> Message {
 }
 
 #[test]
-fn who_goes_by_an_older_row_hears_that_it_has_changed_and_nothing_is_done() {
+fn a_request_with_an_older_version_is_ignored_and_its_sender_notified() {
     let mut bench = Bench::node(1);
     bench.lost(&[]);
     for message in [their_write(1, key("k"), record(0, "v")), read(1)] {
@@ -45,7 +45,7 @@ fn who_goes_by_an_older_row_hears_that_it_has_changed_and_nothing_is_done() {
 }
 
 #[test]
-fn who_goes_by_a_newer_row_is_answered_when_this_node_knows_it_too() {
+fn a_request_with_a_newer_version_is_parked_until_this_node_catches_up() {
     let mut bench = Bench::node(1);
     bench.says(2, NEWER, their_write(1, key("k"), record(0, "v")));
     bench.says(3, NEWER, read(2));
@@ -61,7 +61,7 @@ fn who_goes_by_a_newer_row_is_answered_when_this_node_knows_it_too() {
 }
 
 #[test]
-fn only_so_many_wait_for_a_newer_row() {
+fn parked_requests_are_bounded() {
     let mut bench = Bench::node(1);
     for slot in 0..1024 {
         bench.says(2, NEWER, read(slot));
@@ -74,13 +74,16 @@ fn only_so_many_wait_for_a_newer_row() {
 }
 
 #[test]
-fn who_waits_in_vain_for_a_newer_row_is_refused() {
+fn a_parked_request_is_rejected_after_a_timeout() {
     let mut bench = Bench::node(1);
     bench.says(2, NEWER, their_write(1, key("k"), record(0, "v")));
     bench.wait(ms(5010));
     let sent = bench.sent();
     let [(2, Message::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
-    assert!(failure.message.contains("n1 has not received the latest cluster state yet"), "{failure}");
+    assert!(
+        failure.message.contains("n1 has not received the latest cluster state yet"),
+        "{failure}"
+    );
     bench.lost(&[]);
     assert_eq!((bench.sent(), bench.log.len()), (vec![], 0));
 }
@@ -98,7 +101,7 @@ fn a_write_is_not_sent_again_where_the_log_has_failed() {
 }
 
 #[test]
-fn an_answer_from_before_a_replica_lost_its_disk_does_not_count() {
+fn an_acknowledgement_from_before_a_disk_loss_does_not_count() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::All));
     let (nodes, op) = bench.asked();
@@ -165,7 +168,7 @@ fn a_write_that_cannot_be_sent_again_may_have_taken_effect() {
 }
 
 #[test]
-fn what_was_answered_is_not_sent_again() {
+fn a_completed_write_is_not_resent() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::One));
     bench.asked();
@@ -176,7 +179,7 @@ fn what_was_answered_is_not_sent_again() {
 }
 
 #[test]
-fn a_write_that_waits_for_its_stored_record_is_not_stored_under_a_newer_row() {
+fn a_write_waiting_for_its_base_is_not_stored_after_a_replica_set_change() {
     let mut bench = Bench::node(1);
     bench.hold_reads = true;
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
@@ -187,7 +190,7 @@ fn a_write_that_waits_for_its_stored_record_is_not_stored_under_a_newer_row() {
 }
 
 #[test]
-fn who_fetches_what_it_lost_finds_all_that_was_answered_for() {
+fn a_resync_sees_every_acknowledged_write() {
     let mut bench = Bench::node(1);
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     bench.lost(&[3]);
@@ -203,7 +206,7 @@ fn who_fetches_what_it_lost_finds_all_that_was_answered_for() {
 }
 
 #[test]
-fn a_read_begins_anew_and_asks_who_can_tell() {
+fn a_read_restarts_with_readable_replicas() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(0, "v"));
     bench.ask(get("k", Level::Two));
@@ -221,7 +224,7 @@ fn a_read_begins_anew_and_asks_who_can_tell() {
 
 /// A write may exist only on nodes 1, 2 and 3.
 #[test]
-fn a_majority_is_one_of_all_replicas_and_not_of_those_that_can_tell() {
+fn a_quorum_is_a_majority_of_all_replicas_not_of_the_readable_ones() {
     let setup = || Setup { me: 4, replicas: 5, in_doubt: vec![1, 2], ..Setup::default() };
     let mut bench = Bench::new(setup());
     bench.store.insert(key("k"), record(0, "v"));
@@ -242,7 +245,7 @@ fn a_majority_is_one_of_all_replicas_and_not_of_those_that_can_tell() {
 }
 
 #[test]
-fn a_store_that_fails_meanwhile_ends_what_waits_for_it() {
+fn a_log_failure_rejects_all_waiting_requests() {
     let mut bench = Bench::node(1);
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     let range = KeyRange::of_partition(key("k").keyspace(), PARTITION, &[], None);

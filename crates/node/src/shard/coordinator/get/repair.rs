@@ -79,7 +79,8 @@ impl Get {
         let place = &self.reading.place;
         let missing = place.missing(Standing { answered, failed, silent, outcome });
         let message = format!(
-            "a strict read needs its result to be durable on {} of {} replicas, but it is on {}; {missing}. Try again",
+            "a strict read needs its result to be durable on {} of {} replicas, but it is on {}; \
+             {missing}. Try again",
             repair.requirement().minimum(),
             place.len(),
             answered.len(),

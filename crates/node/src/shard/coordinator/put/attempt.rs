@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_writes_are_met_in_one_data_centre_and_in_a_row_that_changes_by_both_sets() {
+    fn earlier_writes_are_intersected_in_one_data_centre_or_in_both_joint_sets() {
         let centres = asked(&[(&[0, 1, 2], 2), (&[3, 4, 5, 6, 7], 3)]);
         assert_eq!(meeting(&centres, false), asked(&[(&[0, 1, 2], 2)]));
         let shrinks = asked(&[(&[0, 1, 2], 2), (&[0, 1], 2)]);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_say_what_is_newest_as_are_to_hold_the_write_unless_some_cannot_tell() {
+    fn the_pre_read_quorum_shrinks_only_for_unreadable_replicas() {
         let of_three = |need| asked(&[(&[0, 1, 2], need)]);
         let without = |silent: &[usize]| silent.iter().copied().collect::<ReplicaSet>();
         for (write, silent, known) in [

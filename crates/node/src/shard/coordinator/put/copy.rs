@@ -23,7 +23,9 @@ pub(super) fn name(
     // Replicas would reject this timestamp.
     if at_ms > now.unix_ms.saturating_add(MAX_DRIFT.as_millis() as u64) {
         let ahead = (at_ms - now.unix_ms) / 1000;
-        let message = format!("the client's clock is {ahead} s ahead of this node's; correct the client's clock");
+        let message = format!(
+            "the client's clock is {ahead} s ahead of this node's; correct the client's clock"
+        );
         return Err(Failure::new(FailureKind::Invalid, message));
     }
     let mut hasher = blake3::Hasher::new();

@@ -16,7 +16,8 @@ use crate::{
 
 /// The local record may not contain the versions that the client means to delete, so a blind delete
 /// could be acknowledged and still leave the value in place.
-const BLIND_DELETE: &str = "a delete in a causal keyspace needs a context: read the key, and delete with the context of that read";
+const BLIND_DELETE: &str = "a delete in a causal keyspace needs a context: read the key, and delete with the context of \
+     that read";
 
 /// A write as the client requested it.
 #[derive(Debug)]

@@ -73,7 +73,9 @@ impl Put {
     }
 
     fn finish(&mut self, common: &mut Common, outcome: Outcome) {
-        let Stage::Writing(writing) = &self.stage else { unreachable!("a tally completes only once") };
+        let Stage::Writing(writing) = &self.stage else {
+            unreachable!("a tally completes only once")
+        };
         let Writing { tally, newer, version: Minting { dot, record, .. }, ahead, .. } = writing;
         // An idempotent write has done a pre-read, so any newer version is concurrent.
         let may_have_lost = self.intent.attempt.is_none() && self.lost_to.is_none();
@@ -96,7 +98,8 @@ impl Put {
                 if newer.is_some() && self.intent.attempt.is_some() && !self.has_surveyed =>
             {
                 let message = format!(
-                    "indeterminate: a newer value is stored, which may predate this write. {READ_FIRST}"
+                    "indeterminate: a newer value is stored, which may predate this write. \
+                     {READ_FIRST}"
                 );
                 Response::Failed(Failure::new(FailureKind::Indeterminate, message))
             }

@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thousand_keyspaces_without_data_take_next_to_nothing() {
+    fn empty_keyspaces_use_little_memory() {
         let mut all: Vec<Slots> = (0..1000).map(|_| Slots::default()).collect();
         for slots in &mut all {
             (0..4096).for_each(|place| slots.set_empty(place));
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_of_a_partition_changes_with_it() {
+    fn a_slot_tracks_the_state_of_its_partition() {
         let mut slots = Slots::default();
         assert!(!slots.is_known(70) && slots.get_mut(70).is_none());
         slots.set_empty(70);

@@ -1,4 +1,4 @@
-//! Writes that their clients ask for more than once.
+//! Idempotent writes and their retries.
 
 use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
@@ -11,14 +11,14 @@ use crate::{ActorId, Attempt, FailureKind, Message, NodeId, Op, Operation, Recor
 
 const ID: u64 = 7;
 
-/// Gives a write a name: the first time, or again so many milliseconds after that.
+/// Gives a write an id, as a first attempt or as a retry after the given time.
 fn attempted(operation: Operation, retried_after_ms: Option<u64>) -> Operation {
     let mut operation = operation;
     match &mut operation {
         Operation::Put { attempt, .. } | Operation::Delete { attempt, .. } => {
             *attempt = Some(Attempt { id: ID, retried_after_ms, first_asked: None });
         }
-        other => panic!("{other:?} is no write"),
+        other => panic!("{other:?} is not a write"),
     }
     operation
 }
@@ -27,25 +27,26 @@ fn again(operation: Operation) -> Operation {
     attempted(operation, Some(1000))
 }
 
-/// A retry of what was asked of node 1's present process only.
+/// A retry of a write whose attempts all went to node 1's current process.
 fn again_here(operation: Operation, retried_after_ms: u64) -> Operation {
     let mut operation = attempted(operation, Some(retried_after_ms));
     operation.attempt_mut().unwrap().first_asked = Some(ActorId(1));
     operation
 }
 
-/// A record that remembers that this version was minted for that write.
+/// A record that maps the write's id to `dot`.
 fn remembering(record: &Record, dot: Dot<ActorId>) -> Record {
     record.remembering([Attempted { dot, id: ID }].into_iter())
 }
 
-/// What node 1, which holds `mine`, has asked of whom because a write is asked for again.
+/// Sends a retry to node 1, which holds `mine`. Returns the recipients and operation id of its
+/// pre-read.
 fn retried(mine: Option<&Record>, operation: Operation) -> (Bench, Vec<u64>, Op) {
     let mut bench = Bench::node(1);
     bench.store.extend(mine.map(|record| (key("k"), record.clone())));
     bench.ask(operation);
     let (to, op) = bench.asked();
-    assert_eq!(bench.log.len(), 0, "it reads first");
+    assert_eq!(bench.log.len(), 0, "the pre-read comes first");
     (bench, to, op)
 }
 
@@ -53,7 +54,7 @@ fn holds(op: Op, record: Option<&Record>) -> Message {
     Message::ReadReply { op, record: record.cloned() }
 }
 
-/// The write that has left for the log and two others, and as what.
+/// The record and operation id of the write sent to the log and two peers.
 fn minted(bench: &mut Bench) -> (Record, Op) {
     let (to, op) = bench.asked();
     assert_eq!((to, bench.log.len()), (vec![2, 3], 1));
@@ -68,18 +69,18 @@ fn assert_indeterminate(bench: &mut Bench, why: &str) {
     assert_eq!((bench.log.len(), bench.shard.operations()), (0, 0));
 }
 
-/// A first attempt, for which others tell what they hold.
+/// Sends a first attempt, whose pre-read finds `held` on node 2.
 fn first(operation: Operation, held: Option<&Record>) -> Bench {
     let mut bench = Bench::node(1);
     bench.ask(attempted(operation, None));
     let (to, op) = bench.asked();
-    assert_eq!((to, bench.log.len()), (vec![2], 0), "it reads first");
+    assert_eq!((to, bench.log.len()), (vec![2], 0), "the pre-read comes first");
     bench.peer(2, holds(op, held));
     bench
 }
 
 #[test]
-fn the_first_try_is_remembered_with_its_version() {
+fn the_first_attempt_stores_its_id_with_its_version() {
     for operation in [put("k", "v", Level::Quorum), delete("k", Level::Quorum)] {
         let mut bench = first(operation, None);
         let (record, op) = minted(&mut bench);
@@ -88,16 +89,16 @@ fn the_first_try_is_remembered_with_its_version() {
         bench.peer(2, Message::WriteReply { op, newest: record.dot() });
         bench.sync();
         assert_eq!(written(&bench.reply()).0, record.dot());
-        // Another client's write does not forget it.
+        // Another client's write preserves the id.
         bench.ask(put("k", "other", Level::One));
         assert_eq!(bench.log[0].2.attempt(ID), Some(record.dot()));
     }
 }
 
 #[test]
-fn a_retry_that_finds_its_version_writes_nothing_and_answers_with_it() {
+fn a_retry_that_finds_its_version_succeeds_without_writing() {
     let live = remembering(&record(0, "v"), dot(0));
-    let replaced = remembering(&record(50, "somebody else's"), dot(0));
+    let replaced = remembering(&record(50, "another client's"), dot(0));
     for found in [live, replaced] {
         for operation in [put("k", "v", Level::Quorum), delete("k", Level::Quorum)] {
             let (mut bench, to, op) = retried(Some(&found), again(operation));
@@ -112,11 +113,11 @@ fn a_retry_that_finds_its_version_writes_nothing_and_answers_with_it() {
 }
 
 #[test]
-fn the_version_that_was_found_is_made_to_last_before_that_is_said() {
+fn a_retry_writes_its_version_back_before_responding() {
     let found = remembering(&record(0, "v"), dot(0));
     let (mut bench, _, op) = retried(None, again(put("k", "v", Level::Quorum)));
     bench.peer(2, holds(op, Some(&found)));
-    assert_eq!((bench.replies(), bench.log.len()), (vec![], 1), "this node lacks it");
+    assert_eq!((bench.replies(), bench.log.len()), (vec![], 1), "this node is missing the version");
     bench.sync();
     assert_eq!(written(&bench.reply()).0, dot(0));
     assert_eq!(bench.store[&key("k")], found);
@@ -124,7 +125,7 @@ fn the_version_that_was_found_is_made_to_last_before_that_is_said() {
 }
 
 #[test]
-fn a_version_that_cannot_be_made_to_last_stays_unknown() {
+fn a_retry_whose_write_back_fails_is_indeterminate() {
     let found = remembering(&record(0, "v"), dot(0));
     let (mut bench, _, op) = retried(Some(&found), again(put("k", "v", Level::Quorum)));
     bench.peer(2, holds(op, None));
@@ -133,32 +134,32 @@ fn a_version_that_cannot_be_made_to_last_stays_unknown() {
     bench.refuse(2, op);
     assert_eq!(bench.asked().0, [3]);
     bench.refuse(3, op);
-    assert_indeterminate(&mut bench, "cannot be found out");
+    assert_indeterminate(&mut bench, "cannot determine the outcome");
     bench.assert_idle();
 }
 
 #[test]
-fn a_retry_that_finds_nothing_writes_nothing_and_knows_nothing() {
-    for found in [None, Some(record(-50, "somebody else's"))] {
+fn a_retry_that_finds_nothing_is_indeterminate_and_does_not_write() {
+    for found in [None, Some(record(-50, "another client's"))] {
         let (mut bench, _, op) = retried(found.as_ref(), again(put("k", "v", Level::Quorum)));
         bench.peer(2, holds(op, found.as_ref()));
-        assert_indeterminate(&mut bench, "nothing is found");
+        assert_indeterminate(&mut bench, "found no trace");
     }
 }
 
 #[test]
-fn the_first_try_stands_above_all_that_was_acknowledged_and_is_not_minted_again() {
+fn the_first_attempt_exceeds_all_acknowledged_versions_and_is_not_reminted() {
     let newer = record(50, "acknowledged before");
     let mut bench = first(put("k", "v", Level::Quorum), Some(&newer));
     let (to, op) = bench.asked();
     assert_eq!(
         (to, bench.log.len()),
         (vec![2, 3], 2),
-        "what this node lacked is repaired, and the write leaves"
+        "the local replica is repaired, and the write is sent"
     );
     let record = bench.log[1].2.clone();
     assert!(record.dot() > newer.dot());
-    // What it loses against now is concurrent.
+    // Any newer version is now concurrent.
     bench.peer(2, Message::WriteReply { op, newest: dot(500) });
     bench.sync();
     let (dot_of, replicas) = written(&bench.reply());
@@ -168,7 +169,7 @@ fn the_first_try_stands_above_all_that_was_acknowledged_and_is_not_minted_again(
 }
 
 #[test]
-fn who_cannot_be_asked_first_matters_only_to_a_strict_write() {
+fn a_failed_pre_read_rejects_only_strict_writes() {
     let mut bench = Bench::node(1);
     bench.ask(attempted(strict(put("k", "v", Level::Quorum)), None));
     let (_, op) = bench.asked();
@@ -177,7 +178,11 @@ fn who_cannot_be_asked_first_matters_only_to_a_strict_write() {
     bench.refuse(3, op);
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::Rejected);
-    assert!(failure(&reply).message.contains("reads first"), "{}", failure(&reply).message);
+    assert!(
+        failure(&reply).message.contains("the pre-read of a retryable write failed"),
+        "{}",
+        failure(&reply).message
+    );
     assert_eq!(bench.log.len(), 0);
     bench.assert_idle();
 
@@ -185,11 +190,11 @@ fn who_cannot_be_asked_first_matters_only_to_a_strict_write() {
     bench.ask(attempted(put("k", "v", Level::Quorum), None));
     drop(bench.asked());
     bench.wait(ms(300));
-    assert_eq!(bench.log.len(), 1, "it does not wait for ever");
+    assert_eq!(bench.log.len(), 1, "a sloppy write proceeds without the pre-read");
 }
 
 #[test]
-fn a_process_that_alone_was_asked_and_has_not_begun_begins() {
+fn a_retry_starts_the_write_if_its_only_coordinator_never_did() {
     let mut bench = Bench::node(1);
     bench.wait(ms(5000));
     bench.ask(again_here(put("k", "v", Level::Quorum), 100));
@@ -199,7 +204,7 @@ fn a_process_that_alone_was_asked_and_has_not_begun_begins() {
     bench.sync();
     bench.peer(2, Message::WriteReply { op, newest: record.dot() });
     assert_eq!(written(&bench.reply()).0, record.dot());
-    // The lost request comes after all, and another retry.
+    // The lost request arrives late, followed by another retry.
     bench.ask(attempted(put("k", "v", Level::Quorum), None));
     let (_, read) = bench.asked();
     bench.peer(2, holds(read, Some(&record)));
@@ -213,7 +218,7 @@ fn a_process_that_alone_was_asked_and_has_not_begun_begins() {
 }
 
 #[test]
-fn it_does_not_when_it_may_have_been_another_process_or_has_begun() {
+fn a_retry_does_not_start_a_write_that_may_have_started_elsewhere_or_earlier() {
     let other_process = |mut operation: Operation| {
         operation.attempt_mut().unwrap().first_asked = Some(ActorId(2));
         operation
@@ -227,23 +232,23 @@ fn it_does_not_when_it_may_have_been_another_process_or_has_begun() {
         bench.ask(operation);
         let (_, op) = bench.asked();
         bench.peer(2, holds(op, None));
-        assert_indeterminate(&mut bench, "nothing is found");
+        assert_indeterminate(&mut bench, "found no trace");
     }
 }
 
 #[test]
-fn so_many_are_read_that_they_meet_every_write_that_could_have_been_acknowledged() {
+fn a_retry_reads_enough_replicas_to_intersect_every_write_quorum() {
     for (level, asked) in [(Level::One, vec![2, 3]), (Level::Quorum, vec![2])] {
         assert_eq!(retried(None, again(put("k", "v", level))).1, asked, "{level}");
     }
     let mut bench = Bench::node(1);
     bench.ask(again(put("k", "v", Level::All)));
-    assert_indeterminate(&mut bench, "nothing is found"); // This node alone would have it.
+    assert_indeterminate(&mut bench, "found no trace"); // One replica is enough to read.
 }
 
 #[test]
-fn without_a_quorum_to_read_nothing_is_written_and_nothing_known() {
-    // Others could stand in for the write, but not tell what the replicas have.
+fn a_retry_without_a_read_quorum_is_indeterminate() {
+    // Fallbacks could accept the write, but do not know the replicas' state.
     let mut bench = Bench::new(Setup { fallbacks: true, down: vec![2, 3], ..Setup::default() });
     bench.ask(again(put("k", "v", Level::Quorum)));
     assert_indeterminate(&mut bench, "n2 and n3 are down");
@@ -259,7 +264,7 @@ fn without_a_quorum_to_read_nothing_is_written_and_nothing_known() {
     assert_indeterminate(&mut bench, "n2 and n3 failed");
     let (mut bench, ..) = retried(None, again(put("k", "v", Level::Quorum)));
     bench.wait(ms(1010));
-    assert_indeterminate(&mut bench, "did not answer");
+    assert_indeterminate(&mut bench, "did not respond");
     bench.reports();
     bench.assert_idle();
 }
@@ -270,7 +275,7 @@ fn sibling(stored: Option<&Record>, context: &Context<u64>, n: u64, value: &str)
 }
 
 #[test]
-fn a_causal_write_need_not_read_first() {
+fn a_causal_write_needs_no_pre_read() {
     let mut bench = Bench::node(1);
     bench.ask_in(CARTS, attempted(put("k", "v", Level::Quorum), None));
     let (record, _) = minted(&mut bench);
@@ -289,7 +294,7 @@ fn a_causal_retry_finds_its_version_among_siblings() {
     let (_, op) = bench.asked();
     bench.peer(2, holds(op, Some(&sibling(None, &Context::new(), 2, "another"))));
     let (to, op) = bench.asked();
-    assert_eq!(to, [2], "who lacks it gets both");
+    assert_eq!(to, [2], "the stale replica gets both siblings");
     bench.sync();
     bench.peer(2, Message::WriteReply { op, newest: found.dot() });
     assert_eq!(written(&bench.reply()).0, Dot { time: at(1), actor: ActorId(101) });
@@ -297,8 +302,8 @@ fn a_causal_retry_finds_its_version_among_siblings() {
 }
 
 #[test]
-fn the_first_try_asks_as_many_as_are_to_hold_it() {
-    // Nodes 2 and 3 have acknowledged a value to others, by a clock that is ahead.
+fn the_pre_read_uses_the_write_quorum() {
+    // Nodes 2 and 3 have acknowledged a value from a coordinator whose clock is ahead.
     let newer = record(400, "acknowledged before");
     let mut bench = Bench::node(1);
     bench.ask(attempted(put("k", "v", Level::All), None));
@@ -312,7 +317,7 @@ fn the_first_try_asks_as_many_as_are_to_hold_it() {
 }
 
 #[test]
-fn one_that_could_ask_nobody_and_meets_something_newer_stays_unknown() {
+fn a_write_without_a_pre_read_that_meets_a_newer_version_is_indeterminate() {
     let mut bench = Bench::node(1);
     bench.ask(attempted(put("k", "v", Level::Quorum), None));
     drop(bench.asked());

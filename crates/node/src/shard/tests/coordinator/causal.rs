@@ -1,4 +1,4 @@
-//! Keyspaces that keep concurrent versions: contexts, siblings, and what replicas make of them.
+//! Causal keyspaces: contexts, siblings, and how replicas merge them.
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
@@ -33,7 +33,7 @@ fn put_with(value: &str, context: &Bytes) -> Operation {
     }
 }
 
-/// A value that stands there once, however often it is written.
+/// An idempotent import of a value.
 fn put_copy(value: &str, ends: Option<u64>, number: u32, at_ms: u64) -> Operation {
     let mut operation = put_with(value, &BLIND);
     if let Operation::Put { copy, expires_at_ms, .. } = &mut operation {
@@ -82,7 +82,7 @@ fn texts(record: &Record, as_of_ms: u64) -> Vec<String> {
 const BLIND: Bytes = Bytes::new();
 
 #[test]
-fn a_write_replaces_what_its_context_has_seen_and_nothing_else() {
+fn a_write_replaces_exactly_the_versions_in_its_context() {
     let mut bench = Bench::node(1);
     write(&mut bench, put_with("red", &BLIND));
     write(&mut bench, put_with("blue", &BLIND));
@@ -95,7 +95,7 @@ fn a_write_replaces_what_its_context_has_seen_and_nothing_else() {
     write(&mut bench, delete_with(&seen));
     let (values, seen) = read(&mut bench);
     assert_eq!(values, [""; 0]);
-    assert!(!seen.is_empty(), "a deletion is something to have seen");
+    assert!(!seen.is_empty(), "a tombstone has a context");
     write(&mut bench, put_with("new", &seen));
     assert_eq!(read(&mut bench).0, ["new"]);
     assert_eq!(bench.store[&cart()].versions().count(), 1, "the tombstone was replaced too");
@@ -103,7 +103,7 @@ fn a_write_replaces_what_its_context_has_seen_and_nothing_else() {
 }
 
 #[test]
-fn a_deletion_with_a_stale_context_leaves_what_it_has_not_seen() {
+fn a_delete_with_a_stale_context_leaves_newer_siblings() {
     let mut bench = Bench::node(1);
     write(&mut bench, put_with("seen", &BLIND));
     let (_, stale) = read(&mut bench);
@@ -113,7 +113,7 @@ fn a_deletion_with_a_stale_context_leaves_what_it_has_not_seen() {
 }
 
 #[test]
-fn a_blind_deletion_is_refused_for_nobody_knows_what_it_means() {
+fn a_blind_delete_is_rejected() {
     let mut bench = Bench::node(1);
     write(&mut bench, put_with("a", &BLIND));
     bench.ask_in(CARTS, delete_with(&BLIND));
@@ -124,7 +124,7 @@ fn a_blind_deletion_is_refused_for_nobody_knows_what_it_means() {
 }
 
 #[test]
-fn what_nobody_can_see_does_not_count_against_blind_writes() {
+fn expired_siblings_do_not_count_against_blind_writes() {
     let mut bench = Bench::node(1);
     for n in 0..MAX_SIBLINGS {
         let mut operation = put_with(&format!("{n}"), &BLIND);
@@ -143,12 +143,12 @@ fn what_nobody_can_see_does_not_count_against_blind_writes() {
 }
 
 #[test]
-fn a_copy_stands_there_once_however_often_and_through_whichever_nodes_it_is_written() {
+fn a_repeated_import_is_stored_once_through_any_node() {
     let (mut bench, mut other) = (Bench::node(1), Bench::node(1));
-    // The other process was asked first, and died before anybody heard of it.
+    // Another process got the first attempt, and crashed before replicating it.
     write(&mut other, put_copy("milk", None, 0, WALL));
     let late = other.store[&cart()].clone();
-    // Asked for again before the first is durable, and after.
+    // Retry before the first write is durable, and after.
     for _ in 0..2 {
         bench.ask_in(CARTS, put_copy("milk", None, 0, WALL));
     }
@@ -161,8 +161,8 @@ fn a_copy_stands_there_once_however_often_and_through_whichever_nodes_it_is_writ
         let merged = crate::data::record::merge(Some(first.clone()), Some(second.clone())).unwrap();
         assert_eq!(texts(&merged, WALL), ["bread", "milk"]);
     }
-    // Another number, another end, another value are versions of their own; and without a number
-    // each write is.
+    // A different number, expiry or value is a separate version, and so is every write without a
+    // number.
     for (value, ends, number) in [("milk", None, 1), ("milk", Some(u64::MAX), 0), ("eggs", None, 0)]
     {
         write(&mut bench, put_copy(value, ends, number, WALL));
@@ -170,7 +170,7 @@ fn a_copy_stands_there_once_however_often_and_through_whichever_nodes_it_is_writ
     let (mut values, seen) = read(&mut bench);
     values.sort();
     assert_eq!(values, ["bread", "eggs", "milk", "milk", "milk"]);
-    // One that was replaced does not return with a late attempt, but with a later import.
+    // A late attempt does not resurrect a replaced value, but a later import does.
     write(&mut bench, put_with("all", &seen));
     write(&mut bench, put_copy("milk", None, 0, WALL));
     assert_eq!(read(&mut bench).0, ["all"]);
@@ -178,13 +178,13 @@ fn a_copy_stands_there_once_however_often_and_through_whichever_nodes_it_is_writ
     assert_eq!(read(&mut bench).0.len(), 2);
     write(&mut bench, put_with("milk", &BLIND));
     assert_eq!(read(&mut bench).0.len(), 3);
-    // Of a clock that is far ahead the replicas would not take it.
+    // Replicas would reject a timestamp far in the future.
     bench.ask_in(CARTS, put_copy("milk", None, 0, u64::MAX));
     assert!(failure(&bench.reply()).message.contains("client's clock"));
 }
 
 #[test]
-fn a_replica_that_others_write_through_remembers_no_more_than_they_do() {
+fn a_replica_prunes_its_context_like_the_coordinator() {
     let mut bench = Bench::node(1);
     let mut theirs: Option<Record> = None;
     for tenure in 0..200 {
@@ -202,7 +202,7 @@ fn a_replica_that_others_write_through_remembers_no_more_than_they_do() {
 }
 
 #[test]
-fn who_has_found_nothing_deletes_nothing() {
+fn a_delete_with_the_context_of_an_absent_key_deletes_nothing() {
     let mut bench = Bench::node(1);
     let (values, nothing) = read(&mut bench);
     assert_eq!((values.len(), nothing.is_empty()), (0, false));
@@ -212,7 +212,7 @@ fn who_has_found_nothing_deletes_nothing() {
 }
 
 #[test]
-fn what_is_not_durable_yet_is_a_sibling_too() {
+fn an_undurable_write_is_a_sibling_too() {
     let mut bench = Bench::node(1);
     for value in ["a", "b"] {
         bench.ask_in(CARTS, put_with(value, &BLIND));
@@ -225,7 +225,7 @@ fn what_is_not_durable_yet_is_a_sibling_too() {
 }
 
 #[test]
-fn a_context_of_elsewhere_is_refused_and_nothing_written() {
+fn a_foreign_or_corrupt_context_is_rejected() {
     let mut bench = Bench::node(1);
     write(&mut bench, put_with("v", &BLIND));
     let (_, seen) = read(&mut bench);
@@ -277,11 +277,11 @@ fn siblings_are_bounded_in_bytes_too() {
         bench.sync();
         matches!(bench.reply(), Response::Written { .. })
     });
-    assert_eq!(written.count(), 13, "128 KiB hold thirteen of these");
+    assert_eq!(written.count(), 13, "thirteen of these fit in 128 KiB");
 }
 
 #[test]
-fn two_clients_that_alternate_with_their_own_latest_context_never_see_more_than_two_siblings() {
+fn two_alternating_clients_never_see_more_than_two_siblings() {
     let mut bench = Bench::node(1);
     let mut contexts = [BLIND, BLIND];
     for round in 0..1000 {
@@ -297,7 +297,7 @@ fn two_clients_that_alternate_with_their_own_latest_context_never_see_more_than_
 }
 
 #[test]
-fn a_replica_keeps_siblings_and_answers_when_all_of_them_are_durable() {
+fn a_replica_acknowledges_once_all_siblings_are_durable() {
     let mut bench = Bench::node(1);
     write(&mut bench, put_with("mine", &BLIND));
     let (theirs, _) =
@@ -307,14 +307,14 @@ fn a_replica_keeps_siblings_and_answers_when_all_of_them_are_durable() {
     bench.sync();
     assert!(matches!(bench.sent()[..], [(2, Message::WriteReply { .. })]));
     assert_eq!(texts(&bench.store[&cart()], 0), ["theirs", "mine"]);
-    // The same write once more changes nothing, and is answered at once.
+    // A duplicate write changes nothing and is acknowledged immediately.
     bench.peer(2, their_write(2, cart(), theirs));
     assert_eq!((bench.log.len(), bench.sent().len()), (0, 1));
     bench.assert_idle();
 }
 
 #[test]
-fn only_a_freshly_minted_version_is_refused_for_its_time() {
+fn only_fresh_versions_are_checked_for_clock_drift() {
     let mut bench = Bench::node(1);
     let (far, near) = (dot(60_000), Dot { actor: ActorId(98), ..dot(5) });
     let (old, _) =
@@ -324,7 +324,7 @@ fn only_a_freshly_minted_version_is_refused_for_its_time() {
     bench.peer(2, their_write(1, cart(), old.clone()));
     assert!(matches!(bench.sent()[..], [(2, Message::Refused { .. })]));
     assert!(matches!(bench.reports()[..], [Report::ClockDrift { .. }]));
-    // What was written before is repaired.
+    // Repairs of old versions are accepted.
     bench.peer(
         2,
         Message::Write {
@@ -352,17 +352,17 @@ fn only_a_freshly_minted_version_is_refused_for_its_time() {
     );
     bench.sync();
     assert!(matches!(bench.sent()[..], [(2, Message::WriteReply { .. })]));
-    // A version from the future does not keep others from being written, nor from replacing it.
+    // A version from the future neither blocks other writes nor prevents its replacement.
     let (values, seen) = read(&mut bench);
     assert_eq!(values, ["far", "near"]);
     let minted = write(&mut bench, put_with("new", &seen));
-    assert!(minted.time < at(1000), "the clock follows nothing from beyond its bound");
+    assert!(minted.time < at(1000), "the clock does not advance beyond the drift limit");
     assert_eq!(read(&mut bench).0, ["new"]);
     bench.assert_idle();
 }
 
 #[test]
-fn a_record_of_the_other_mode_is_refused() {
+fn a_record_of_the_other_mode_is_rejected() {
     let mut bench = Bench::node(1);
     let (causal, _) =
         Record::causal(None, &Context::new(), dot(0), Some(b"v"), None, usize::MAX).unwrap();
@@ -374,7 +374,7 @@ fn a_record_of_the_other_mode_is_refused() {
 }
 
 #[test]
-fn a_read_merges_the_siblings_of_all_who_answer() {
+fn a_read_merges_the_siblings_of_all_responses() {
     let mut bench = Bench::node(1);
     write(&mut bench, put_with("mine", &BLIND));
     bench.ask_in(CARTS, get("k", Level::Two));
@@ -400,7 +400,7 @@ fn a_read_merges_the_siblings_of_all_who_answer() {
 }
 
 #[test]
-fn what_a_record_remembers_is_bounded_however_often_its_writers_change() {
+fn a_context_stays_bounded_as_writers_change() {
     let mut stored: Option<Record> = None;
     let mut pruned = 0;
     for tenure in 0..1000 {
@@ -416,7 +416,7 @@ fn what_a_record_remembers_is_bounded_however_often_its_writers_change() {
 }
 
 #[test]
-fn pruning_is_told() {
+fn pruning_is_reported() {
     let mut bench = Bench::node(1);
     let mut stored: Option<Record> = None;
     for tenure in 0..40 {
@@ -429,21 +429,21 @@ fn pruning_is_told() {
     bench.store.insert(cart(), stored.unwrap());
     let (_, seen) = read(&mut bench);
     write(&mut bench, put_with("new", &seen));
-    // Of the 39 that were replaced before, it remembered 32.
+    // The record had kept 32 of the 39 earlier context entries.
     let discards = vec![Dot { actor: ActorId(1007), ..dot(7) }];
     assert_eq!(bench.reports(), [Report::Pruned { key: cart(), discards }], "the oldest one");
 }
 
 #[test]
-fn when_its_clock_was_ahead_and_is_mended_a_node_writes_by_the_right_time_and_hides_no_version() {
+fn after_a_clock_correction_writes_use_the_right_time_and_hide_no_version() {
     const AHEAD: u64 = 3_600_000;
     let mut bench = Bench::node(1);
     bench.now.unix_ms += AHEAD;
     let ahead = write(&mut bench, put_with("ahead", &BLIND));
     bench.now.unix_ms -= AHEAD;
     let mended = write(&mut bench, put_with("mended", &BLIND));
-    assert_eq!(mended.time, at(0), "others take what it writes");
-    assert_ne!(mended.actor, ahead.actor, "this one has written later");
+    assert_eq!(mended.time, at(0), "peers accept this timestamp");
+    assert_ne!(mended.actor, ahead.actor, "the old actor has used a later timestamp");
     let mut values = read(&mut bench).0;
     values.sort();
     assert_eq!(values, ["ahead", "mended"]);

@@ -1,5 +1,4 @@
-//! Two data centres: how writes get to the other one, whose answers count, and who is asked to
-//! read.
+//! Two data centres: write relays, local and per-centre quorums, and replica selection for reads.
 
 use kvorum_quorum::Level;
 
@@ -18,8 +17,7 @@ fn node(me: u64, down: &[u64]) -> Bench {
     })
 }
 
-/// The writes that were sent since the last time: to whom, to be handed on to whom; and their
-/// operation.
+/// Takes the sent writes: each recipient with the nodes that it relays to, and the operation id.
 fn writes(bench: &mut Bench) -> (Vec<(u64, Vec<u64>)>, Option<Op>) {
     let sent = bench.sent();
     let op = sent.first().map(|(_, message)| message.op());
@@ -27,7 +25,7 @@ fn writes(bench: &mut Bench) -> (Vec<(u64, Vec<u64>)>, Option<Op>) {
         Message::Write { relay, stand_in_for: None, .. } => {
             (node, relay.into_iter().map(|node| node.0).collect())
         }
-        other => panic!("{other:?} is no write"),
+        other => panic!("{other:?} is not a write"),
     };
     (sent.into_iter().map(write).collect(), op)
 }
@@ -39,12 +37,12 @@ fn acked(bench: &mut Bench, nodes: &[u64], op: Op, record: &Record) {
 }
 
 #[test]
-fn one_copy_goes_to_the_other_data_centre_to_be_handed_on_there() {
+fn a_remote_data_centre_gets_one_copy_to_relay() {
     let mut bench = node(1, &[]);
     bench.ask(put("k", "v", Level::LocalQuorum));
     let (sent, _) = writes(&mut bench);
     assert_eq!(sent, [(2, vec![]), (3, vec![]), (4, vec![5, 6])]);
-    // Of those that are up there.
+    // Only live replicas are included.
     let mut bench = node(1, &[4]);
     bench.ask(put("k", "v", Level::LocalQuorum));
     assert_eq!(writes(&mut bench).0, [(2, vec![]), (3, vec![]), (5, vec![6])]);
@@ -53,12 +51,12 @@ fn one_copy_goes_to_the_other_data_centre_to_be_handed_on_there() {
     assert_eq!(
         writes(&mut bench).0,
         [(6, vec![]), (4, vec![]), (1, vec![])],
-        "for one alone there is nothing to hand on"
+        "a single remote replica needs no relay"
     );
 }
 
 #[test]
-fn a_relay_hands_the_write_on_and_each_answers_the_coordinator() {
+fn relayed_writes_are_acknowledged_to_the_coordinator() {
     let coordinator = PeerShard { node: NodeId(1), shard: ShardIndex(3) };
     let (record, minted) = (record(0, "v"), Some(at(0)));
     let relayed = Message::Relayed {
@@ -71,14 +69,14 @@ fn a_relay_hands_the_write_on_and_each_answers_the_coordinator() {
     let ack = Message::WriteReply { op: their_op(1), newest: record.dot() };
 
     let mut bench = node(4, &[]);
-    // Whoever is no replica is not written to.
+    // Non-replicas are skipped.
     let relay = [5, 6, 8].map(NodeId).to_vec();
     let (record, op) = (record.clone(), their_op(1));
     bench.peer(1, Message::Write { op, key: key("k"), record, minted, stand_in_for: None, relay });
     assert_eq!(
         bench.sent(),
         [(5, relayed.clone()), (6, relayed.clone())],
-        "at once, not when it is durable here"
+        "relayed immediately, before it is durable here"
     );
     bench.sync();
     assert_eq!(bench.sent(), [(1, ack.clone())]);
@@ -89,7 +87,7 @@ fn a_relay_hands_the_write_on_and_each_answers_the_coordinator() {
     bench.sync();
     assert_eq!(bench.sent(), [(1, ack)]);
 
-    // One that refuses tells the coordinator, too, not the relay.
+    // Rejections also go to the coordinator, not the relay.
     let mut bench = node(7, &[]);
     bench.peer(4, relayed.clone());
     assert!(matches!(bench.sent()[..], [(1, Message::Refused { .. })]));
@@ -117,14 +115,14 @@ fn when_the_relay_fails_the_others_get_the_write_from_the_coordinator() {
         assert_eq!(writes(&mut bench).0, [(5, vec![]), (6, vec![])]);
         bench.sync();
         acked(&mut bench, &[2, 5], op, &record);
-        assert_eq!(bench.replies(), [], "one there is not enough");
+        assert_eq!(bench.replies(), [], "one remote replica is not enough");
         acked(&mut bench, &[6], op, &record);
         assert_eq!(written(&bench.reply()).1.answered, 4);
     }
 }
 
 #[test]
-fn who_got_it_already_is_not_sent_it_when_the_relay_fails() {
+fn a_relay_failure_does_not_resend_to_replicas_that_acknowledged() {
     let mut bench = node(1, &[]);
     bench.ask(put("k", "v", Level::EachQuorum));
     let (_, op) = writes(&mut bench);
@@ -135,7 +133,7 @@ fn who_got_it_already_is_not_sent_it_when_the_relay_fails() {
 }
 
 #[test]
-fn a_local_quorum_waits_for_nobody_far_away_who_is_hinted_later() {
+fn local_quorum_does_not_wait_for_remote_replicas_and_hints_them_later() {
     let mut bench = node(1, &[]);
     bench.tell(Input::Started);
     bench.ask(put("k", "v", Level::LocalQuorum));
@@ -144,7 +142,7 @@ fn a_local_quorum_waits_for_nobody_far_away_who_is_hinted_later() {
     bench.sync();
     assert_eq!(bench.replies(), []);
     acked(&mut bench, &[4, 5, 6], op.unwrap(), &record);
-    assert_eq!(bench.replies(), [], "those far away do not count");
+    assert_eq!(bench.replies(), [], "remote replicas do not count");
     acked(&mut bench, &[3], op.unwrap(), &record);
     assert_eq!(written(&bench.reply()).1.wanted, 2);
 
@@ -162,7 +160,7 @@ fn a_local_quorum_waits_for_nobody_far_away_who_is_hinted_later() {
 }
 
 #[test]
-fn an_each_quorum_needs_both_data_centres_and_says_which_replicas_are_missing() {
+fn each_quorum_needs_both_data_centres_and_names_missing_replicas() {
     let mut bench = node(1, &[4, 5]);
     bench.ask(put("k", "v", Level::EachQuorum));
     let reply = bench.reply();
@@ -174,7 +172,7 @@ fn an_each_quorum_needs_both_data_centres_and_says_which_replicas_are_missing() 
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
     assert_eq!(bench.sent(), []);
 
-    // One more failure there than it can bear, when it was sent.
+    // The remote data centre loses its quorum after the write was sent.
     let mut bench = node(1, &[4]);
     bench.ask(put("k", "v", Level::EachQuorum));
     let (_, op) = writes(&mut bench);
@@ -197,7 +195,7 @@ fn reads_ask_their_own_data_centre_first_however_fast_the_other_is() {
         let (to, _) = bench.asked();
         let (near, others): (Vec<u64>, Vec<u64>) = to.into_iter().partition(|node| *node <= 3);
         assert_eq!(others.len(), far, "{level}");
-        assert_eq!(others, [6, 5][..far], "{level}: of the other one the fastest");
+        assert_eq!(others, [6, 5][..far], "{level}: the fastest remote replicas");
         assert_eq!(
             near.len(),
             if matches!(level, Level::Three | Level::Quorum) { 2 } else { 1 },
@@ -207,7 +205,7 @@ fn reads_ask_their_own_data_centre_first_however_fast_the_other_is() {
 }
 
 #[test]
-fn who_stands_in_is_of_the_same_data_centre_if_one_is_up() {
+fn fallbacks_in_the_same_data_centre_are_preferred() {
     for (down, expected) in [(vec![4, 5], 8), (vec![4, 5, 8], 7)] {
         let layout = Some(two_centres(true));
         let mut bench = Bench::new(Setup { layout, down, ..Setup::default() });
@@ -223,7 +221,7 @@ fn who_stands_in_is_of_the_same_data_centre_if_one_is_up() {
 }
 
 #[test]
-fn a_silent_relay_does_not_keep_the_write_from_the_others() {
+fn an_unresponsive_relay_is_bypassed() {
     let mut bench = Bench::new(Setup { layout: Some(two_centres(false)), ..Setup::default() });
     bench.ask(put("k", "v", Level::EachQuorum));
     let (to, op) = bench.asked();
@@ -235,12 +233,12 @@ fn a_silent_relay_does_not_keep_the_write_from_the_others() {
     for (node, _) in bench.sent() {
         bench.peer(node, Message::WriteReply { op, newest });
     }
-    assert!(matches!(bench.reply(), crate::Response::Written { .. }), "5 and 6 are well");
+    assert!(matches!(bench.reply(), crate::Response::Written { .. }), "5 and 6 are healthy");
 }
 
 #[test]
-fn a_local_quorum_is_one_of_the_data_centre_that_was_asked() {
-    // Node 7 holds nothing, and stands beside 1, 2 and 3.
+fn local_quorum_refers_to_the_data_centre_that_received_the_request() {
+    // Node 7 is not a replica, and shares a data centre with 1, 2 and 3.
     let rejected = |op| {
         let failure = Failure::new(FailureKind::Rejected, "2 and 3 are down");
         Message::ForwardReply { op, response: crate::Response::Failed(failure) }
@@ -250,18 +248,22 @@ fn a_local_quorum_is_one_of_the_data_centre_that_was_asked() {
     let (to, op) = bench.asked();
     assert_eq!(to, [1]);
     bench.peer(1, rejected(op));
-    assert_eq!(failure(&bench.reply()).message, "2 and 3 are down", "the others are elsewhere");
+    assert_eq!(
+        failure(&bench.reply()).message,
+        "2 and 3 are down",
+        "the other replicas are remote"
+    );
     let mut bench = node(7, &[1, 2, 3]);
     bench.ask(strict(get("k", Level::LocalQuorum)));
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
-    // What asks for no local ones may go anywhere.
+    // Requests at other levels may be forwarded anywhere.
     let mut bench = node(7, &[1, 2, 3]);
     bench.ask(strict(get("k", Level::Quorum)));
     assert!(matches!(bench.asked().0[..], [4..=6]));
 }
 
 #[test]
-fn where_a_data_centre_has_no_replica_a_local_quorum_is_a_majority_of_all() {
+fn local_quorum_without_local_replicas_becomes_quorum() {
     let mut bench =
         Bench::new(Setup { me: 3, layout: Some(one_centre_beside_a_node()), ..Setup::default() });
     bench.ask(put("k", "v", Level::LocalQuorum));
@@ -271,7 +273,7 @@ fn where_a_data_centre_has_no_replica_a_local_quorum_is_a_majority_of_all() {
 }
 
 #[test]
-fn what_a_strict_read_returns_lasts_for_the_next_read_of_its_level() {
+fn the_write_back_of_a_strict_read_intersects_the_next_read_at_its_level() {
     let mut bench = node(1, &[]);
     let newest = record(5, "v");
     bench.store.insert(key("k"), newest.clone());

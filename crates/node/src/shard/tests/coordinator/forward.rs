@@ -1,4 +1,4 @@
-//! Forwarding by a node that holds no replica, and coordinating for one.
+//! Forwarding from a node that is not a replica, and coordinating forwarded requests.
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
@@ -16,7 +16,7 @@ fn an_answer() -> Response {
     }
 }
 
-/// A bench of a node that holds nothing, which has forwarded this; to whom, and as what.
+/// A non-replica that has forwarded `operation`, with the recipient and operation id.
 fn forwarded(operation: Operation) -> (Bench, u64, Op) {
     let mut bench = Bench::node(4);
     bench.ask(operation);
@@ -26,7 +26,7 @@ fn forwarded(operation: Operation) -> (Bench, u64, Op) {
 }
 
 #[test]
-fn a_request_goes_to_one_replica_and_its_answer_back_to_the_client() {
+fn a_request_is_forwarded_to_one_replica_and_its_response_returned() {
     for operation in
         [get("k", Level::Quorum), put("k", "v", Level::Quorum), delete("k", Level::Quorum)]
     {
@@ -45,7 +45,7 @@ fn a_request_goes_to_one_replica_and_its_answer_back_to_the_client() {
         );
         let other = node % 3 + 1;
         bench.peer(other, Message::ForwardReply { op, response: an_answer() });
-        assert_eq!(bench.replies(), [], "nobody else was asked");
+        assert_eq!(bench.replies(), [], "that node was not the recipient");
         bench.peer(node, Message::ForwardReply { op, response: an_answer() });
         bench.peer(node, Message::ForwardReply { op, response: an_answer() });
         assert_eq!(bench.replies(), [(request, an_answer())]);
@@ -55,7 +55,7 @@ fn a_request_goes_to_one_replica_and_its_answer_back_to_the_client() {
 }
 
 #[test]
-fn what_was_not_sent_goes_to_the_next_replica_until_there_is_none() {
+fn an_unsent_request_tries_each_replica_in_turn() {
     for operation in [get("k", Level::Quorum), put("k", "v", Level::Quorum)] {
         let (mut bench, first, op) = forwarded(strict(operation));
         let mut asked = vec![first];
@@ -75,7 +75,7 @@ fn what_was_not_sent_goes_to_the_next_replica_until_there_is_none() {
 }
 
 #[test]
-fn a_lost_write_is_indeterminate_and_a_lost_read_is_asked_elsewhere() {
+fn a_lost_write_is_indeterminate_and_a_lost_read_is_retried_elsewhere() {
     type Lose = fn(&mut Bench, u64);
     let ways: [Lose; 2] = [
         |bench, node| bench.tell(Input::PeerLost(NodeId(node))),
@@ -102,7 +102,7 @@ fn a_lost_write_is_indeterminate_and_a_lost_read_is_asked_elsewhere() {
 }
 
 #[test]
-fn what_is_not_answered_in_time_is_indeterminate_if_it_writes() {
+fn a_timeout_is_indeterminate_only_for_writes() {
     for (operation, kind) in [
         (get("k", Level::Quorum), FailureKind::TimedOut),
         (put("k", "v", Level::Quorum), FailureKind::Indeterminate),
@@ -118,7 +118,7 @@ fn what_is_not_answered_in_time_is_indeterminate_if_it_writes() {
 }
 
 #[test]
-fn what_one_replica_rejects_is_asked_of_the_next_and_the_last_word_is_passed_on() {
+fn a_rejected_request_tries_the_next_replica_and_returns_the_last_error() {
     let mut bench = Bench::node(5);
     bench.ask(put("k", "v", Level::Quorum));
     let reject = |op, why: &str| {
@@ -138,7 +138,7 @@ fn what_one_replica_rejects_is_asked_of_the_next_and_the_last_word_is_passed_on(
 }
 
 #[test]
-fn a_refusal_is_passed_on() {
+fn an_overload_error_is_passed_to_the_client() {
     let (mut bench, node, op) = forwarded(put("k", "v", Level::Quorum));
     bench.refuse(node, op);
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Overloaded);
@@ -188,7 +188,7 @@ fn with_no_replica_up_a_request_is_rejected() {
 }
 
 #[test]
-fn a_write_that_was_refused_for_overload_may_be_asked_for_again() {
+fn a_write_rejected_for_overload_can_be_retried() {
     let mut operation = put("k", "v", Level::Quorum);
     if let Operation::Put { attempt, .. } = &mut operation {
         *attempt = Some(Attempt { id: 7, retried_after_ms: None, first_asked: None });
@@ -197,5 +197,5 @@ fn a_write_that_was_refused_for_overload_may_be_asked_for_again() {
     bench.refuse(node, op);
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Overloaded);
     bench.ask(operation);
-    assert_eq!(bench.asked().0.len(), 1, "it has certainly not begun");
+    assert_eq!(bench.asked().0.len(), 1, "the write had certainly not started");
 }

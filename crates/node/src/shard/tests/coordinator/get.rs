@@ -1,4 +1,4 @@
-//! Coordinating a read: whom it asks, when it asks others, and what it makes of the answers.
+//! Coordinating a read: replica selection, hedging, and merging the responses.
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
@@ -20,7 +20,7 @@ fn replicas(wanted: u8, answered: u8, agreed: u8) -> Replicas {
 }
 
 #[test]
-fn a_read_asks_as_many_replicas_as_it_needs_and_this_node_first() {
+fn a_read_queries_just_enough_replicas_and_this_node_first() {
     for (level, others) in
         [(Level::One, vec![]), (Level::Quorum, vec![3]), (Level::All, vec![3, 1])]
     {
@@ -33,9 +33,9 @@ fn a_read_asks_as_many_replicas_as_it_needs_and_this_node_first() {
 }
 
 #[test]
-fn the_newest_version_wins_and_who_holds_it_is_counted() {
+fn the_newest_version_wins_and_agreeing_replicas_are_counted() {
     let (old, new) = (record(-50, "old"), record(-20, "new"));
-    // What this node and the two others hold, and what the client is told.
+    // The records on this node and its two peers, and the expected result.
     for (mine, theirs, expected, agreed) in [
         (Some(&old), [Some(&new), Some(&old)], Some("new"), 1),
         (Some(&new), [Some(&old), Some(&new)], Some("new"), 2),
@@ -64,7 +64,7 @@ fn the_newest_version_wins_and_who_holds_it_is_counted() {
         expected_repairs.sort_unstable();
         let mut repaired = repaired;
         repaired.sort_unstable();
-        assert_eq!(repaired, expected_repairs, "whoever holds less is repaired");
+        assert_eq!(repaired, expected_repairs, "stale replicas are repaired");
         assert_eq!(
             bench.log.len(),
             usize::from(expected.is_some() && behind(mine)),
@@ -76,7 +76,7 @@ fn the_newest_version_wins_and_who_holds_it_is_counted() {
 }
 
 #[test]
-fn an_answer_that_comes_twice_counts_once() {
+fn a_duplicate_response_counts_once() {
     let mut bench = Bench::node(1);
     bench.hold_reads = true;
     let new = record(0, "new");
@@ -103,7 +103,7 @@ fn deleted_and_expired_values_are_absent() {
     bench.ask(get("expiring", Level::One));
     assert_eq!(value(&bench.reply()).0, None);
 
-    // A newer tombstone hides an older value, whoever holds which.
+    // A newer tombstone hides an older value, regardless of which replica has which.
     bench.store.insert(key("k"), record(-50, "old"));
     bench.ask(get("k", Level::Two));
     let (_, op) = bench.asked();
@@ -137,7 +137,7 @@ fn a_value_lives_as_long_as_its_ttl() {
 }
 
 #[test]
-fn a_read_waits_for_what_is_being_written_here_and_shows_it_then() {
+fn a_read_waits_for_a_pending_local_write() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "old"));
     bench.ask(put("k", "new", Level::All));
@@ -149,12 +149,12 @@ fn a_read_waits_for_what_is_being_written_here_and_shows_it_then() {
     assert_eq!(
         value(&bench.reply()).0.as_deref(),
         Some(&b"new"[..]),
-        "it waits for no later write"
+        "the read does not wait for later writes"
     );
 }
 
 #[test]
-fn a_replica_that_fails_or_is_slow_is_made_good_by_the_next() {
+fn a_failed_or_slow_replica_is_replaced_by_the_next() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 5] = [
         |bench, op| bench.refuse(2, op),
@@ -179,7 +179,7 @@ fn a_replica_that_fails_or_is_slow_is_made_good_by_the_next() {
 }
 
 #[test]
-fn a_broken_connection_to_a_replica_that_was_not_asked_does_not_rule_it_out() {
+fn a_broken_connection_does_not_exclude_a_replica_not_yet_queried() {
     let mut bench = Bench::node(1);
     bench.ask(get("k", Level::Quorum));
     let (_, op) = bench.asked();
@@ -190,8 +190,8 @@ fn a_broken_connection_to_a_replica_that_was_not_asked_does_not_rule_it_out() {
     assert_eq!(value(&bench.reply()).1, replicas(2, 2, 2));
 }
 
-/// Two of five are down. When the others have failed, one of the two is asked as a last resort;
-/// from then on there is somebody to hedge to again, and the moment for that must not be missed.
+/// Two of five replicas are down. After the others fail, one of the two is queried as a last
+/// resort. That makes hedging possible again, so its timer must be re-armed.
 #[test]
 fn a_hedge_that_becomes_possible_late_is_made() {
     let mut bench = Bench::new(Setup {
@@ -217,7 +217,7 @@ fn a_hedge_that_becomes_possible_late_is_made() {
 }
 
 #[test]
-fn with_too_few_replicas_up_a_read_is_rejected_at_once() {
+fn with_too_few_replicas_up_a_read_is_rejected_immediately() {
     let mut bench = Bench::new(Setup { down: vec![2, 3], ..Setup::default() });
     bench.ask(get("k", Level::Quorum));
     let reply = bench.reply();
@@ -228,7 +228,7 @@ fn with_too_few_replicas_up_a_read_is_rejected_at_once() {
 }
 
 #[test]
-fn a_read_that_all_have_refused_is_rejected() {
+fn a_read_is_rejected_when_all_peers_reject_it() {
     let mut bench = Bench::node(1);
     bench.ask(get("k", Level::Quorum));
     let (_, op) = bench.asked();
@@ -240,25 +240,25 @@ fn a_read_that_all_have_refused_is_rejected() {
 }
 
 #[test]
-fn a_read_that_is_late_names_who_was_asked_and_silent() {
+fn a_read_timeout_names_the_unresponsive_replicas() {
     let mut bench = Bench::node(1);
     bench.ask(get("k", Level::Quorum));
     bench.sent();
     bench.wait(ms(1010));
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::TimedOut);
-    let told = "needs 2 of 3 replicas; n2 did not answer in time. Try again, or use level `one`";
+    let told = "needs 2 of 3 replicas; n2 did not respond in time. Try again, or use level `one`";
     assert_eq!(failure(&reply).message, told);
     assert_eq!(
         bench.reports(),
         [Report::PeerFailed(NodeId(2))],
-        "nothing is known of the third: it was not asked"
+        "the third replica was not queried, so it is not reported"
     );
     bench.assert_idle();
 }
 
 #[test]
-fn a_copy_that_cannot_be_read_here_is_made_good_by_others() {
+fn a_failed_local_read_falls_back_to_other_replicas() {
     let mut bench = Bench::node(1);
     bench.hold_reads = true;
     bench.ask(get("k", Level::One));
@@ -271,7 +271,7 @@ fn a_copy_that_cannot_be_read_here_is_made_good_by_others() {
 }
 
 #[test]
-fn one_word_is_enough_about_a_node_that_fails_again_and_again() {
+fn peer_failure_reports_are_rate_limited() {
     let mut bench = Bench::node(1);
     for _ in 0..100 {
         bench.ask(get("k", Level::Quorum));

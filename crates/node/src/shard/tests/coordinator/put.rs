@@ -1,5 +1,4 @@
-//! Coordinating a write: who must hold it before it is acknowledged, and what is said when too few
-//! do.
+//! Coordinating a write: the write quorum, and the errors when it is missed.
 
 use kvorum_quorum::Level;
 
@@ -11,13 +10,13 @@ fn ack(op: crate::Op, record: &crate::Record) -> Message {
     Message::WriteReply { op, newest: record.dot() }
 }
 
-/// The record a bench has appended last.
+/// The last appended record.
 fn minted(bench: &Bench) -> crate::Record {
-    bench.log.back().expect("something was appended").2.clone()
+    bench.log.back().expect("a record was appended").2.clone()
 }
 
 #[test]
-fn a_put_is_answered_once_when_w_replicas_hold_it_durably() {
+fn a_put_is_acknowledged_once_when_w_replicas_hold_it_durably() {
     let mut bench = Bench::node(1);
     let request = bench.ask(put("k", "v", Level::Quorum));
     let (to, op) = bench.asked();
@@ -26,7 +25,7 @@ fn a_put_is_answered_once_when_w_replicas_hold_it_durably() {
     assert_eq!(value_of(&record).as_deref(), Some(&b"v"[..]));
     bench.peer(2, ack(op, &record));
     bench.peer(2, ack(op, &record));
-    assert_eq!(bench.replies(), [], "one replica, however often it answers, is not two");
+    assert_eq!(bench.replies(), [], "duplicate acknowledgements count once");
     bench.sync();
     let replies = bench.replies();
     assert_eq!(replies.len(), 1);
@@ -44,7 +43,7 @@ fn this_node_votes_only_when_its_own_copy_is_durable() {
     let mut bench = Bench::node(2);
     bench.ask(put("k", "v", Level::All));
     let (to, op) = bench.asked();
-    assert_eq!(to, [3, 1], "the others in the order of the row, from this node on");
+    assert_eq!(to, [3, 1], "the peers in replica set order, starting after this node");
     let record = minted(&bench);
     bench.peer(1, ack(op, &record));
     bench.peer(3, ack(op, &record));
@@ -55,14 +54,14 @@ fn this_node_votes_only_when_its_own_copy_is_durable() {
 }
 
 #[test]
-fn a_write_leaves_for_the_log_and_the_replicas_in_one_turn() {
+fn a_write_goes_to_the_log_and_the_replicas_in_one_turn() {
     let mut bench = Bench::node(1);
     bench.hold_reads = true;
     bench.ask(put("k", "v", Level::Quorum));
     assert_eq!(
         (bench.held.len(), bench.log.len(), bench.sent().len()),
         (1, 0, 0),
-        "it waits for the stored record"
+        "the write waits for the stored record"
     );
     bench.release();
     assert_eq!((bench.log.len(), bench.sent().len()), (1, 2));
@@ -82,15 +81,11 @@ fn writers_of_one_key_queue_behind_one_load() {
     assert_eq!(values, ["a", "b", "c"]);
     assert!(bench.log.iter().is_sorted_by(|a, b| a.2.dot() < b.2.dot()));
     bench.ask(delete("k", Level::One));
-    assert_eq!(
-        (bench.held.len(), bench.log.len()),
-        (1, 4),
-        "what is in the overlay need not be loaded"
-    );
+    assert_eq!((bench.held.len(), bench.log.len()), (1, 4), "a key in the overlay needs no load");
 }
 
 #[test]
-fn a_write_is_minted_above_what_is_stored() {
+fn a_write_is_minted_above_the_stored_version() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(300, "from the future"));
     bench.ask(put("k", "v", Level::One));
@@ -114,7 +109,7 @@ fn a_later_durable_write_settles_the_earlier() {
 }
 
 #[test]
-fn with_too_few_replicas_up_a_write_is_rejected_and_nothing_leaves() {
+fn with_too_few_replicas_up_a_write_is_rejected_and_not_sent() {
     let mut bench = Bench::new(Setup { down: vec![2, 3], ..Setup::default() });
     bench.ask(put("k", "v", Level::Quorum));
     let reply = bench.reply();
@@ -125,7 +120,7 @@ fn with_too_few_replicas_up_a_write_is_rejected_and_nothing_leaves() {
     bench.assert_idle();
     bench.ask(put("k", "v", Level::One));
     assert_eq!(minted(&bench).time(), at(0), "nothing had been minted");
-    assert_eq!(bench.sent(), [], "nothing is sent to who is down");
+    assert_eq!(bench.sent(), [], "nothing is sent to replicas that are down");
 }
 
 #[test]
@@ -139,11 +134,11 @@ fn replicas_that_go_down_while_the_stored_record_is_read_count_as_down() {
     let replies = bench.replies();
     assert_eq!(failure(&replies[0].1).kind, FailureKind::Rejected);
     assert_eq!(bench.sent(), []);
-    assert_eq!(bench.log.len(), 1, "the write that needs nobody else goes on");
+    assert_eq!(bench.log.len(), 1, "the write that needs no peers proceeds");
 }
 
 #[test]
-fn a_write_too_late_after_its_dot_was_minted_is_indeterminate() {
+fn a_write_that_times_out_after_minting_is_indeterminate() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::All));
     let (_, op) = bench.asked();
@@ -155,8 +150,8 @@ fn a_write_too_late_after_its_dot_was_minted_is_indeterminate() {
     bench.wait(ms(20));
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::Indeterminate);
-    let told = "indeterminate: needs 3 of 3 replicas; n2 did not answer in time. Read the key \
-                before you write it again";
+    let told = "indeterminate: needs 3 of 3 replicas; n2 did not respond in time. Read the key before you \
+         write it again";
     assert_eq!(failure(&reply).message, told);
     assert_eq!(bench.reports(), [Report::PeerFailed(NodeId(2))]);
     bench.peer(2, ack(op, &record));
@@ -188,7 +183,7 @@ fn a_stored_record_that_is_read_at_the_deadline_comes_too_late_to_mint() {
 }
 
 #[test]
-fn a_write_ends_as_soon_as_too_few_can_answer() {
+fn a_write_fails_as_soon_as_its_quorum_is_impossible() {
     type Fail = fn(&mut Bench, u64, crate::Op);
     let ways: [Fail; 4] = [
         |bench, node, op| bench.refuse(node, op),
@@ -211,7 +206,7 @@ fn a_write_ends_as_soon_as_too_few_can_answer() {
 }
 
 #[test]
-fn who_has_answered_is_not_lost_any_more() {
+fn an_acknowledgement_still_counts_after_its_peer_is_lost() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = bench.asked();

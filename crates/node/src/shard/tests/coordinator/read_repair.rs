@@ -1,4 +1,4 @@
-//! What a read does about replicas that are behind, and about those that are slow.
+//! Read repair, digest reads and hedging.
 
 use kvorum_quorum::Level;
 
@@ -17,7 +17,7 @@ fn agreed(wanted: u8, agreed: u8) -> Replicas {
     Replicas { wanted, answered: agreed, agreed, sloppy: false }
 }
 
-/// The repairs that were sent since the last time: to whom, and what.
+/// Takes the sent repairs, as recipient and record.
 fn repairs(bench: &mut Bench) -> Vec<(u64, Record)> {
     repairs_as(bench).0
 }
@@ -32,12 +32,12 @@ fn repairs_as(bench: &mut Bench) -> (Vec<(u64, Record)>, Option<Op>) {
         {
             (node, record)
         }
-        other => panic!("{other:?} is no repair"),
+        other => panic!("{other:?} is not a repair"),
     };
     (sent.into_iter().map(repair).collect(), op)
 }
 
-/// A bench whose own copy is this, of which a client insists on replicas; what was asked of whom.
+/// Starts a strict read on a node that holds `own`. Returns the queried nodes and the operation id.
 fn strictly_read(own: Option<&Record>) -> (Bench, Vec<u64>, Op) {
     let mut bench = Bench::node(1);
     bench.store.extend(own.map(|record| (key("k"), record.clone())));
@@ -47,7 +47,7 @@ fn strictly_read(own: Option<&Record>) -> (Bench, Vec<u64>, Op) {
 }
 
 #[test]
-fn who_is_behind_is_repaired_when_the_client_has_its_answer() {
+fn stale_replicas_are_repaired_after_the_response() {
     let (old, new) = (record(-50, "old"), record(0, "new"));
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), old.clone());
@@ -70,7 +70,7 @@ fn who_is_behind_is_repaired_when_the_client_has_its_answer() {
 }
 
 #[test]
-fn nobody_who_holds_the_same_is_repaired() {
+fn replicas_in_sync_are_not_repaired() {
     let same = record(0, "same");
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), same.clone());
@@ -85,7 +85,7 @@ fn nobody_who_holds_the_same_is_repaired() {
 }
 
 #[test]
-fn a_repair_does_not_overwrite_what_was_written_meanwhile() {
+fn read_repair_does_not_overwrite_a_newer_write() {
     let mut bench = Bench::node(1);
     bench.ask(get("k", Level::All));
     let (_, op) = bench.asked();
@@ -119,27 +119,31 @@ fn a_long_record_is_compared_and_a_short_one_sent() {
                 (found, replicas),
                 (Some(LONG.into()), Replicas { answered: 3, ..agreed(3, 2) })
             );
-            assert_eq!(repairs(&mut bench), [(3, held)], "who said to hold the same is not behind");
+            assert_eq!(
+                repairs(&mut bench),
+                [(3, held)],
+                "a replica whose digest matched is not stale"
+            );
         }
     }
 }
 
 #[test]
-fn a_copy_that_is_not_at_hand_is_compared_with_nothing() {
+fn no_digest_is_sent_while_the_local_read_is_pending() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(0, LONG));
     bench.hold_reads = true;
     bench.ask(get("k", Level::Quorum));
     let sent = bench.sent();
     assert!(matches!(sent[..], [(2, Message::Read { known: None, .. })]), "{sent:?}");
-    // Nor is it believed that somebody holds what was not told.
+    // `ReadSame` is ignored if no digest was sent.
     bench.peer(2, Message::ReadSame { op: sent[0].1.op() });
     bench.release();
     assert_eq!(bench.replies(), []);
 }
 
 #[test]
-fn a_replica_says_that_it_holds_the_same_only_if_it_does() {
+fn a_replica_confirms_only_a_matching_digest() {
     let (mine, other) = (record(0, LONG), record(1, LONG));
     let mut bench = Bench::node(2);
     for (slot, known, expected) in [
@@ -158,7 +162,7 @@ fn a_replica_says_that_it_holds_the_same_only_if_it_does() {
         bench.peer(1, read("absent"));
         assert_eq!(bench.sent(), [(1, holds(their_op(slot), None))]);
     }
-    // What is not durable yet is not said to be held.
+    // A digest is confirmed only once the record is durable.
     bench.peer(1, their_write(3, key("k"), other.clone()));
     let known = Some(other.digest());
     bench.peer(3, Message::Read { op: their_op(4), key: key("k"), known, stand_in_for: None });
@@ -168,7 +172,7 @@ fn a_replica_says_that_it_holds_the_same_only_if_it_does() {
 }
 
 #[test]
-fn a_strict_read_is_answered_when_w_replicas_hold_what_it_returns() {
+fn a_strict_read_responds_once_w_replicas_hold_its_result() {
     let new = record(0, "new");
     let (mut bench, to, op) = strictly_read(Some(&new));
     assert_eq!(to, [2]);
@@ -176,7 +180,7 @@ fn a_strict_read_is_answered_when_w_replicas_hold_what_it_returns() {
     let (sent, repair) = repairs_as(&mut bench);
     assert_eq!((sent, bench.replies()), (vec![(2, new.clone())], vec![]));
     bench.peer(2, holds(op, Some(&new)));
-    assert_eq!(bench.replies(), [], "a late answer to the read says nothing of the repair");
+    assert_eq!(bench.replies(), [], "a late read response does not count for the write-back");
     bench.peer(2, Message::WriteReply { op: repair.unwrap(), newest: new.dot() });
     assert_eq!(value(&bench.reply()), (Some("new".into()), agreed(2, 2)));
     bench.assert_idle();
@@ -194,7 +198,7 @@ fn a_strict_read_waits_until_this_nodes_own_copy_is_durable() {
 }
 
 #[test]
-fn a_strict_read_asks_others_to_hold_it_when_one_fails() {
+fn a_write_back_uses_another_replica_when_one_fails() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 3] = [
         |bench, op| bench.refuse(2, op),
@@ -212,7 +216,7 @@ fn a_strict_read_asks_others_to_hold_it_when_one_fails() {
         assert_eq!((repairs(&mut bench), bench.replies()), (vec![(3, new.clone())], vec![]));
         bench.peer(3, Message::WriteReply { op, newest: new.dot() });
         assert_eq!(value(&bench.reply()).1, agreed(2, 2));
-        // Without any other it fails, and says who.
+        // With no replica left, the read fails and names the missing ones.
         let (mut bench, _, op) = strictly_read(Some(&new));
         bench.peer(2, holds(op, None));
         let op = repairs_as(&mut bench).1.unwrap();
@@ -221,14 +225,14 @@ fn a_strict_read_asks_others_to_hold_it_when_one_fails() {
         let reply = bench.reply();
         assert_eq!(failure(&reply).kind, FailureKind::Rejected);
         assert!(
-            failure(&reply).message.contains("and 1 do; n2 and n3 failed. Try again"),
+            failure(&reply).message.contains("but it is on 1; n2 and n3 failed. Try again"),
             "{reply:?}"
         );
     }
 }
 
 #[test]
-fn a_strict_read_that_cannot_be_made_to_last_in_time_says_so() {
+fn a_write_back_timeout_fails_the_strict_read() {
     let (mut bench, _, op) = strictly_read(Some(&record(0, "new")));
     bench.peer(2, holds(op, None));
     let op = repairs_as(&mut bench).1.unwrap();
@@ -237,7 +241,7 @@ fn a_strict_read_that_cannot_be_made_to_last_in_time_says_so() {
     assert_eq!(failure(&reply).kind, FailureKind::TimedOut);
     let message = &failure(&reply).message;
     assert!(
-        message.contains("what 2 of 3 replicas durably hold, and 1 do; n2 did not answer in time"),
+        message.contains("durable on 2 of 3 replicas, but it is on 1; n2 did not respond in time"),
         "{message}"
     );
     bench.peer(2, Message::WriteReply { op, newest: dot(0) });
@@ -245,12 +249,12 @@ fn a_strict_read_that_cannot_be_made_to_last_in_time_says_so() {
 }
 
 #[test]
-fn what_is_absent_needs_no_repair() {
+fn an_absent_key_needs_no_repair() {
     let (mut bench, _, op) = strictly_read(None);
     bench.peer(2, holds(op, None));
     assert_eq!(value(&bench.reply()), (None, agreed(2, 2)));
     bench.assert_idle();
-    // A deletion is no absence: whoever misses it would bring the value back.
+    // A tombstone does need repair, or a replica without it would resurrect the value.
     let gone = Record::lww(dot(0), None, None);
     let (mut bench, _, op) = strictly_read(Some(&gone));
     bench.peer(2, holds(op, Some(&record(-50, "old"))));
@@ -260,7 +264,7 @@ fn what_is_absent_needs_no_repair() {
     assert_eq!(value(&bench.reply()).0, None);
 }
 
-/// Has node 2 take 40 ms to answer and node 3 four, often enough to be known.
+/// Trains the latency estimates: 40 ms for node 2 and 4 ms for node 3.
 fn measured() -> Bench {
     let mut bench = Bench::new(Setup { hedge_after: ms(500), ..Setup::default() });
     for _ in 0..300 {
@@ -276,7 +280,7 @@ fn measured() -> Bench {
 }
 
 #[test]
-fn the_fastest_is_asked_first_and_another_one_early_within_a_budget() {
+fn reads_prefer_the_fastest_replica_and_hedge_within_a_budget() {
     let mut bench = measured();
     let mut hedged = Vec::new();
     for _ in 0..200 {
@@ -289,17 +293,17 @@ fn the_fastest_is_asked_first_and_another_one_early_within_a_budget() {
         hedged.push(others.len());
         bench.peer(3, holds(op, None));
         bench.reply();
-        // So slow an answer is no reason to expect it.
+        // Keep the slow response from raising the estimate.
         *bench.shard.common.peers.latency_of(NodeId(3)) = kvorum_quorum::Latency::new(ms(4));
     }
     let count = |reads: &[usize]| reads.iter().sum::<usize>();
-    assert_eq!(count(&hedged[..16]), 16, "what was saved up goes at once");
+    assert_eq!(count(&hedged[..16]), 16, "the saved budget is spent first");
     let later = count(&hedged[40..]);
     assert!((7..=9).contains(&later), "{later} of 160");
 }
 
 #[test]
-fn how_long_a_hedge_takes_is_no_sample() {
+fn hedged_requests_are_not_latency_samples() {
     let mut bench = measured();
     let before = *bench.shard.common.peers.latency_of(NodeId(2));
     bench.ask(get("k", Level::Quorum));
@@ -312,6 +316,6 @@ fn how_long_a_hedge_takes_is_no_sample() {
     assert_eq!(*bench.shard.common.peers.latency_of(NodeId(2)), before);
     assert!(
         bench.shard.common.peers.latency_of(NodeId(3)).p95() >= ms(200),
-        "but who was silent is known to be slow"
+        "the unresponsive replica is now known to be slow"
     );
 }

@@ -1,5 +1,5 @@
-//! Minting again: a write that met a newer version is sent once more, above it, before it is
-//! acknowledged.
+//! Reminting: a write that meets a newer version is resent once, with a higher timestamp, before it
+//! is acknowledged.
 
 use kvorum_quorum::Level;
 use kvorum_vclock::{Dot, Timestamp};
@@ -13,7 +13,7 @@ fn newest(op: Op, newest: Dot<ActorId>) -> Message {
 }
 
 fn minted(bench: &Bench) -> Record {
-    bench.log.back().expect("something was appended").2.clone()
+    bench.log.back().expect("a record was appended").2.clone()
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn a_write_that_met_a_newer_version_is_sent_again_above_it() {
     let old = minted(&bench);
     bench.sync();
     bench.peer(2, newest(first, dot(100)));
-    assert_eq!(bench.replies(), [], "it is not acknowledged as it is");
+    assert_eq!(bench.replies(), [], "the first attempt is not acknowledged");
     let (to, second) = bench.asked();
     assert_eq!(to, [2, 3]);
     assert_ne!(first, second);
@@ -33,7 +33,7 @@ fn a_write_that_met_a_newer_version_is_sent_again_above_it() {
     assert_eq!(value_of(&record), value_of(&old));
 
     bench.peer(3, newest(first, old.dot()));
-    assert_eq!(bench.replies(), [], "answers to the first try say nothing of the second");
+    assert_eq!(bench.replies(), [], "responses to the first attempt do not count for the second");
     bench.peer(3, newest(second, record.dot()));
     assert_eq!(bench.replies(), []);
     bench.sync();
@@ -46,7 +46,7 @@ fn a_write_that_met_a_newer_version_is_sent_again_above_it() {
 }
 
 #[test]
-fn it_is_sent_again_once_and_no_more() {
+fn a_write_is_reminted_at_most_once() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, first) = bench.asked();
@@ -77,10 +77,10 @@ fn of_equal_timestamps_the_greater_actor_is_newer() {
     assert_eq!(reply_with(3), 0, "the other version wins: sent again");
 }
 
-/// With five replicas a version that was acknowledged earlier need not be at the first replica that
-/// answers, only at one of the three. The second try must be above all three.
+/// With five replicas, an earlier acknowledged version is on one of the three that respond, but not
+/// necessarily the first. The second attempt must exceed all three.
 #[test]
-fn the_second_try_is_above_the_newest_of_w_answers() {
+fn the_second_attempt_exceeds_the_newest_of_w_responses() {
     let mut bench = Bench::new(Setup { replicas: 5, ..Setup::default() });
     bench.ask(put("k", "v", Level::Quorum));
     let (_, first) = bench.asked();
@@ -93,9 +93,9 @@ fn the_second_try_is_above_the_newest_of_w_answers() {
     assert!(minted(&bench).time() > at(200));
 }
 
-/// The stored record is being read for somebody else when the newer version is heard of.
+/// Another write is loading the stored record when the newer version is reported.
 #[test]
-fn a_second_try_queues_behind_a_load_that_is_under_way() {
+fn a_second_attempt_queues_behind_a_pending_load() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, first) = bench.asked();
@@ -104,7 +104,7 @@ fn a_second_try_queues_behind_a_load_that_is_under_way() {
     let other = bench.ask(put("k", "w", Level::One));
     assert_eq!(bench.held.len(), 1);
     bench.peer(2, newest(first, dot(100)));
-    assert_eq!((bench.held.len(), bench.log.len()), (1, 0), "it waits too");
+    assert_eq!((bench.held.len(), bench.log.len()), (1, 0), "the second attempt waits too");
     bench.release();
     let values: Vec<_> = bench.log.iter().map(|(_, _, record)| value_of(record).unwrap()).collect();
     assert_eq!(values, ["w", "v"]);
@@ -113,7 +113,7 @@ fn a_second_try_queues_behind_a_load_that_is_under_way() {
 }
 
 #[test]
-fn who_was_not_reached_by_the_first_try_is_sent_the_second() {
+fn the_second_attempt_includes_replicas_that_failed_the_first() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, first) = bench.asked();
@@ -124,8 +124,8 @@ fn who_was_not_reached_by_the_first_try_is_sent_the_second() {
 }
 
 #[test]
-fn a_second_try_that_cannot_be_made_is_indeterminate() {
-    // The other version lies at the end of time.
+fn an_impossible_second_attempt_is_indeterminate() {
+    // The other version has the maximum timestamp.
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = bench.asked();
@@ -134,7 +134,7 @@ fn a_second_try_that_cannot_be_made_is_indeterminate() {
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Indeterminate);
     bench.assert_idle();
 
-    // Too few are up by now.
+    // Too few replicas are still up.
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = bench.asked();
@@ -146,7 +146,7 @@ fn a_second_try_that_cannot_be_made_is_indeterminate() {
 }
 
 #[test]
-fn a_second_try_that_waits_for_a_load_is_indeterminate_when_the_load_fails_or_is_late() {
+fn a_second_attempt_is_indeterminate_if_its_load_fails_or_times_out() {
     for late in [false, true] {
         let mut bench = Bench::node(1);
         bench.ask(put("k", "v", Level::Quorum));

@@ -54,7 +54,7 @@ fn the_pages_of_the_replicas_are_merged() {
 }
 
 #[test]
-fn any_node_coordinates_a_scan_and_asks_the_next_in_place_of_one_that_fails() {
+fn any_node_coordinates_a_scan_and_replaces_a_failed_replica() {
     let mut bench = Bench::node(4);
     bench.ask(scan("", None, 4096));
     let (to, op) = bench.asked();
@@ -68,12 +68,12 @@ fn any_node_coordinates_a_scan_and_asks_the_next_in_place_of_one_that_fails() {
 }
 
 #[test]
-fn pages_follow_each_other_until_every_key_was_told_once() {
+fn paging_returns_every_key_once() {
     let mut bench = Bench::node(1);
     let names: Vec<String> = (0..40).map(|n| format!("k{n:02}")).collect();
     let mut peer = Bench::node(2);
     for (n, name) in names.iter().enumerate() {
-        // Each key is on one of the replicas at least.
+        // Each key is on at least one replica.
         if n % 3 != 0 {
             bench.store.insert(key(name), record(-1, "v"));
         }
@@ -112,7 +112,7 @@ fn pages_follow_each_other_until_every_key_was_told_once() {
 }
 
 #[test]
-fn a_page_ends_after_as_many_rows_as_asked_for() {
+fn a_page_respects_the_entry_limit() {
     let mut bench = Bench::node(1);
     bench.store.extend(["a", "b", "c"].map(|name| row(name, &record(-1, "v"))));
     for (limit, next) in [(0, Some("a")), (2, Some("b")), (3, None), (9, None)] {
@@ -124,12 +124,12 @@ fn a_page_ends_after_as_many_rows_as_asked_for() {
 }
 
 #[test]
-fn a_page_that_says_there_is_more_but_not_from_where_is_no_answer() {
+fn a_page_with_more_but_no_resume_key_counts_as_a_failure() {
     let mut bench = Bench::node(1);
     bench.ask(scan("b", None, 4096));
     let (_, op) = bench.asked();
     bench.peer(2, page(op, &[row("a", &record(0, "outside"))], true));
-    assert_eq!(bench.asked().0, [3], "another is asked");
+    assert_eq!(bench.asked().0, [3], "another replica is queried");
     bench.peer(3, page(op, &[row("a", &record(0, "outside")), row("b", &record(0, "v"))], false));
     assert_eq!(found(&bench.reply()), (vec!["b=v".into()], None));
 }
@@ -157,7 +157,7 @@ fn a_partition_that_does_not_exist_is_invalid() {
 }
 
 #[test]
-fn a_scan_that_too_few_answer_ends() {
+fn a_scan_without_a_quorum_times_out() {
     let mut bench = Bench::node(1);
     bench.ask(scan("", None, 4096));
     bench.sent();

@@ -1,4 +1,4 @@
-//! Sloppy quorums: who stands in for replicas that cannot be reached, and what that counts for.
+//! Sloppy quorums: how fallbacks are chosen, and when their responses count.
 
 use kvorum_quorum::Level;
 
@@ -7,7 +7,7 @@ use crate::shard::tests::hints::{appended, started, told};
 use crate::shard::{HintQueue, Input, Report};
 use crate::{ActorId, FailureKind, Message, NodeId, Op, Record, Replicas};
 
-/// The stand-ins that were asked to write: each with the replica it stands in for.
+/// Takes the requests sent to fallbacks, each with the replica that it substitutes for.
 fn asked_to_stand_in(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
     let stand_in = |(node, message)| match message {
         Message::Write { op, stand_in_for: Some(target), minted: Some(_), .. }
@@ -17,7 +17,7 @@ fn asked_to_stand_in(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
     bench.sent().into_iter().filter_map(stand_in).collect()
 }
 
-/// A write that another node coordinates, and has this one keep for a replica.
+/// Another coordinator's write that uses this node as a fallback for `target`.
 fn stand_in(slot: u32, record: &Record, target: u64) -> Message {
     let (minted, stand_in_for) = (Some(record.time()), Some(NodeId(target)));
     Message::Write {
@@ -43,7 +43,7 @@ fn sloppy(wanted: u8, answered: u8, agreed: u8) -> Replicas {
 }
 
 #[test]
-fn a_stand_in_is_asked_for_who_is_down_and_its_answer_counts() {
+fn a_fallback_replaces_a_down_replica_and_counts_towards_the_quorum() {
     let mut bench = started(fallbacks(&[2, 3]));
     bench.ask(put("k", "v", Level::Quorum));
     let asked = asked_to_stand_in(&mut bench);
@@ -51,7 +51,7 @@ fn a_stand_in_is_asked_for_who_is_down_and_its_answer_counts() {
     assert_eq!(
         appended(&bench),
         [(0, 3), (2, 3)],
-        "who is not stood in for gets a hint of this node"
+        "the coordinator stores a hint for the replica without a fallback"
     );
     let record = bench.log[0].2.clone();
     bench.sync();
@@ -63,7 +63,7 @@ fn a_stand_in_is_asked_for_who_is_down_and_its_answer_counts() {
 }
 
 #[test]
-fn a_stand_in_that_fails_is_replaced_until_none_is_left() {
+fn a_failed_fallback_is_replaced_until_none_is_left() {
     type Fail = fn(&mut Bench, u64, Op);
     let ways: [Fail; 4] = [
         |bench, node, op| bench.refuse(node, op),
@@ -91,7 +91,7 @@ fn a_stand_in_that_fails_is_replaced_until_none_is_left() {
 }
 
 #[test]
-fn a_strict_write_is_rejected_and_nothing_leaves() {
+fn a_strict_write_is_rejected_and_not_sent() {
     let mut bench = started(fallbacks(&[2, 3]));
     bench.ask(strict(put("k", "v", Level::Quorum)));
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
@@ -103,7 +103,7 @@ fn a_strict_write_is_rejected_and_nothing_leaves() {
 }
 
 #[test]
-fn silent_replicas_are_covered_after_a_while_unless_the_client_insists_on_them() {
+fn unresponsive_replicas_get_fallbacks_unless_the_write_is_strict() {
     for insists in [false, true] {
         let mut bench = started(fallbacks(&[]));
         let operation = put("k", "v", Level::Quorum);
@@ -123,7 +123,7 @@ fn silent_replicas_are_covered_after_a_while_unless_the_client_insists_on_them()
 }
 
 #[test]
-fn a_replica_that_answers_after_it_was_covered_makes_the_write_less_sloppy() {
+fn a_late_replica_response_makes_the_write_non_sloppy() {
     let mut bench = started(fallbacks(&[]));
     bench.ask(put("k", "v", Level::Quorum));
     let record = bench.log[0].2.clone();
@@ -136,13 +136,13 @@ fn a_replica_that_answers_after_it_was_covered_makes_the_write_less_sloppy() {
     assert_eq!(
         (bench.shard.settling(), appended(&bench)),
         (0, vec![]),
-        "the stand-in keeps the hint"
+        "the fallback keeps the hint"
     );
     bench.assert_idle();
 }
 
 #[test]
-fn a_node_without_a_replica_forwards_while_one_is_up_and_else_stands_in_itself() {
+fn a_non_replica_forwards_while_a_replica_is_up_and_otherwise_acts_as_fallback() {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[1, 2]) });
     bench.ask(put("k", "v", Level::Quorum));
     assert!(matches!(bench.sent()[..], [(3, Message::Forward { .. })]));
@@ -156,20 +156,20 @@ fn a_node_without_a_replica_forwards_while_one_is_up_and_else_stands_in_itself()
         let [(5, other, op)] = asked[..] else { panic!("{asked:?}") };
         let owed: Vec<u64> =
             appended(&bench).into_iter().filter(|row| row.0 == 1).map(|row| row.1).collect();
-        assert_eq!(owed.len(), 1, "for one it stands in itself");
+        assert_eq!(owed.len(), 1, "the coordinator is itself the fallback for one replica");
         assert!((1..=3).contains(&owed[0]) && owed[0] != other);
         let newest = bench.log.back().unwrap().2.dot();
         bench.peer(5, Message::WriteReply { op, newest });
-        assert_eq!(bench.replies(), [], "what it keeps itself is not durable yet");
+        assert_eq!(bench.replies(), [], "the local hint is not durable yet");
         bench.sync();
         assert_eq!(written(&bench.reply()), (newest, sloppy(2, 2, 2)));
         actors.push(newest.actor);
     }
     assert!(
         actors[0] != actors[1] && !actors.contains(&ActorId(4)),
-        "each write is an actor of its own: {actors:?}"
+        "each write has its own actor: {actors:?}"
     );
-    assert_eq!(bench.pairs(), [], "it is no replica");
+    assert_eq!(bench.pairs(), [], "this node is not a replica");
 }
 
 #[test]
@@ -181,14 +181,14 @@ fn a_node_without_a_replica_whose_forwards_are_not_sent_coordinates_itself() {
         bench.tell(Input::Unsent { to: NodeId(to[0]), op });
     }
     let (to, op) = bench.asked();
-    assert_eq!(to.len(), 3, "the replicas are tried once more, as it is done for its own clients");
+    assert_eq!(to.len(), 3, "as coordinator, the node tries all replicas again");
     to.iter().for_each(|node| bench.tell(Input::Unsent { to: NodeId(*node), op }));
     bench.sync();
     assert_eq!(written(&bench.reply()).1, sloppy(1, 1, 1));
 }
 
 #[test]
-fn who_stands_in_keeps_the_write_apart_and_tells_the_newest_it_keeps() {
+fn a_fallback_stores_the_write_as_a_hint_and_reports_its_newest_version() {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[3]) });
     let (old, new) = (record(-20, "old"), record(0, "new"));
     for (slot, record) in [(1, &new), (2, &old)] {
@@ -213,7 +213,7 @@ fn who_stands_in_keeps_the_write_apart_and_tells_the_newest_it_keeps() {
         "node 5 holds no replica of it"
     );
 
-    // It tells what it keeps of the key, for whichever replica, and of nothing else.
+    // A read returns the key's hints for any replica, and none of other keys.
     let read = |slot, name, target| Message::Read {
         op: their_op(slot),
         key: key(name),
@@ -230,13 +230,13 @@ fn who_stands_in_keeps_the_write_apart_and_tells_the_newest_it_keeps() {
 }
 
 #[test]
-fn a_stand_in_that_may_keep_no_more_refuses() {
+fn a_fallback_with_full_hint_storage_rejects_writes() {
     let hints = kvorum_hints::Config { bytes: 40, ..kvorum_hints::Config::default() };
     let limits = crate::Limits { hints, ..crate::Limits::default() };
     let mut bench = started(Setup { me: 4, limits, ..fallbacks(&[1, 2, 3]) });
     bench.peer(1, stand_in(1, &record(0, "v"), 3));
     assert!(matches!(bench.sent()[..], [(1, Message::Refused { .. })]));
-    // Nor does it count itself.
+    // Nor can it be a fallback for its own writes.
     bench.ask(put("k", "v", Level::One));
     let asked = asked_to_stand_in(&mut bench);
     assert!(matches!(asked[..], [(5, _, _)]), "{asked:?}");
@@ -244,14 +244,14 @@ fn a_stand_in_that_may_keep_no_more_refuses() {
 }
 
 #[test]
-fn a_read_counts_a_stand_in_for_a_key_that_it_keeps() {
+fn a_read_counts_a_fallback_only_if_it_has_the_key() {
     let mut bench = started(fallbacks(&[2, 3]));
     bench.store.insert(key("k"), record(-50, "old"));
     bench.ask(get("k", Level::Quorum));
     let asked = asked_to_stand_in(&mut bench);
     let [(4, target, op)] = asked[..] else { panic!("{asked:?}") };
     bench.peer(4, holds(op, None));
-    assert_eq!(bench.replies(), [], "it keeps nothing of it, which says nothing");
+    assert_eq!(bench.replies(), [], "a fallback without a hint does not count");
     assert_eq!(asked_to_stand_in(&mut bench), [(5, target, op)]);
     let new = record(0, "new");
     bench.peer(5, holds(op, Some(new.clone())));
@@ -264,13 +264,13 @@ fn a_read_counts_a_stand_in_for_a_key_that_it_keeps() {
 }
 
 #[test]
-fn that_a_key_is_absent_only_a_replica_can_tell() {
+fn only_a_replica_can_confirm_that_a_key_is_absent() {
     for (kept, expected) in [(Record::lww(dot(0), None, None), None), (record(0, "v"), Some("v"))] {
         let mut bench = started(Setup { me: 4, ..fallbacks(&[1, 2, 3]) });
         bench.ask(get("k", Level::One));
         let asked = asked_to_stand_in(&mut bench);
         let [(5, _, op)] = asked[..] else {
-            panic!("this node keeps nothing, so node 5 is asked: {asked:?}")
+            panic!("this node has no hint, so node 5 is queried: {asked:?}")
         };
         bench.peer(5, holds(op, Some(kept)));
         let reply = bench.reply();
@@ -284,7 +284,10 @@ fn that_a_key_is_absent_only_a_replica_can_tell() {
             }
             None => {
                 assert_eq!(failure(&reply).kind, FailureKind::Rejected);
-                assert!(failure(&reply).message.contains("only its replicas know"), "{reply:?}");
+                assert!(
+                    failure(&reply).message.contains("only a replica can confirm"),
+                    "{reply:?}"
+                );
             }
         }
         bench.assert_idle();
@@ -292,7 +295,7 @@ fn that_a_key_is_absent_only_a_replica_can_tell() {
 }
 
 #[test]
-fn a_node_without_a_replica_reads_what_it_keeps_itself() {
+fn a_non_replica_reads_its_own_hints() {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[1, 2, 3]) });
     bench.peer(5, stand_in(1, &record(0, "v"), 1));
     bench.ask(get("k", Level::One));
@@ -301,7 +304,7 @@ fn a_node_without_a_replica_reads_what_it_keeps_itself() {
     assert_eq!(value(&bench.reply()), (Some("v".into()), sloppy(1, 1, 0)));
 }
 
-/// A node without a replica whose client's request nobody takes: it carries it out itself.
+/// A non-replica that coordinates a request itself after every forward has failed.
 fn nobody_takes_it(operation: crate::Operation) -> Bench {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[]) });
     bench.ask(operation);
@@ -313,10 +316,10 @@ fn nobody_takes_it(operation: crate::Operation) -> Bench {
 }
 
 #[test]
-fn who_stands_in_itself_does_not_refuse_its_own_write_when_its_clock_was_set_back_meanwhile() {
+fn a_coordinator_accepts_its_own_fallback_write_after_its_clock_steps_back() {
     let mut bench = nobody_takes_it(put("k", "v", Level::One));
     let (replicas, op) = bench.asked();
-    assert_eq!(replicas.len(), 3, "it asks all replicas once more");
+    assert_eq!(replicas.len(), 3, "all replicas are tried again");
     bench.now.unix_ms -= 60_000;
     for node in replicas {
         bench.tell(Input::Unsent { to: NodeId(node), op });
@@ -328,12 +331,12 @@ fn who_stands_in_itself_does_not_refuse_its_own_write_when_its_clock_was_set_bac
 }
 
 #[test]
-fn what_is_carried_out_here_because_a_node_is_gone_asks_no_other_that_went_with_it() {
+fn local_coordination_after_a_view_change_skips_nodes_that_went_down() {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[1, 2]) });
     bench.ask(get("k", Level::One));
     let (asked, _) = bench.asked();
     assert_eq!(asked, [3]);
     bench.down(&[1, 2, 3]);
     let asked: Vec<u64> = bench.sent().into_iter().map(|(node, _)| node).collect();
-    assert!(asked.iter().all(|node| *node > 3), "{asked:?} are asked");
+    assert!(asked.iter().all(|node| *node > 3), "{asked:?} were queried");
 }

@@ -1,4 +1,4 @@
-//! What each replica of a key holds. What waits for it is in `why_hints.rs`.
+//! The replica query of `why`. The hint query is tested in `why_hints.rs`.
 
 use bytes::Bytes;
 use kvorum_quorum::Level;
@@ -11,12 +11,12 @@ pub(in crate::shard::tests) fn why() -> Operation {
     Operation::Why { key: Bytes::from_static(b"k") }
 }
 
-/// Who was asked what it holds, and who what it keeps as hints: two operations.
+/// The recipients and operation ids of the replica query and the hint query.
 pub(in crate::shard::tests) fn questions(bench: &mut Bench) -> ((Vec<u64>, Op), (Vec<u64>, Op)) {
     let sent = bench.sent();
     let of = |sort: fn(&Message) -> bool| {
         let asked: Vec<_> = sent.iter().filter(|(_, message)| sort(message)).collect();
-        let op = asked.first().expect("something was asked").1.op();
+        let op = asked.first().expect("a request was sent").1.op();
         assert!(asked.iter().all(|(_, message)| message.op() == op), "{asked:?}");
         (asked.iter().map(|(node, _)| *node).collect::<Vec<_>>(), op)
     };
@@ -28,18 +28,18 @@ pub(in crate::shard::tests) fn questions(bench: &mut Bench) -> ((Vec<u64>, Op), 
     (reads, hints)
 }
 
-/// These keep nothing.
+/// Responds from `nodes` that they have no hints.
 pub(in crate::shard::tests) fn keep_nothing(bench: &mut Bench, nodes: &[u64], op: Op) {
     for node in nodes {
         bench.peer(*node, Message::HintsReply { op, hints: Vec::new() });
     }
 }
 
-/// The only answer since the last time.
+/// Takes the only reply.
 pub(in crate::shard::tests) fn told(bench: &mut Bench) -> Explanation {
     match bench.reply() {
         Response::Why(told) => told,
-        other => panic!("expected what is known of the key, not {other:?}"),
+        other => panic!("expected an explanation, not {other:?}"),
     }
 }
 
@@ -48,7 +48,7 @@ fn held(told: &Explanation) -> Vec<(u64, Result<Option<Record>, String>)> {
 }
 
 #[test]
-fn every_replica_is_asked_and_told_of() {
+fn every_replica_is_queried_and_listed() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(0, "mine"));
     bench.ask(why());
@@ -56,23 +56,23 @@ fn every_replica_is_asked_and_told_of() {
     assert_eq!(nodes, [2, 3]);
     keep_nothing(&mut bench, &members, hints);
     bench.peer(2, Message::ReadReply { op, record: None });
-    assert_eq!(bench.replies(), [], "one has not answered");
+    assert_eq!(bench.replies(), [], "one replica has not responded");
     bench.refuse(3, op);
     let expected =
         vec![(1, Ok(Some(record(0, "mine")))), (2, Ok(None)), (3, Err("busy".to_owned()))];
     let told = told(&mut bench);
     assert_eq!(held(&told), expected);
-    assert_eq!((told.silent, told.unasked), (vec![], 0), "it refused another question");
+    assert_eq!((told.silent, told.unasked), (vec![], 0), "node 3 rejected only the replica query");
     bench.assert_idle();
 }
 
 #[test]
-fn who_is_silent_does_not_keep_the_others_words_back() {
+fn an_unresponsive_replica_does_not_block_the_other_results() {
     let mut bench = Bench::new(Setup { down: vec![3], ..Setup::default() });
     bench.hold_reads = true;
     bench.ask_for(why(), ms(6000));
     let ((nodes, op), (members, hints)) = questions(&mut bench);
-    assert_eq!(nodes, [2, 3], "who is thought to be down may be asked all the same");
+    assert_eq!(nodes, [2, 3], "replicas that are down are queried too");
     bench.fail_load(StoreError::Io("gone".to_owned()));
     bench.hold_reads = false;
     bench.release();
@@ -89,7 +89,7 @@ fn who_is_silent_does_not_keep_the_others_words_back() {
 }
 
 #[test]
-fn what_is_not_durable_is_waited_for_and_who_is_no_replica_may_ask() {
+fn pending_writes_are_awaited_and_a_non_replica_can_coordinate() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::One));
     bench.sent();

@@ -1,4 +1,4 @@
-//! What waits for the replicas of a key: who is asked, what they tell, and what silence costs.
+//! The hint query of `why`: which members are queried, their responses, and unresponsive members.
 
 use kvorum_quorum::Level;
 
@@ -8,7 +8,7 @@ use crate::shard::tests::hints::started;
 use crate::shard::{Input, StoreError};
 use crate::{Explanation, KeptHint, Message, NodeId, Op, Outline, Record};
 
-/// A hint for a replica that holds a record.
+/// A hint for `target` that contains `record`.
 fn hint(target: u64, owed: bool, record: &Record) -> KeptHint {
     KeptHint {
         target: NodeId(target),
@@ -21,14 +21,14 @@ fn tells(bench: &mut Bench, node: u64, op: Op, hints: &[KeptHint]) {
     bench.peer(node, Message::HintsReply { op, hints: hints.to_vec() });
 }
 
-/// The hints that are told of: the holder of each and the hint.
+/// The listed hints, each with the node that stores it.
 fn kept(told: &Explanation) -> Vec<(u64, KeptHint)> {
     let each = told
         .replicas
         .iter()
         .flat_map(|replica| replica.hints.iter().map(|hint| (replica.node, hint)));
     each.map(|(replica, (holder, hint))| {
-        assert_eq!(hint.target, replica, "it is told where it belongs");
+        assert_eq!(hint.target, replica, "a hint is listed under its target");
         (holder.0, hint.clone())
     })
     .collect()
@@ -38,14 +38,14 @@ fn silent(told: &Explanation) -> Vec<u64> {
     told.silent.iter().map(|node| node.0).collect()
 }
 
-/// The replicas hold nothing.
+/// Responds from `nodes` that they have no record.
 fn hold_nothing(bench: &mut Bench, nodes: &[u64], op: Op) {
     for node in nodes {
         bench.peer(*node, Message::ReadReply { op, record: None });
     }
 }
 
-/// A write that this node stands in for, durably.
+/// Stores a durable write on this node as a fallback for `target`.
 fn stand_in(bench: &mut Bench, target: u64, record: &Record) {
     let (minted, stand_in_for) = (Some(record.time()), Some(NodeId(target)));
     let write = Message::Write {
@@ -62,14 +62,14 @@ fn stand_in(bench: &mut Bench, target: u64, record: &Record) {
 }
 
 #[test]
-fn a_hint_is_told_at_the_replica_that_it_is_for_with_who_keeps_it() {
+fn a_hint_is_listed_under_its_target_with_the_node_that_stores_it() {
     let mut bench = Bench::node(1);
     bench.ask(why());
     let ((nodes, op), (members, hints)) = questions(&mut bench);
     assert_eq!(
         (nodes.clone(), members),
         (vec![2, 3], vec![2, 3, 4, 5]),
-        "replicas first; this node asks itself"
+        "replicas first; this node is queried locally"
     );
     hold_nothing(&mut bench, &nodes, op);
     let (a, b) = (record(1, "a"), record(2, "longer"));
@@ -77,18 +77,22 @@ fn a_hint_is_told_at_the_replica_that_it_is_for_with_who_keeps_it() {
     tells(&mut bench, 5, hints, &for_two);
     tells(&mut bench, 4, hints, &[hint(3, true, &a), hint(9, true, &a)]);
     keep_nothing(&mut bench, &[3], hints);
-    assert_eq!(bench.replies(), [], "one has not told");
+    assert_eq!(bench.replies(), [], "one member has not responded");
     keep_nothing(&mut bench, &[2], hints);
     let told = told(&mut bench);
     let expected = [(5, hint(2, true, &a)), (4, hint(3, true, &a)), (5, hint(3, false, &b))];
-    assert_eq!(kept(&told), expected, "who keeps nothing is not shown, nor what is for no replica");
+    assert_eq!(
+        kept(&told),
+        expected,
+        "members without hints and hints for non-replicas are omitted"
+    );
     assert_eq!(told.replicas[2].hints[1].1.versions[0].bytes, Some(6));
     assert_eq!((silent(&told), told.unasked), (vec![], 0));
     bench.assert_idle();
 }
 
 #[test]
-fn this_node_tells_what_it_keeps_itself_as_a_replica_and_as_a_stand_in() {
+fn local_hints_are_listed_for_replicas_and_fallbacks() {
     let mut bench = started(Setup { down: vec![3], ..Setup::default() });
     bench.ask(put("k", "v", Level::One));
     let written = bench.log[0].2.clone();
@@ -99,11 +103,7 @@ fn this_node_tells_what_it_keeps_itself_as_a_replica_and_as_a_stand_in() {
     let ((nodes, op), (members, hints)) = questions(&mut bench);
     hold_nothing(&mut bench, &nodes, op);
     keep_nothing(&mut bench, &members, hints);
-    assert_eq!(
-        kept(&told(&mut bench)),
-        [(1, hint(3, false, &written))],
-        "the write is safe without it"
-    );
+    assert_eq!(kept(&told(&mut bench)), [(1, hint(3, false, &written))], "the hint is best-effort");
 
     let mut bench = started(Setup { me: 4, fallbacks: true, ..Setup::default() });
     stand_in(&mut bench, 2, &record(0, "v"));
@@ -116,7 +116,7 @@ fn this_node_tells_what_it_keeps_itself_as_a_replica_and_as_a_stand_in() {
 }
 
 #[test]
-fn a_member_that_is_asked_tells_its_hints_when_they_are_durable_also_in_doubt() {
+fn a_member_lists_its_durable_hints_even_while_recovering() {
     for in_doubt in [vec![], vec![1]] {
         let mut bench = started(Setup { down: vec![2, 3], in_doubt, ..Setup::default() });
         bench.peer(4, Message::ReadHints { op: their_op(1), key: key("k") });
@@ -135,7 +135,7 @@ fn a_member_that_is_asked_tells_its_hints_when_they_are_durable_also_in_doubt() 
 }
 
 #[test]
-fn an_owed_hint_and_a_spare_one_are_two_and_of_another_key_nothing_is_told() {
+fn counted_and_best_effort_hints_are_listed_separately_and_per_key() {
     let mut bench = started(Setup { fallbacks: true, down: vec![3], ..Setup::default() });
     stand_in(&mut bench, 3, &record(0, "owed"));
     bench.ask(put("k", "spare", Level::One));
@@ -151,7 +151,7 @@ fn an_owed_hint_and_a_spare_one_are_two_and_of_another_key_nothing_is_told() {
 }
 
 #[test]
-fn a_store_that_cannot_be_read_is_no_answer() {
+fn a_store_error_fails_the_hint_query() {
     let mut bench = started(Setup::default());
     bench.hold_reads = true;
     bench.peer(4, Message::ReadHints { op: their_op(1), key: key("k") });
@@ -164,12 +164,12 @@ fn a_store_that_cannot_be_read_is_no_answer() {
     bench.fail_load(StoreError::Io("gone".to_owned()));
     hold_nothing(&mut bench, &nodes, op);
     keep_nothing(&mut bench, &members, hints);
-    assert_eq!(silent(&told(&mut bench)), [1], "it cannot tell of itself");
+    assert_eq!(silent(&told(&mut bench)), [1], "the local lookup failed");
     bench.assert_idle();
 }
 
 #[test]
-fn who_does_not_tell_is_named_and_costs_nothing_else() {
+fn an_unresponsive_member_is_named_without_affecting_other_results() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 5] = [
         |bench, op| bench.refuse(4, op),
@@ -199,7 +199,7 @@ fn who_does_not_tell_is_named_and_costs_nothing_else() {
 }
 
 #[test]
-fn a_replica_that_is_lost_answers_neither_question() {
+fn a_lost_replica_fails_both_queries() {
     let mut bench = Bench::node(1);
     bench.ask(why());
     let ((_, op), (_, hints)) = questions(&mut bench);
@@ -207,13 +207,13 @@ fn a_replica_that_is_lost_answers_neither_question() {
     keep_nothing(&mut bench, &[2, 4, 5], hints);
     bench.tell(Input::PeerLost(NodeId(3)));
     let told = told(&mut bench);
-    assert!(told.replicas[2].held.as_ref().unwrap_err().contains("lost"), "{told:?}");
+    assert!(told.replicas[2].held.as_ref().unwrap_err().contains("disconnected"), "{told:?}");
     assert_eq!(silent(&told), [3]);
     bench.assert_idle();
 }
 
 #[test]
-fn a_refusal_of_one_question_says_nothing_of_the_other() {
+fn a_rejection_of_one_query_does_not_affect_the_other() {
     let mut bench = Bench::node(1);
     bench.ask(why());
     let ((_, op), (_, hints)) = questions(&mut bench);
@@ -227,7 +227,7 @@ fn a_refusal_of_one_question_says_nothing_of_the_other() {
 }
 
 #[test]
-fn the_first_word_counts_and_late_ones_find_nothing() {
+fn the_first_response_counts_and_late_ones_are_ignored() {
     let mut bench = Bench::node(1);
     bench.ask(why());
     let ((nodes, op), (members, hints)) = questions(&mut bench);
@@ -235,20 +235,20 @@ fn the_first_word_counts_and_late_ones_find_nothing() {
     tells(&mut bench, 4, hints, &[hint(2, true, &record(1, "second"))]);
     bench.refuse(4, hints);
     bench.tell(Input::PeerLost(NodeId(4)));
-    // An answer to the other question, or by somebody who was not asked.
+    // Responses to the other query, or from a node that was not queried.
     tells(&mut bench, 5, op, &[hint(2, true, &record(0, "astray"))]);
     tells(&mut bench, 77, hints, &[hint(2, true, &record(0, "stranger"))]);
     bench.peer(5, Message::ReadReply { op: hints, record: Some(record(0, "astray")) });
     keep_nothing(&mut bench, &[2, 3], hints);
     hold_nothing(&mut bench, &nodes, op);
-    assert_eq!(bench.replies(), [], "5 has not told yet");
+    assert_eq!(bench.replies(), [], "node 5 has not responded yet");
     keep_nothing(&mut bench, &[5], hints);
     let first = told(&mut bench);
     assert_eq!(
         (kept(&first), silent(&first)),
         (vec![(4, hint(2, true, &record(0, "first")))], vec![])
     );
-    // The slots are used again: what is late does not fit.
+    // The slots are reused, but late responses have an old generation.
     bench.ask(why());
     let ((nodes, again), (_, again_hints)) = questions(&mut bench);
     let slots =
@@ -267,7 +267,7 @@ fn the_first_word_counts_and_late_ones_find_nothing() {
 }
 
 #[test]
-fn who_is_away_is_not_asked_unless_it_is_a_replica_and_is_named() {
+fn down_members_are_named_but_queried_only_if_they_are_replicas() {
     let mut bench = Bench::new(Setup { down: vec![3, 5], ..Setup::default() });
     bench.ask(why());
     let ((nodes, op), (members, hints)) = questions(&mut bench);
@@ -281,9 +281,8 @@ fn who_is_away_is_not_asked_unless_it_is_a_replica_and_is_named() {
 }
 
 #[test]
-fn the_likeliest_are_asked_first_and_no_more_than_there_is_a_bound_for() {
-    // 9 and 7 may stand in near this node, 10 and 8 in the other centre: first those that are the
-    // first for somebody.
+fn the_likeliest_members_are_queried_first_up_to_a_limit() {
+    // 9 and 7 are the local fallbacks, 10 and 8 the remote ones. First choices come first.
     let mut bench =
         Bench::new(Setup { layout: Some(two_centres_that_stand_in()), ..Setup::default() });
     bench.ask(why());
@@ -299,7 +298,7 @@ fn the_likeliest_are_asked_first_and_no_more_than_there_is_a_bound_for() {
         assert_eq!(
             members[..4],
             [2, 3, stand_in, 4],
-            "replicas, then who stands in for them, then the others"
+            "replicas, then their fallbacks, then the others"
         );
         hold_nothing(&mut bench, &nodes, op);
         keep_nothing(&mut bench, &members, hints);

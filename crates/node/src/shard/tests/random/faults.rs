@@ -1,4 +1,4 @@
-//! What may go wrong in a small world, by chance, and how nodes come and go in it.
+//! Random fault injection, including outages and crashes of nodes.
 
 use kvorum_vclock::Timestamp;
 
@@ -26,19 +26,19 @@ impl Random {
     }
 }
 
-/// What may go wrong in a run.
+/// The faults enabled in a run.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Faults {
     pub(super) loss: bool,
     pub(super) repetition: bool,
-    /// Up to two nodes cannot be reached for a while. A fifth node helps the fourth to stand in.
+    /// Up to two nodes are temporarily unreachable. A fifth node is added as a second fallback.
     pub(super) absence: bool,
-    /// Some of these have crashed.
+    /// Some of the unreachable nodes crash.
     pub(super) crashes: bool,
 }
 
 impl World {
-    /// A node cannot be reached any more, or comes back.
+    /// Makes a random node unreachable, or brings it back.
     pub(super) fn come_or_go(&mut self) {
         let node = self.random.below(self.nodes.len());
         if self.nodes[node].is_away {
@@ -51,7 +51,7 @@ impl World {
         }
     }
 
-    /// A node loses all but what its disk holds, and starts again.
+    /// Restarts a node with only its durable data.
     fn crash(&mut self, node: usize) {
         let some = self.random.below(self.nodes[node].log.len() + 1);
         self.store(node, some);
@@ -66,7 +66,7 @@ impl World {
         self.tell(node, Input::Started);
     }
 
-    /// A node learns who can be reached by now.
+    /// Updates a node's view of which nodes are reachable.
     pub(super) fn look(&mut self, node: usize) {
         let away = (1..).zip(&self.nodes).filter(|(_, node)| node.is_away).map(|(id, _)| id);
         let down: Vec<u64> = away.filter(|id| *id != node as u64 + 1).collect();

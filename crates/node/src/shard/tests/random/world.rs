@@ -1,6 +1,5 @@
-//! A small world: shards that talk to each other in random orders, with loss and repetition, skewed
-//! clocks and slow disks; if wanted, with nodes that cannot be reached for a while, or crash, while
-//! others stand in for them.
+//! A small simulated cluster, with message reordering, loss and duplication, clock skew and slow
+//! disks. Optionally, nodes become unreachable or crash, and fallbacks substitute for them.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -23,7 +22,7 @@ pub(super) struct Node {
     pub(super) scans: Vec<(Op, KeyRange, u32)>,
 }
 
-/// A request and its answer, with the steps at which they happened.
+/// A request and its response, with the steps at which they happened.
 pub(super) struct Call {
     pub(super) key: usize,
     pub(super) node: usize,
@@ -31,23 +30,23 @@ pub(super) struct Call {
     pub(super) value: Option<String>,
     pub(super) invoked: u64,
     pub(super) completed: Option<(u64, Response)>,
-    /// Whether the node that was asked has crashed since.
+    /// Whether the receiving node has crashed since.
     pub(super) is_lost: bool,
 }
 
-/// Nodes 1 to 3 hold every key, the others forward, or stand in.
+/// Nodes 1 to 3 hold every key. The others forward requests or act as fallbacks.
 pub(super) struct World {
     pub(super) random: Random,
     pub(super) faults: Faults,
     step: u64,
     elapsed: Duration,
-    /// How many processes there were.
+    /// Number of processes started so far.
     processes: u64,
     pub(super) nodes: Vec<Node>,
-    /// From whom, to whom, what.
+    /// Messages in flight, with sender and recipient.
     bag: Vec<(PeerShard, NodeId, Message)>,
     pub(super) calls: Vec<Call>,
-    /// The most rows of hints that there ever were.
+    /// Peak number of hint rows.
     pub(super) most_hints: usize,
 }
 
@@ -100,7 +99,7 @@ impl World {
         world
     }
 
-    /// A process of a node, with an actor of its own.
+    /// Starts a new process of a node, with its own actor id.
     pub(super) fn process(&mut self, sight: &Sight, clock_floor: Timestamp) -> Shard {
         self.processes += 1;
         let config = ShardConfig {
@@ -134,7 +133,7 @@ impl World {
             match effect {
                 Effect::Reply { to, response } => {
                     let call = &mut self.calls[to.request as usize];
-                    assert!(call.completed.is_none(), "request {} is answered once", to.request);
+                    assert!(call.completed.is_none(), "request {} gets only one reply", to.request);
                     call.completed = Some((self.step, response));
                 }
                 Effect::Send { to, message, .. } => self.bag.push((me, to.node, message)),
@@ -190,7 +189,7 @@ impl World {
         self.tell(node, Input::Client { from, request: request(operation, ms(500)) });
     }
 
-    /// Delivers, loses or repeats a message that is on its way.
+    /// Delivers, drops or duplicates a message in flight.
     fn deliver(&mut self) {
         if self.bag.is_empty() {
             return;
@@ -198,7 +197,7 @@ impl World {
         let at = self.random.below(self.bag.len());
         let (from, to, message) = self.bag.swap_remove(at);
         let (sender, receiver) = (from.node.0 as usize - 1, to.0 as usize - 1);
-        // A forwarded request is no record that merges: a stream never repeats it.
+        // Forwarded requests are not idempotent, and real streams never duplicate them.
         let may_repeat = !matches!(message, Message::Forward { .. });
         if self.faults.repetition && may_repeat && self.random.one_in(8) {
             self.bag.push((from, to, message.clone()));
@@ -220,7 +219,7 @@ impl World {
         }
     }
 
-    /// Makes the oldest so many appends durable, without a word.
+    /// Makes the oldest `some` appends durable without notifying the shard.
     pub(super) fn store(&mut self, node: usize, some: usize) -> Option<LogSeq> {
         let Node { log, store, .. } = &mut self.nodes[node];
         let seq = log[some.checked_sub(1)?].0;
@@ -290,14 +289,13 @@ impl World {
             self.nodes.iter_mut().for_each(|node| node.is_away = false);
             (0..self.nodes.len()).for_each(|node| self.look(node));
         }
-        // What is on its way arrives, or its time runs out; what is kept is delivered.
+        // Let messages arrive or time out, and let hints be delivered.
         self.settle();
         for round in 0..200 {
             if round >= 3 && self.hints() == 0 {
                 break;
             }
-            // What fails again and again is tried ever more seldom; in the end nothing is lost any
-            // more.
+            // Repeated failures cause long backoffs, so eventually stop dropping messages.
             self.faults.loss &= round < 20;
             self.pass_time(ms(600));
             (0..2000).for_each(|_| self.step(false));
@@ -305,7 +303,7 @@ impl World {
         self.settle();
     }
 
-    /// How many rows of hints there are.
+    /// Total number of hint rows.
     fn hints(&self) -> usize {
         let hints =
             |node: &Node| node.store.keys().filter(|key| key.keyspace() == HINTS_KEYSPACE).count();
@@ -320,7 +318,7 @@ impl World {
         }
     }
 
-    /// Reads every key at all its replicas, which are repaired by that. Nothing is lost any more.
+    /// Disables message loss and reads every key at level `all`, which repairs all replicas.
     pub(super) fn read_all(&mut self) {
         self.faults.loss = false;
         let from = self.calls.len();

@@ -1,5 +1,4 @@
-//! Replicas that are compared with each other: what one of them lacks comes by itself, and nothing
-//! else does.
+//! Anti-entropy: missing entries are fetched automatically, and no others are transferred.
 
 use std::collections::BTreeSet;
 
@@ -10,20 +9,20 @@ use crate::shard::tests::bench::*;
 use crate::shard::{Agreement, Input, Limits, PullProgress, Report, StoreError};
 use crate::{KeyspaceId, Lane, Message, NodeId, Record, StoredKey};
 
-/// Three nodes that hold the one partition and talk to each other. What clients have them write
-/// reaches only who is named.
+/// Three connected nodes that replicate the only partition. Client writes reach only the nodes that
+/// a test specifies.
 struct Trio {
     nodes: Vec<Bench>,
-    /// The messages that were exchanged to compare and to fetch, and the rows in them.
+    /// Number of repair messages exchanged. `rows` has the keys transferred.
     repairs: usize,
     rows: Vec<StoredKey>,
-    /// Who has compared itself with whom.
+    /// The sender and recipient of each comparison request.
     asked: Vec<(u64, u64)>,
     reports: Vec<Report>,
 }
 
 impl Trio {
-    /// `holds`: what each holds at its start.
+    /// `holds` has each node's initial data.
     fn new(holds: [Vec<(StoredKey, Record)>; 3], in_doubt: &[u64]) -> Self {
         let node = |(me, rows): (u64, Vec<(StoredKey, Record)>)| {
             let setup =
@@ -41,7 +40,7 @@ impl Trio {
         trio
     }
 
-    /// Delivers all that is said, until nobody has more to say.
+    /// Delivers messages until none remain.
     fn talk(&mut self) {
         loop {
             let mut is_quiet = true;
@@ -83,7 +82,7 @@ impl Trio {
         }
     }
 
-    /// What a node says of its agreement with others: since when and with whom.
+    /// A node's last reported sync state: each peer, and whether it is in sync.
     fn agreements(&self, of: usize) -> BTreeSet<(u64, bool)> {
         let mut last = BTreeSet::new();
         for report in &self.reports {
@@ -106,7 +105,7 @@ fn rows(count: i64) -> Vec<(StoredKey, Record)> {
 }
 
 #[test]
-fn what_one_of_them_missed_comes_by_itself_and_only_that_crosses() {
+fn only_missing_entries_are_transferred() {
     let mut stale = rows(500);
     stale[100].1 = record(-5, "older");
     stale.remove(17);
@@ -126,10 +125,10 @@ fn what_one_of_them_missed_comes_by_itself_and_only_that_crosses() {
     }
 }
 
-/// A tree of a partition that has left grew too coarse before, and is built anew from what is still
-/// to be erased.
+/// An outgrown tree of a partition that has moved away is rebuilt from data that is about to be
+/// erased.
 #[test]
-fn nothing_is_known_of_a_partition_that_comes_back() {
+fn a_returning_partition_starts_without_a_tree() {
     use crate::shard::repair::trees::Trees;
     use crate::shard::{LogSeq, Page};
 
@@ -142,12 +141,12 @@ fn nothing_is_known_of_a_partition_that_comes_back() {
     assert!(trees.begin(tree));
     trees.read(tree, &Page { rows: rows(9), more: false }, LogSeq(0));
     trees.adopt(&view, vec![partition]);
-    assert!(trees.tree(tree).is_none(), "what was read may have been erased");
+    assert!(trees.tree(tree).is_none(), "the scanned data may have been erased");
 }
 
-/// The partition in question comes last by its number.
+/// The differing partition has the highest number, so it would otherwise come last.
 #[test]
-fn what_is_known_to_differ_is_compared_first() {
+fn known_differences_are_compared_first() {
     let setup = Setup { repairs: true, layout: Some(four_partitions()), ..Setup::default() };
     let hints = kvorum_hints::Config { bytes: 0, ..kvorum_hints::Config::default() };
     let limits = Limits { hints, ..Limits::default() };
@@ -169,21 +168,21 @@ fn what_is_known_to_differ_is_compared_first() {
         }
         bench.wait(ms(1000));
     }
-    assert_eq!(compared[..2], [(3, 0), (2, 2)], "the first was under way already");
+    assert_eq!(compared[..2], [(3, 0), (2, 2)], "the first comparison had already started");
 }
 
 #[test]
-fn replicas_that_agree_exchange_a_few_numbers() {
+fn replicas_in_sync_exchange_only_a_few_hashes() {
     let mut trio = Trio::new([rows(500), rows(500), rows(500)], &[]);
     trio.wait(2);
-    // Each asks both others once.
+    // Each node queries both peers once.
     assert_eq!((trio.repairs, trio.rows.len()), (12, 0));
     trio.wait(60);
     assert_eq!(trio.repairs, 12 + 12, "and then one of them every 30 seconds");
 }
 
 #[test]
-fn a_rate_that_is_asked_for_holds_from_then_on() {
+fn a_new_repair_rate_applies_immediately() {
     let mut trio = Trio::new([rows(500), rows(500), rows(500)], &[]);
     let tell = |trio: &mut Trio, rate| {
         trio.nodes.iter_mut().for_each(|node| node.tell(Input::RepairRate(rate)));
@@ -191,14 +190,14 @@ fn a_rate_that_is_asked_for_holds_from_then_on() {
     tell(&mut trio, Some(16));
     trio.wait(2);
     let before = trio.repairs;
-    assert!(before < 12, "each has read and asked more than 16 bytes: {before}");
+    assert!(before < 12, "each node has read and sent more than 16 bytes: {before}");
     tell(&mut trio, None);
     trio.wait(2);
-    assert_eq!(trio.repairs, 12, "as replicas that agree do in two seconds");
+    assert_eq!(trio.repairs, 12, "the usual count for replicas in sync");
 }
 
 #[test]
-fn a_write_that_is_on_its_way_is_not_fetched() {
+fn a_write_in_flight_is_not_fetched() {
     let mut trio = Trio::new([rows(50), rows(50), rows(50)], &[]);
     trio.wait(2);
     // Node 1 writes; its replicas get it a second later.
@@ -218,7 +217,7 @@ fn a_write_that_is_on_its_way_is_not_fetched() {
 }
 
 #[test]
-fn trees_follow_what_is_written_while_they_are_built() {
+fn trees_track_writes_while_they_are_built() {
     // A page holds 256 KiB, so this takes several.
     let large = |n: i64| (key(&format!("k{n:04}")), record(n - 2000, &"x".repeat(2000)));
     let mut trio = Trio::new([vec![], vec![], vec![]], &[]);
@@ -229,7 +228,8 @@ fn trees_follow_what_is_written_while_they_are_built() {
     late.hold_reads = true;
     late.tell(Input::Started);
     let mut changed = all.clone();
-    // Before, within and behind the page that is being read; new keys, too; some durable late.
+    // Write before, within and after the page being read, including new keys. Some writes become
+    // durable late.
     for (at, n) in [0, 599, 130, 131, 300, 5, 598].into_iter().enumerate() {
         let newer = record(n % 400, "newer");
         let new = row(&format!("k{n:04}a"), 0);
@@ -269,11 +269,11 @@ fn trees_follow_what_is_written_while_they_are_built() {
     trio.wait(60);
     trio.assert_equal();
     assert!(trio.repairs > 0);
-    assert_eq!(trio.rows, [], "all three came to the same sums");
+    assert_eq!(trio.rows, [], "all three trees have the same hashes");
 }
 
 #[test]
-fn a_node_in_doubt_compares_and_fetches_only_what_differs() {
+fn a_recovering_node_fetches_only_the_differences() {
     let mut stale = rows(500);
     stale.truncate(490);
     let mut trio = Trio::new([stale, rows(500), rows(500)], &[1]);
@@ -289,15 +289,15 @@ fn a_node_in_doubt_compares_and_fetches_only_what_differs() {
 }
 
 #[test]
-fn an_empty_node_in_doubt_gets_everything_once() {
+fn an_empty_recovering_node_fetches_each_entry_once() {
     let mut trio = Trio::new([vec![], rows(3000), rows(3000)], &[1]);
     trio.wait(10);
     trio.assert_equal();
-    assert!(trio.rows.len() < 3100, "{} rows for 3000", trio.rows.len());
+    assert!(trio.rows.len() < 3100, "{} entries transferred for 3,000", trio.rows.len());
 }
 
 #[test]
-fn others_compare_themselves_with_an_empty_node_when_it_has_everything() {
+fn peers_compare_with_a_recovering_node_only_after_its_resync() {
     let mut trio = Trio::new([vec![], rows(3000), rows(3000)], &[1]);
     trio.wait(10);
     trio.assert_equal();
@@ -309,7 +309,7 @@ fn others_compare_themselves_with_an_empty_node_when_it_has_everything() {
 }
 
 #[test]
-fn siblings_come_together() {
+fn siblings_are_merged() {
     use kvorum_vclock::{Context, Dot, Timestamp};
     let cart = StoredKey::new(CARTS, PARTITION, b"cart");
     let version = |actor: u64, before: Option<&Record>| {
@@ -348,10 +348,10 @@ fn a_keyspace_that_is_created_later_is_compared_too() {
 }
 
 #[test]
-fn who_refuses_does_not_keep_others_from_being_compared() {
+fn a_failing_peer_does_not_block_comparisons_with_others() {
     let mut trio = Trio::new([rows(50), rows(50), rows(50)], &[]);
     trio.wait(2);
-    // Node 3 has lost its disk, and gossip does not know.
+    // Node 3 has lost its disk, but gossip still shows it as up.
     trio.nodes[2].tell(Input::LogFailed(crate::shard::StoreError::Io("gone".into())));
     trio.nodes[0].store.remove(&key("k0007"));
     let mut lacking = Bench::new(Setup { me: 1, repairs: true, ..Setup::default() });
@@ -366,7 +366,7 @@ fn who_refuses_does_not_keep_others_from_being_compared() {
 }
 
 #[test]
-fn an_answer_to_nothing_ends_a_comparison() {
+fn an_empty_response_ends_a_comparison() {
     let mut bench = Bench::new(Setup { repairs: true, ..Setup::default() });
     bench.tell(Input::Started);
     bench.wait(ms(10));
@@ -379,7 +379,7 @@ fn an_answer_to_nothing_ends_a_comparison() {
             }
         }
     }
-    assert!((1..=2).contains(&asked), "it asked {asked} times at once");
+    assert!((1..=2).contains(&asked), "{asked} requests were sent without a pause");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Filling: what a node that may lack something fetches from the others, and when it tells that
-//! all is there.
+//! Streaming: how a recovering node fetches data from other replicas, and when it reports
+//! completion.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::{
     KeyspaceId, Lane, Message, NodeId, Op, Record, StoredKey,
 };
 
-/// The founding catalog, in which any write has to reach so many replicas at least.
+/// A catalog with only the default keyspace, whose writes need at least `min_write` replicas.
 fn only_default(min_write: u8) -> std::sync::Arc<Catalog> {
     let before = catalog();
     let drop = |name: &str| CatalogChange::Drop { name: name.into() };
@@ -26,7 +26,7 @@ fn only_default(min_write: u8) -> std::sync::Arc<Catalog> {
         .into()
 }
 
-/// Node 1 in doubt, the others as given.
+/// A harness in which node 1 is recovering.
 pub(in crate::shard::tests) fn doubtful(setup: Setup) -> Bench {
     let mut bench = Bench::new(Setup { in_doubt: [vec![1], setup.in_doubt].concat(), ..setup });
     bench.tell(Input::Started);
@@ -37,11 +37,11 @@ pub(in crate::shard::tests) fn with_default(min_write: u8) -> Setup {
     Setup { catalog: only_default(min_write), ..Setup::default() }
 }
 
-/// The page that was asked for.
+/// Takes the only page request.
 pub(in crate::shard::tests) fn page(bench: &mut Bench) -> (u64, Op, KeyRange) {
     let sent = bench.sent_in_lanes();
     let [(node, Lane::Bulk, Message::Scan { op, range, fetches: true, .. })] = &sent[..] else {
-        panic!("expected one page to be asked for, not {sent:?}")
+        panic!("expected one page request, not {sent:?}")
     };
     (*node, *op, range.clone())
 }
@@ -51,8 +51,7 @@ fn page_of(op: Op, rows: Vec<(StoredKey, Record)>, more: bool) -> Message {
     Message::ScanReply { op, rows, more, digest }
 }
 
-/// Answers whatever is asked for with nothing, until nothing more is; who was asked about which
-/// partitions.
+/// Responds to every request with an empty page. Returns the queried nodes and partitions.
 pub(in crate::shard::tests) fn answer_all(bench: &mut Bench) -> BTreeSet<(u64, u16)> {
     let mut asked = BTreeSet::new();
     loop {
@@ -73,7 +72,7 @@ pub(in crate::shard::tests) fn progress(bench: &mut Bench) -> Vec<(u32, u32)> {
 }
 
 #[test]
-fn the_next_page_is_asked_for_when_the_rows_of_the_last_are_durable() {
+fn the_next_page_is_requested_once_the_previous_one_is_durable() {
     let mut bench = doubtful(with_default(3));
     let (node, op, _) = page(&mut bench);
     bench.store.insert(key("b"), record(5, "newer here"));
@@ -81,15 +80,11 @@ fn the_next_page_is_asked_for_when_the_rows_of_the_last_are_durable() {
     let rows = vec![theirs("a", 0), theirs("b", 0), theirs("c", 9)];
     bench.store.insert(key("c"), record(5, "older here"));
     bench.peer(node, page_of(op, rows, true));
-    assert_eq!(
-        (bench.sent(), bench.log.len()),
-        (vec![], 2),
-        "what is older than here changes nothing"
-    );
+    assert_eq!((bench.sent(), bench.log.len()), (vec![], 2), "older entries change nothing");
     bench.sync_some(1);
     assert_eq!(bench.sent(), []);
     bench.sync();
-    // At its pace.
+    // Wait for the rate limit.
     bench.wait(ms(1));
     let (again, _, range) = page(&mut bench);
     assert_eq!(
@@ -102,7 +97,7 @@ fn the_next_page_is_asked_for_when_the_rows_of_the_last_are_durable() {
 }
 
 #[test]
-fn a_page_that_is_damaged_foreign_or_unsorted_is_not_used() {
+fn a_corrupt_foreign_or_unsorted_page_is_discarded() {
     let rows = || vec![(key("a"), record(0, "v")), (key("b"), record(0, "v"))];
     let elsewhere = StoredKey::new(KeyspaceId(9), PARTITION, b"a");
     type Spoil<'a> = Box<dyn Fn(Op) -> Message + 'a>;
@@ -127,7 +122,7 @@ fn a_page_that_is_damaged_foreign_or_unsorted_is_not_used() {
         assert_eq!((bench.log.len(), bench.sent()), (0, vec![]));
         bench.wait(ms(1001));
         let (again, op, same) = page(&mut bench);
-        assert_eq!((again, same), (node, range), "it is asked for again");
+        assert_eq!((again, same), (node, range), "the page is requested again");
         bench.peer(node, page_of(op, rows(), false));
         bench.sync();
         assert_eq!(bench.pairs(), rows());
@@ -135,7 +130,7 @@ fn a_page_that_is_damaged_foreign_or_unsorted_is_not_used() {
 }
 
 #[test]
-fn an_answer_of_somebody_else_or_a_second_one_is_not_used() {
+fn a_duplicate_or_misdirected_response_is_ignored() {
     let mut bench = doubtful(with_default(3));
     let (node, op, _) = page(&mut bench);
     assert_eq!(node, 2);
@@ -149,7 +144,7 @@ fn an_answer_of_somebody_else_or_a_second_one_is_not_used() {
 }
 
 #[test]
-fn a_page_that_does_not_come_is_asked_for_again() {
+fn a_lost_page_is_requested_again() {
     type Fail = fn(&mut Bench, u64, Op);
     let ways: [Fail; 4] = [
         |bench, node, op| bench.refuse(node, op),
@@ -169,7 +164,7 @@ fn a_page_that_does_not_come_is_asked_for_again() {
 }
 
 #[test]
-fn what_is_whole_again_is_told_until_the_cluster_has_agreed_on_it() {
+fn completion_is_reported_until_the_cluster_records_it() {
     let mut bench = doubtful(with_default(3));
     answer_all(&mut bench);
     bench.reports();
@@ -186,7 +181,7 @@ fn what_is_whole_again_is_told_until_the_cluster_has_agreed_on_it() {
 }
 
 #[test]
-fn when_another_replica_loses_something_all_are_asked_anew() {
+fn streaming_restarts_when_a_source_loses_data() {
     let mut bench = doubtful(with_default(3));
     let (node, op, _) = page(&mut bench);
     assert_eq!(node, 2);
@@ -194,13 +189,13 @@ fn when_another_replica_loses_something_all_are_asked_anew() {
     let (node, op, _) = page(&mut bench);
     assert_eq!(node, 3);
     bench.sees(|sight| (sight.in_doubt, sight.row) = (vec![1, 3], crate::RowVersion(2)));
-    assert_eq!(page(&mut bench).0, 2, "it may hold what 3 has lost, and got since");
+    assert_eq!(page(&mut bench).0, 2, "node 2 may have since received writes that node 3 lost");
     bench.peer(3, page_of(op, vec![(key("a"), record(0, "v"))], false));
-    assert_eq!(bench.log.len(), 0, "that was asked for before");
+    assert_eq!(bench.log.len(), 0, "the response belongs to the old session");
 }
 
 #[test]
-fn nothing_is_whole_before_what_was_appended_is_durable() {
+fn a_partition_is_not_complete_until_its_appends_are_durable() {
     let mut bench = doubtful(with_default(3));
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     let filled = |bench: &mut Bench| {
@@ -220,7 +215,7 @@ fn nothing_is_whole_before_what_was_appended_is_durable() {
 }
 
 #[test]
-fn it_keeps_to_its_pace() {
+fn streaming_respects_the_rate_limit() {
     let limits = crate::Limits { pull_bytes_per_second: 1000, ..crate::Limits::default() };
     let mut bench = doubtful(Setup { limits, ..with_default(3) });
     let (node, op, _) = page(&mut bench);
@@ -234,14 +229,14 @@ fn it_keeps_to_its_pace() {
 }
 
 #[test]
-fn steps_are_small_until_there_was_no_request_for_a_while() {
+fn steps_stay_small_until_requests_stop() {
     let mut bench = doubtful(with_default(3));
     let step = |bench: &mut Bench| {
         let asked = bench.sent().into_iter().find_map(|(node, message)| match message {
             Message::Scan { op, limit_bytes, fetches: true, .. } => Some((node, op, limit_bytes)),
             _ => None,
         });
-        asked.expect("the next page is asked for")
+        asked.expect("the next page is requested")
     };
     let (mut node, mut op, large) = step(&mut bench);
     bench.ask(put("k", "v", Level::One));
@@ -259,7 +254,7 @@ fn steps_are_small_until_there_was_no_request_for_a_while() {
 }
 
 #[test]
-fn a_row_that_cannot_be_merged_here_is_pulled_again() {
+fn an_entry_that_fails_to_merge_is_fetched_again() {
     let mut bench = doubtful(with_default(3));
     let (node, op, range) = page(&mut bench);
     bench.hold_reads = true;
@@ -285,7 +280,7 @@ fn a_row_that_cannot_be_merged_here_is_pulled_again() {
 }
 
 #[test]
-fn who_fetches_is_told_all_there_is_even_by_a_node_in_doubt() {
+fn a_recovering_node_serves_resync_scans() {
     let range = KeyRange::of_partition(DEFAULT_KEYSPACE, PartitionId(0), &[], None);
     let mut bench = doubtful(with_default(3));
     bench.sent();

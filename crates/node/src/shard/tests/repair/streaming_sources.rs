@@ -1,4 +1,4 @@
-//! From whom a node fetches what it may lack.
+//! The sources that a recovering node streams from.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::streaming::{answer_all, doubtful, progress, with_default};
 use crate::shard::tests::bench::*;
 
 #[test]
-fn it_asks_every_other_replica_also_those_that_may_lack_something() {
+fn all_other_replicas_are_sources_including_recovering_ones() {
     for in_doubt in [vec![], vec![2], vec![2, 3]] {
         let mut bench = doubtful(Setup { in_doubt: in_doubt.clone(), ..with_default(3) });
         assert_eq!(answer_all(&mut bench), BTreeSet::from([(2, 0), (3, 0)]), "{in_doubt:?}");
@@ -16,7 +16,7 @@ fn it_asks_every_other_replica_also_those_that_may_lack_something() {
 }
 
 #[test]
-fn while_a_source_is_down_other_partitions_are_fetched_and_then_it_is_asked_again() {
+fn a_down_source_is_postponed_while_other_partitions_stream() {
     let setup = || Setup { layout: Some(four_partitions()), ..with_default(0) };
     let mut bench = doubtful(Setup { down: vec![2], ..setup() });
     let asked = answer_all(&mut bench);

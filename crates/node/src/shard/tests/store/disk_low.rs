@@ -19,7 +19,7 @@ fn refusals(bench: &mut Bench) -> Vec<(u64, FailureKind)> {
 }
 
 #[test]
-fn with_little_room_writes_are_refused_and_reads_served_until_there_is_room_again() {
+fn low_disk_space_rejects_writes_but_not_reads_until_space_is_freed() {
     let mut bench = Bench::node(1);
     let stored = record(-50, "v");
     bench.store.insert(key("k"), stored.clone());
@@ -76,7 +76,7 @@ fn with_little_room_writes_are_refused_and_reads_served_until_there_is_room_agai
 }
 
 #[test]
-fn with_little_room_a_node_does_not_repair_itself_and_still_answers_what_others_hold() {
+fn low_disk_space_skips_local_read_repair_but_serves_the_newest_value() {
     let new = record(0, "new");
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "old"));
@@ -103,7 +103,7 @@ fn with_little_room_a_node_does_not_repair_itself_and_still_answers_what_others_
 }
 
 #[test]
-fn a_write_that_a_node_without_room_refuses_is_kept_for_it() {
+fn a_write_rejected_for_low_disk_space_is_hinted() {
     let mut bench = crate::shard::tests::hints::started(Setup::default());
     bench.ask(put("k", "v", Level::Quorum));
     let (to, op) = bench.asked();

@@ -27,7 +27,7 @@ fn refusals(bench: &mut Bench) -> Vec<(u32, FailureKind)> {
 }
 
 #[test]
-fn a_read_that_waits_for_the_log_asks_another_replica_when_it_fails() {
+fn a_read_waiting_for_the_log_uses_another_replica_if_it_fails() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::All));
     bench.sent();
@@ -41,7 +41,7 @@ fn a_read_that_waits_for_the_log_asks_another_replica_when_it_fails() {
 }
 
 #[test]
-fn when_the_log_fails_everybody_is_told_and_nothing_more_is_taken_on() {
+fn a_log_failure_fails_all_waiters_and_rejects_new_requests() {
     let mut bench = Bench::node(1);
     bench.ask(put("all", "v", Level::All));
     bench.peer(2, write(1, "theirs"));
@@ -97,7 +97,7 @@ fn a_write_that_others_hold_is_acknowledged_even_if_the_log_here_failed() {
 }
 
 #[test]
-fn a_damaged_record_is_not_overwritten() {
+fn a_corrupt_record_is_not_overwritten() {
     let mut bench = Bench::node(1);
     bench.hold_reads = true;
     bench.ask(put("k", "v", Level::Quorum));

@@ -159,7 +159,7 @@ fn setups() -> Vec<Setup> {
 }
 
 #[test]
-fn whenever_the_log_fails_whoever_waits_is_told() {
+fn every_request_completes_wherever_the_log_fails() {
     for hold_reads in [false, true] {
         for setup in 0..setups().len() {
             for failing in 0..=STEPS {
@@ -181,7 +181,7 @@ fn whenever_the_log_fails_whoever_waits_is_told() {
 }
 
 #[test]
-fn that_life_without_any_failure_keeps_and_delivers_hints() {
+fn the_scenario_stores_and_delivers_hints_without_a_failure() {
     let mut life = Life::new(setups().remove(0), false);
     let mut most = 0;
     for step in 0..STEPS {
