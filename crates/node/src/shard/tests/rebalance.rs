@@ -122,7 +122,7 @@ fn a_read_queries_the_pending_replica_only_if_others_do_not_suffice() {
     let record = record(5, "v");
     bench.peer(3, Message::ReadReply { op, record: Some(record) });
     let found = value(&bench.reply()).0;
-    assert_eq!(found, Some("v".into()), "data that the pending replica lacks is returned");
+    assert_eq!(found, Some("v".into()), "the result includes data that has not been streamed yet");
 }
 
 #[test]
