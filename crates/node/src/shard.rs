@@ -42,7 +42,7 @@ pub use io::{ClientRef, Effect, Input, Limits, LogSeq, Page, Report, ShardConfig
 pub use repair::{Agreement, PullProgress, RepairProgress};
 pub use trace::{TraceEvent, TraceStep};
 
-use common::{Asker, Common, Coordinated, Fate, Next, NoAnswer, Origin};
+use common::{Common, Coordinated, Disposition, Next, NoResponse, Origin, Requester};
 use coordinator::preference::Preference;
 use coordinator::{forward, get, put, scan, why};
 use in_flight::{InFlight, Pending};
@@ -63,7 +63,7 @@ pub struct Shard {
     hints: hints::HintStore,
     repair: repair::Repair,
     /// Peer requests parked until this node learns of their newer replica set version.
-    early: Vec<replica_sets::Early>,
+    parked: Vec<replica_sets::Parked>,
 }
 
 impl Shard {
@@ -77,7 +77,7 @@ impl Shard {
             is_started: false,
             hints: hints::HintStore::new(config.limits.hints, config.clock_floor),
             repair: repair::Repair::new(),
-            early: Vec::new(),
+            parked: Vec::new(),
         }
     }
 
@@ -133,67 +133,71 @@ impl Shard {
             Input::Peer { from, row, until, message } => self.peer(from, row, until, message),
             Input::Loaded { op, result } => match self.ops.get_mut(op) {
                 Some(Pending::BaseLoad(_)) => self.base_loaded(op, result),
-                _ => self.tell(op, |it, common| it.loaded(common, result)),
+                _ => self.dispatch(op, |it, common| it.on_loaded(common, result)),
             },
             Input::Started => {
                 self.is_started = true;
                 self.adopt_in_background();
             }
-            Input::Loading { op } => self.tell(op, |it, common| it.is_loading(common)),
-            Input::Scanned { op, result } => self.tell(op, |it, common| it.scanned(common, result)),
+            Input::Loading { op } => self.dispatch(op, |it, common| it.on_slow_read(common)),
+            Input::Scanned { op, result } => {
+                self.dispatch(op, |it, common| it.on_scanned(common, result))
+            }
             Input::Durable(seq) => self.durable(seq),
             Input::LogFailed(error) => self.log_failed(&error),
             Input::DiskLow(is_low) => self.common.disk_is_low = is_low,
             Input::Unsent { to, op } => {
                 self.common.report_failed(to);
-                self.tell(op, |it, common| it.unanswered(common, to, NoAnswer::Unsent));
+                self.dispatch(op, |it, common| it.on_no_response(common, to, NoResponse::Unsent));
             }
             Input::PeerLost(node) => self.peer_lost(node),
             Input::Repair { run } => self.repair.everything(&mut self.common, run),
             Input::RepairRate(rate) => {
                 self.common.limits.repair_rate = rate;
-                self.repair.rate_has_changed(&mut self.common);
+                self.repair.on_rate_change(&mut self.common);
             }
             Input::TransferRate(rate) => {
                 self.common.limits.transfer_rate = rate;
-                self.repair.rate_has_changed(&mut self.common);
+                self.repair.on_rate_change(&mut self.common);
             }
             Input::View(view) => self.adopt(view),
         }
-        self.go_on(out);
+        self.drain_tasks(out);
     }
 
     /// When [`Shard::handle_timeout`] must be called next.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Duration> {
         let all = self.common.deadlines.next().into_iter().chain(self.hints.next_timeout());
-        all.chain(self.repair.next_timeout()).chain(self.early_until()).min()
+        all.chain(self.repair.next_timeout()).chain(self.next_parked_deadline()).min()
     }
 
     /// Fires all due timers, which time out or hedge operations.
     pub fn handle_timeout(&mut self, now: Now, out: &mut impl Extend<Effect>) {
         self.common.now = now;
-        self.hints.is_due(&mut self.common);
-        self.refuse_late_early();
+        self.hints.on_timeout(&mut self.common);
+        self.expire_parked_requests();
         if self.repair.next_timeout().is_some_and(|at| at <= now.elapsed) {
-            self.repair.go_on(&mut self.common);
+            self.repair.advance(&mut self.common);
         }
         for op in self.common.deadlines.due(now.elapsed) {
-            self.tell(op, |it, common| it.is_due(common));
+            self.dispatch(op, |it, common| it.on_timeout(common));
         }
-        self.go_on(out);
+        self.drain_tasks(out);
     }
 
     /// Runs queued tasks until none remain, then flushes the effects to `out`.
-    fn go_on(&mut self, out: &mut impl Extend<Effect>) {
+    fn drain_tasks(&mut self, out: &mut impl Extend<Effect>) {
         while let Some(next) = self.common.next() {
             match next {
-                Next::Message { until, message } => self.own(until, *message),
+                Next::Message { until, message } => self.deliver_local(until, *message),
                 Next::Begin(pending) => self.begin(*pending),
                 Next::Load(load) => self.begin(Pending::BaseLoad(load)),
                 Next::Coordinate(request) => self.coordinate(*request),
-                Next::Tell(op, told) => self.tell(op, |it, common| it.told(common, told)),
-                Next::Due(then) => self.come_due(then),
+                Next::Notify(op, result) => {
+                    self.dispatch(op, |it, common| it.on_child_result(common, result))
+                }
+                Next::Due(then) => self.run_after_durable(then),
                 Next::KeepHint(missed) => self.hints.keep(&mut self.common, missed),
                 Next::Hints(input) => self.hints.handle(&mut self.common, input),
                 Next::HintsRecovered(page) => self.hints.recovered(&mut self.common, page),
@@ -205,7 +209,7 @@ impl Shard {
 
     /// Handles a message that this shard sent to itself as a replica. After a WAL failure, local
     /// writes are rejected just like those from peers.
-    fn own(&mut self, until: Duration, message: Message) {
+    fn deliver_local(&mut self, until: Duration, message: Message) {
         let is_write = matches!(message, Message::Write { .. });
         let message = match self.common.log.failure().filter(|_| is_write) {
             Some(error) => {
@@ -221,18 +225,18 @@ impl Shard {
     fn begin(&mut self, pending: Pending) {
         self.background += usize::from(pending.is_background());
         let op = self.ops.insert(pending);
-        self.tell(op, |it, common| it.begin(common, op));
+        self.dispatch(op, |it, common| it.begin(common, op));
     }
 
     /// Delivers an event to `op`; ignored if it has finished.
-    fn tell(&mut self, mut op: Op, what: impl FnOnce(&mut dyn InFlight, &mut Common)) {
+    fn dispatch(&mut self, mut op: Op, event: impl FnOnce(&mut dyn InFlight, &mut Common)) {
         let Some(pending) = self.ops.get_mut(op) else { return };
-        what(pending.operation(), &mut self.common);
+        event(pending.operation(), &mut self.common);
         loop {
-            match self.common.take_fate() {
-                Fate::GoesOn => return,
-                Fate::Ends => return self.end(op),
-                Fate::BeginsAnew => op = self.ops.rename(op),
+            match self.common.take_disposition() {
+                Disposition::Continue => return,
+                Disposition::End => return self.end(op),
+                Disposition::Restart => op = self.ops.rename(op),
             }
             let Some(pending) = self.ops.get_mut(op) else { return };
             pending.operation().begin(&mut self.common, op);
@@ -249,52 +253,53 @@ impl Shard {
         self.common.served += 1;
         self.common.trace(Some(origin), TraceEvent::Begun, self.common.me.node);
         if let Err(failure) = self.admit(&request) {
-            return self.common.answer(origin, Response::Failed(failure));
+            return self.common.respond(origin, Response::Failed(failure));
         }
         let common = &mut self.common;
         let now = common.now.elapsed;
         if let Some(attempt) = request.operation.attempt_mut() {
-            common.begun.recognise(attempt, common.actor, now);
+            common.started_writes.recognise(attempt, common.actor, now);
         }
         let deadline = now.saturating_add(request.timeout.min(common.limits.timeout));
         let partition = partition_of_request(&request, &common.view);
         let partition = partition.expect("a request is admitted only under a layout");
         let (view, spread) = (Arc::clone(&common.view), self.ops.len());
-        let place = Preference::new(view, partition, spread, |node| common.peers.slowness(node));
+        let preference =
+            Preference::new(view, partition, spread, |node| common.peers.slowness(node));
         let is_anywhere = matches!(request.operation, Operation::Scan(_) | Operation::Why { .. });
-        if is_anywhere || place.contains_me() {
-            self.coordinate(Coordinated { origin, place, request, deadline });
+        if is_anywhere || preference.contains_me() {
+            self.coordinate(Coordinated { origin, preference, request, deadline });
         } else {
-            let forward = forward::Forward::new(origin, place, request, deadline);
+            let forward = forward::Forward::new(origin, preference, request, deadline);
             self.begin(Pending::Forward(Box::new(forward)));
         }
     }
 
     /// Coordinates a request on this node.
-    fn coordinate(&mut self, Coordinated { origin, place, request, deadline }: Coordinated) {
+    fn coordinate(&mut self, Coordinated { origin, preference, request, deadline }: Coordinated) {
         let common = &mut self.common;
         let Request { keyspace, operation, .. } = request;
         // The keyspace may have been dropped since admission, during an attempt to forward.
         if let Err(failure) = common.admit_keyspace(keyspace) {
-            return common.answer(origin, Response::Failed(failure));
+            return common.respond(origin, Response::Failed(failure));
         }
         if operation.is_write()
             && let Some(fault) = common.view.fitness().clock
         {
             common.report(Report::WriteRefused);
             let failure = Failure::new(FailureKind::Rejected, fault.account(&common.my_name()));
-            return common.answer(origin, Response::Failed(failure));
+            return common.respond(origin, Response::Failed(failure));
         }
         if operation.is_write() && common.disk_is_low {
             let failure = common.disk_low();
-            return common.answer(origin, Response::Failed(failure));
+            return common.respond(origin, Response::Failed(failure));
         }
-        let partition = place.partition();
+        let partition = preference.partition();
         let stored = |key: &Bytes| StoredKey::new(keyspace, partition, key);
         let begun = match operation {
             Operation::Get { key, level, consistency } => {
                 let (key, asked) = (stored(&key), (level, consistency));
-                get::Get::new(common, origin, place, key, asked, deadline)
+                get::Get::new(common, origin, preference, key, asked, deadline)
                     .map(|get| Pending::Get(Box::new(get)))
             }
             Operation::Put {
@@ -308,46 +313,46 @@ impl Shard {
                 context,
                 copy,
             } => {
-                let asked = put::Lifetime::Asked(ttl_ms);
-                let lifetime = expires_at_ms.map_or(asked, put::Lifetime::Until);
+                let asked = put::Expiry::Asked(ttl_ms);
+                let expiry = expires_at_ms.map_or(asked, put::Expiry::Until);
                 let (key, value) = (stored(&key), Some(value));
                 let wanted = put::NewValue {
                     key,
                     value,
-                    lifetime,
+                    expiry,
                     context,
                     level,
                     consistency,
                     attempt,
                     copy,
                 };
-                put::Put::new(common, origin, place, wanted, deadline).map(Pending::Put)
+                put::Put::new(common, origin, preference, wanted, deadline).map(Pending::Put)
             }
             Operation::Delete { key, level, consistency, attempt, context } => {
-                let (key, value, lifetime, copy) = (stored(&key), None, put::Lifetime::None, None);
+                let (key, value, expiry, copy) = (stored(&key), None, put::Expiry::None, None);
                 let wanted = put::NewValue {
                     key,
                     value,
-                    lifetime,
+                    expiry,
                     context,
                     level,
                     consistency,
                     attempt,
                     copy,
                 };
-                put::Put::new(common, origin, place, wanted, deadline).map(Pending::Put)
+                put::Put::new(common, origin, preference, wanted, deadline).map(Pending::Put)
             }
             Operation::Scan(scan) => {
-                scan::Scan::new(common, origin, place, keyspace, &scan, deadline)
+                scan::Scan::new(common, origin, preference, keyspace, &scan, deadline)
                     .map(|scan| Pending::Scan(Box::new(scan)))
             }
             Operation::Why { key } => {
-                Ok(Pending::Why(why::Why::new(common, origin, place, stored(&key), deadline)))
+                Ok(Pending::Why(why::Why::new(common, origin, preference, stored(&key), deadline)))
             }
         };
         match begun {
             Ok(pending) => self.begin(pending),
-            Err(failure) => common.answer(origin, Response::Failed(failure)),
+            Err(failure) => common.respond(origin, Response::Failed(failure)),
         }
     }
 
@@ -364,7 +369,7 @@ impl Shard {
                 return self.common.send(coordinator, refused);
             }
             Some((coordinator, Ok(()))) => {
-                self.under_same_row((from, coordinator), row, until, message)
+                self.check_replica_set_version((from, coordinator), row, until, message)
             }
             None => Some(message),
         };
@@ -377,7 +382,7 @@ impl Shard {
         let common = &mut self.common;
         let partition = partition_of_message(&message, &common.view);
         let row = partition.map_or(RowVersion::default(), |it| common.view.row_version(it));
-        let asker = Asker { shard: from, op: message.op(), row };
+        let requester = Requester { shard: from, op: message.op(), row };
         match message {
             // The write is not relayed either. The coordinator treats the relay as failed.
             Message::Write { op, .. } if common.disk_is_low => {
@@ -391,50 +396,52 @@ impl Shard {
             Message::Write { key, record, minted, stand_in_for, relay, .. } => {
                 let write = replica::Write { key, record, minted };
                 if !relay.is_empty() {
-                    common.relay(asker, &write, &relay);
+                    common.relay(requester, &write, &relay);
                 }
-                common.write_replica(asker, write, stand_in_for);
+                common.write_replica(requester, write, stand_in_for);
             }
             Message::Relayed { coordinator, op, key, record, minted } => {
-                let asker = Asker { shard: coordinator, op, row };
-                common.write_replica(asker, replica::Write { key, record, minted }, None);
+                let requester = Requester { shard: coordinator, op, row };
+                common.write_replica(requester, replica::Write { key, record, minted }, None);
             }
             Message::Read { key, stand_in_for: Some(_), .. } => {
-                let read = hints::StandInRead::new(common, asker, &key, until);
-                self.begin(Pending::StandInRead(read));
+                let read = hints::FallbackRead::new(common, requester, &key, until);
+                self.begin(Pending::FallbackRead(read));
             }
             Message::Read { key, known, .. } => {
-                self.begin(Pending::ReplicaRead(ReplicaRead { asker, key, known, until }));
+                self.begin(Pending::ReplicaRead(ReplicaRead { requester, key, known, until }));
             }
             Message::ReadHints { key, .. } => {
-                let lookup = hints::HintLookup::new(common, asker, &key, until);
+                let lookup = hints::HintLookup::new(common, requester, &key, until);
                 self.begin(Pending::HintLookup(lookup));
             }
             Message::Scan { range, limit_bytes, fetches, .. } => {
-                let scan = ReplicaScan::new(asker, range, limit_bytes, fetches, until);
+                let scan = ReplicaScan::new(requester, range, limit_bytes, fetches, until);
                 self.begin(Pending::ReplicaScan(scan));
             }
             Message::Compare { partition, questions, .. } => {
-                common.compare(asker, partition, &questions);
+                common.compare(requester, partition, &questions);
             }
             Message::Fetch { range, parts, held, limit_bytes, .. } => {
                 let wanted = (parts, held);
-                let fetch = repair::ReplicaFetch::new(asker, range, wanted, limit_bytes, until);
+                let fetch = repair::ReplicaFetch::new(requester, range, wanted, limit_bytes, until);
                 self.begin(Pending::ReplicaFetch(Box::new(fetch)));
             }
             Message::Forward { mut request, .. } => {
                 let left = until.saturating_sub(common.now.elapsed);
-                request.timeout = request.timeout.min(forward::a_little_less(left));
-                self.request(Origin::Peer(asker), request);
+                request.timeout = request.timeout.min(forward::shorten_timeout(left));
+                self.request(Origin::Peer(requester), request);
             }
-            Message::Refused { op, failure } => self.tell(op, |it, common| {
-                it.unanswered(common, from.node, NoAnswer::Refused(failure));
+            Message::Refused { op, failure } => self.dispatch(op, |it, common| {
+                it.on_no_response(common, from.node, NoResponse::Refused(failure));
             }),
             Message::RowChanged { op } => {
-                common.heard_of_newer_row(from.node);
-                self.tell(op, |it, common| it.row_is_newer(common, from.node));
+                common.report_newer_replica_set(from.node);
+                self.dispatch(op, |it, common| it.on_newer_replica_set(common, from.node));
             }
-            answer => self.tell(asker.op, |it, common| it.answered(common, from.node, answer)),
+            answer => {
+                self.dispatch(requester.op, |it, common| it.on_response(common, from.node, answer))
+            }
         }
     }
 
@@ -446,7 +453,7 @@ impl Shard {
             .iter_mut()
             .filter_map(|(op, pending)| pending.operation().waits_for(node).then_some(op));
         for op in waiting.collect::<Vec<_>>() {
-            self.tell(op, |it, common| it.unanswered(common, node, NoAnswer::Lost));
+            self.dispatch(op, |it, common| it.on_no_response(common, node, NoResponse::Lost));
         }
     }
 }

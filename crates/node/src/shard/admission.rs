@@ -4,8 +4,8 @@ use super::{Common, Shard};
 use crate::{Bar, Failure, FailureKind, KeyspaceId, Operation, Request};
 
 /// The reason and remedy reported when a node rejects writes for lack of disk space.
-pub const DISK_LOW: &str = "its disk is almost full, so it rejects writes but still serves reads; free up space there and \
-     writes resume automatically";
+pub const DISK_LOW: &str = "its disk is almost full, so it rejects writes but still serves \
+    reads; free up space there and writes resume automatically";
 
 impl Shard {
     /// Whether the operation limit is reached. Besides operations in flight, this counts replica
@@ -18,19 +18,19 @@ impl Shard {
 
     /// Admission control for client requests.
     pub(super) fn admit(&self, request: &Request) -> Result<(), Failure> {
-        let refuse = |kind, message| Err(Failure::new(kind, message));
+        let reject = |kind, message| Err(Failure::new(kind, message));
         let common = &self.common;
         if let Some(error) = common.log.failure() {
-            return refuse(FailureKind::Rejected, format!("this node cannot serve: {error}"));
+            return reject(FailureKind::Rejected, format!("this node cannot serve: {error}"));
         }
         let Some(layout) = &common.view.layout else {
             let why = common.view.not_ready_because();
-            return refuse(FailureKind::Rejected, format!("not ready: {why}"));
+            return reject(FailureKind::Rejected, format!("not ready: {why}"));
         };
-        let refuses = |bar: &Bar| request.operation.is_write() || bar.refuses_reads();
-        if let Some(bar) = common.view.fitness().bar.filter(refuses) {
+        let rejects = |bar: &Bar| request.operation.is_write() || bar.refuses_reads();
+        if let Some(bar) = common.view.fitness().bar.filter(rejects) {
             let message = format!("{} is not ready: {bar}", common.my_name());
-            return refuse(FailureKind::Rejected, message);
+            return reject(FailureKind::Rejected, message);
         }
         common.admit_keyspace(request.keyspace)?;
         if let Some(key) = request.operation.key() {
@@ -38,8 +38,8 @@ impl Shard {
                 Operation::Put { value, .. } => value.len(),
                 _ => 0,
             };
-            let pair_limit = layout.pair_bytes() as usize;
-            check_pair(common.limits.key_bytes, pair_limit, key.len(), value)?;
+            let entry_limit = layout.pair_bytes() as usize;
+            check_entry_size(common.limits.key_bytes, entry_limit, key.len(), value)?;
         }
         if let Operation::Scan(scan) = &request.operation
             && !layout.partitions().contains(scan.partition)
@@ -47,22 +47,22 @@ impl Shard {
             let count = layout.partitions().count();
             let message =
                 format!("there is no partition {}: the cluster has {count}", scan.partition);
-            return refuse(FailureKind::Invalid, message);
+            return reject(FailureKind::Invalid, message);
         }
         if request.timeout.is_zero() {
             let message = "the request's deadline passed before this node received it".to_owned();
-            return refuse(FailureKind::Rejected, message);
+            return reject(FailureKind::Rejected, message);
         }
         if self.is_busy() {
             let message = format!(
                 "this node is at its limit of {} operations in flight; slow down and retry",
                 self.operations()
             );
-            return refuse(FailureKind::Overloaded, message);
+            return reject(FailureKind::Overloaded, message);
         }
         if request.operation.is_write() && common.is_full() {
             let message = "this node's disk cannot keep up with writes; slow down and retry";
-            return refuse(FailureKind::Overloaded, message.to_owned());
+            return reject(FailureKind::Overloaded, message.to_owned());
         }
         Ok(())
     }
@@ -99,7 +99,7 @@ impl Common {
     }
 
     /// The reason to turn down writes that can be stored later or elsewhere, if there is one.
-    pub(super) fn no_room(&self) -> Option<&'static str> {
+    pub(super) fn write_backpressure(&self) -> Option<&'static str> {
         match () {
             () if self.disk_is_low => Some(DISK_LOW),
             () if self.is_full() => Some("its disk cannot keep up"),
@@ -129,9 +129,9 @@ impl Common {
     }
 }
 
-fn check_pair(
+fn check_entry_size(
     key_limit: usize,
-    pair_limit: usize,
+    entry_limit: usize,
     key: usize,
     value: usize,
 ) -> Result<(), Failure> {
@@ -139,9 +139,9 @@ fn check_pair(
         "the key is empty; a key must have at least one byte".to_owned()
     } else if key > key_limit {
         format!("the key has {key} bytes; at most {key_limit} are allowed")
-    } else if key + value > pair_limit {
+    } else if key + value > entry_limit {
         format!(
-            "key and value together have {} bytes; at most {pair_limit} are allowed (--max-pair, \
+            "key and value together have {} bytes; at most {entry_limit} are allowed (--max-pair, \
              set when the cluster was bootstrapped)",
             key + value
         )

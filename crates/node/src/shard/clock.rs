@@ -12,7 +12,7 @@ use crate::{ActorId, Digest, Mode, Now, Record};
 
 /// After a larger forward jump of the wall clock, no timestamps are issued until the clock has been
 /// checked against the peers. Well below the drift that peers accept.
-const LEAP_MS: i64 = 10_000;
+const MAX_JUMP_MS: i64 = 10_000;
 
 #[derive(Debug)]
 pub(super) struct Clock {
@@ -54,9 +54,9 @@ impl Clock {
         above: Timestamp,
         mode: Mode,
     ) -> Result<Minted, String> {
-        let leap_ms = judged.map_or(0, |judged| now.wall_at_zero_ms() - judged);
-        if leap_ms > LEAP_MS {
-            let seconds = leap_ms as f64 / 1000.0;
+        let jump_ms = judged.map_or(0, |judged| now.wall_at_zero_ms() - judged);
+        if jump_ms > MAX_JUMP_MS {
+            let seconds = jump_ms as f64 / 1000.0;
             return Err(format!(
                 "it just jumped {seconds:.1} s ahead and is being checked against its peers; retry"
             ));

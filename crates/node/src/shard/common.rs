@@ -12,10 +12,10 @@ use kvorum_vclock::Timestamp;
 
 use super::clock::{Clock, Minted};
 use super::coordinator::scan::PAGE_BYTES;
-use super::coordinator::started_writes::Begun;
+use super::coordinator::started_writes::StartedWrites;
 use super::deadlines::Deadlines;
 use super::hints::Missed;
-use super::in_flight::{BaseLoad, Pending, Told};
+use super::in_flight::{BaseLoad, ChildResult, Pending};
 use super::peers::Peers;
 use super::repair;
 use super::repair::trees::Trees;
@@ -45,10 +45,10 @@ pub(super) struct Common {
     /// longer knows its earlier writes there, so it must write as a different actor.
     pub(super) left: BTreeMap<PartitionId, ActorId>,
     /// When a peer's newer replica set version was last reported to the control plane.
-    pub(super) row_told: Duration,
+    pub(super) newer_set_reported_at: Duration,
     pub(super) peers: Peers,
     pub(super) deadlines: Deadlines,
-    pub(super) begun: Begun,
+    pub(super) started_writes: StartedWrites,
     /// Number of writes that have responded and still wait to learn which replicas need a hint.
     pub(super) settling: usize,
     /// Total size of the settling writes' records.
@@ -71,18 +71,18 @@ pub(super) struct Common {
     random: u64,
     /// Reusable buffer for quorum decisions, to avoid an allocation.
     decisions: Vec<quorum::Effect>,
-    fate: Fate,
+    disposition: Disposition,
     next: VecDeque<Next>,
     out: Vec<Effect>,
 }
 
 /// What happens to the current operation once its handler returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) enum Fate {
+pub(super) enum Disposition {
     #[default]
-    GoesOn,
-    BeginsAnew,
-    Ends,
+    Continue,
+    Restart,
+    End,
 }
 
 /// A task that an operation has queued for the shard.
@@ -97,7 +97,7 @@ pub(super) enum Next {
     /// Coordinate a request here, although this node is not a replica.
     Coordinate(Box<Coordinated>),
     /// Pass a notification from one operation to another.
-    Tell(Op, Told),
+    Notify(Op, ChildResult),
     /// Run an action whose append has become durable.
     Due(AfterDurable),
     /// Store a hint for a replica that missed a write.
@@ -114,7 +114,7 @@ pub(super) enum Next {
 #[derive(Debug)]
 pub(super) struct Coordinated {
     pub(super) origin: Origin,
-    pub(super) place: Preference,
+    pub(super) preference: Preference,
     pub(super) request: Request,
     pub(super) deadline: Duration,
 }
@@ -124,14 +124,14 @@ pub(super) struct Coordinated {
 pub(super) enum Origin {
     Client(ClientRef),
     /// A node that forwarded its client's request.
-    Peer(Asker),
+    Peer(Requester),
     /// A write on this shard, for its pre-read.
     Write(Op),
 }
 
 /// An operation that awaits a response. It may belong to this shard.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Asker {
+pub(super) struct Requester {
     pub(super) shard: PeerShard,
     pub(super) op: Op,
     /// The replica set version under which the request is handled.
@@ -140,7 +140,7 @@ pub(super) struct Asker {
 
 /// The reason why a node will not respond.
 #[derive(Clone, Debug)]
-pub(super) enum NoAnswer {
+pub(super) enum NoResponse {
     Refused(Failure),
     /// The request never left this node.
     Unsent,
@@ -160,10 +160,10 @@ impl Common {
             limits: config.limits,
             view,
             left: BTreeMap::new(),
-            row_told: Duration::ZERO,
+            newer_set_reported_at: Duration::ZERO,
             peers: Peers::new(config.hedge_after),
             deadlines: Deadlines::default(),
-            begun: Begun::default(),
+            started_writes: StartedWrites::default(),
             settling: 0,
             settling_bytes: 0,
             disk_is_low: false,
@@ -177,7 +177,7 @@ impl Common {
             repair_page: PAGE_BYTES,
             random: config.seed,
             decisions: Vec::new(),
-            fate: Fate::default(),
+            disposition: Disposition::default(),
             next: VecDeque::new(),
             out: Vec::new(),
         }
@@ -195,22 +195,22 @@ impl Common {
 
     /// Ends the current operation once its handler returns.
     pub(super) fn end(&mut self) {
-        self.fate = Fate::Ends;
+        self.disposition = Disposition::End;
     }
 
     /// Restarts the current operation under a new id, so that late responses to the old id are
     /// ignored.
-    pub(super) fn begin_anew(&mut self) {
-        self.fate = Fate::BeginsAnew;
+    pub(super) fn restart(&mut self) {
+        self.disposition = Disposition::Restart;
     }
 
     /// Whether the current operation has neither ended nor asked to restart.
-    pub(super) fn goes_on(&self) -> bool {
-        self.fate == Fate::GoesOn
+    pub(super) fn continues(&self) -> bool {
+        self.disposition == Disposition::Continue
     }
 
-    pub(super) fn take_fate(&mut self) -> Fate {
-        core::mem::take(&mut self.fate)
+    pub(super) fn take_disposition(&mut self) -> Disposition {
+        core::mem::take(&mut self.disposition)
     }
 
     pub(super) fn then(&mut self, next: Next) {
@@ -247,11 +247,11 @@ impl Common {
         self.decisions = empty;
     }
 
-    pub(super) fn answer(&mut self, origin: Origin, response: Response) {
+    pub(super) fn respond(&mut self, origin: Origin, response: Response) {
         self.trace(Some(origin), TraceEvent::Done, self.me.node);
         match origin {
             Origin::Client(to) => self.emit(Effect::Reply { to, response }),
-            Origin::Peer(Asker { shard, op, .. }) => {
+            Origin::Peer(Requester { shard, op, .. }) => {
                 self.send(shard, Message::ForwardReply { op, response });
             }
             Origin::Write(_) => unreachable!("a pre-read passes its result to the write"),
@@ -261,7 +261,7 @@ impl Common {
     /// Sends a response.
     pub(super) fn send(&mut self, to: PeerShard, message: Message) {
         debug_assert!(!message.is_request());
-        self.send_or_tell(to, RowVersion::default(), Duration::MAX, message);
+        self.route(to, RowVersion::default(), Duration::MAX, message);
     }
 
     /// Sends a request, tagged with the replica set version that selected `node`. The receiver
@@ -269,10 +269,10 @@ impl Common {
     /// misses a write needs it later anyway.
     pub(super) fn ask(&mut self, node: NodeId, row: RowVersion, until: Duration, message: Message) {
         let to = PeerShard { node, shard: self.me.shard };
-        self.send_or_tell(to, row, until, message);
+        self.route(to, row, until, message);
     }
 
-    fn send_or_tell(&mut self, to: PeerShard, row: RowVersion, until: Duration, message: Message) {
+    fn route(&mut self, to: PeerShard, row: RowVersion, until: Duration, message: Message) {
         if to.node == self.me.node {
             self.then(Next::Message { until, message: Box::new(message) });
         } else {
@@ -280,9 +280,9 @@ impl Common {
         }
     }
 
-    pub(super) fn refuse(&mut self, asker: Asker, kind: FailureKind, why: &str) {
+    pub(super) fn reject_request(&mut self, requester: Requester, kind: FailureKind, why: &str) {
         let failure = Failure::new(kind, format!("{}: {why}", self.my_name()));
-        self.send(asker.shard, Message::Refused { op: asker.op, failure });
+        self.send(requester.shard, Message::Refused { op: requester.op, failure });
     }
 
     /// Reports the causal context entries that were pruned from a key's record, if any.
@@ -295,21 +295,21 @@ impl Common {
     /// Reports to the control plane that a request to `node` failed. Rate-limited, because repeats
     /// add no information.
     pub(super) fn report_failed(&mut self, node: NodeId) {
-        if self.peers.is_news(self.now.elapsed, node) {
+        if self.peers.should_report(self.now.elapsed, node) {
             self.report(Report::PeerFailed(node));
         }
     }
 
     /// After a timeout, reports the unresponsive replicas to the control plane.
-    pub(super) fn report_silent(
+    pub(super) fn report_unresponsive(
         &mut self,
-        place: &Preference,
+        preference: &Preference,
         silent: ReplicaSet,
         outcome: Outcome,
     ) {
         if outcome == Outcome::TimedOut {
-            for position in silent.iter().filter(|position| !place.is_me(*position)) {
-                self.report_failed(place.replica(position).id);
+            for position in silent.iter().filter(|position| !preference.is_me(*position)) {
+                self.report_failed(preference.replica(position).id);
             }
         }
     }

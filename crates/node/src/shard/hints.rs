@@ -38,7 +38,7 @@ use crate::data::record;
 use crate::{FailureKind, KeyspaceId, NodeId, Record, StoredKey};
 
 pub(super) use delivery::{Delivery, HintPage};
-pub(super) use fallback::StandInRead;
+pub(super) use fallback::FallbackRead;
 use format::{content_key, growth, order_key, order_row, weight};
 pub(super) use lookup::HintLookup;
 pub(super) use recovery::HintRecovery;
@@ -47,9 +47,9 @@ pub(super) use recovery::HintRecovery;
 pub const HINTS_KEYSPACE: KeyspaceId = KeyspaceId(0);
 
 /// Interval between reports of the hint queues while they change.
-const TELL_EVERY: Duration = Duration::from_millis(200);
+const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 /// Interval between repeated reports while hints exist, in case a report is lost.
-const TELL_AGAIN: Duration = Duration::from_secs(5);
+const REPEAT_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 const TOO_MANY: &str = "its hint storage is full";
 
 /// A summary of the hints stored for one node.
@@ -78,7 +78,7 @@ pub(super) struct HintStore {
     /// have shrunk.
     grown: i64,
     /// Limit for best-effort hints, which leaves capacity for counted ones.
-    spare_bytes: u64,
+    best_effort_bytes: u64,
     /// Lower bound for the time-based sequence numbers, so that they exceed those of the previous
     /// process.
     floor_ms: u64,
@@ -94,8 +94,8 @@ pub(super) struct HintStore {
     taken: BTreeSet<(PartitionId, NodeId, Seq)>,
     /// The liveness of each target, as last passed to `hints`.
     up: BTreeMap<NodeId, bool>,
-    is_told: bool,
-    told_at: Duration,
+    is_reported: bool,
+    reported_at: Duration,
 }
 
 /// A write that a replica missed.
@@ -114,7 +114,7 @@ impl HintStore {
         Self {
             bytes: config.bytes,
             grown: 0,
-            spare_bytes: config.bytes / 4 * 3,
+            best_effort_bytes: config.bytes / 4 * 3,
             hints: Hints::new(config),
             next: None,
             floor_ms: floor.millis(),
@@ -123,35 +123,35 @@ impl HintStore {
             recover_at: None,
             taken: BTreeSet::new(),
             up: BTreeMap::new(),
-            is_told: true,
-            told_at: Duration::ZERO,
+            is_reported: true,
+            reported_at: Duration::ZERO,
         }
     }
 
     pub(super) fn next_timeout(&self) -> Option<Duration> {
-        self.tells_at().into_iter().chain(self.recover_at).chain(self.next).min()
+        self.next_report_at().into_iter().chain(self.recover_at).chain(self.next).min()
     }
 
     /// When the next report of the hint queues is due.
-    fn tells_at(&self) -> Option<Duration> {
-        match self.is_told {
+    fn next_report_at(&self) -> Option<Duration> {
+        match self.is_reported {
             true if self.hints.is_empty() => None,
-            true => Some(self.told_at.saturating_add(TELL_AGAIN)),
-            false => Some(self.told_at.saturating_add(TELL_EVERY)),
+            true => Some(self.reported_at.saturating_add(REPEAT_REPORT_INTERVAL)),
+            false => Some(self.reported_at.saturating_add(REPORT_INTERVAL)),
         }
     }
 
-    pub(super) fn is_due(&mut self, common: &mut Common) {
+    pub(super) fn on_timeout(&mut self, common: &mut Common) {
         let now = common.now;
         self.recover_again(common);
         if self.next.is_some_and(|at| at <= now.elapsed) {
             let mut wanted = Vec::new();
             self.hints.handle_timeout(now.elapsed, common.unix_ms(), &mut wanted);
             self.next = self.hints.next_timeout();
-            self.carry_out(common, wanted);
+            self.execute(common, wanted);
         }
-        if self.tells_at().is_some_and(|at| at <= now.elapsed) {
-            (self.is_told, self.told_at) = (true, now.elapsed);
+        if self.next_report_at().is_some_and(|at| at <= now.elapsed) {
+            (self.is_reported, self.reported_at) = (true, now.elapsed);
             common.report(Report::Hints { shard: common.me.shard, queues: self.queues() });
         }
     }
@@ -191,7 +191,7 @@ impl HintStore {
         let mut wanted = Vec::new();
         self.hints.handle(common.now.elapsed, common.unix_ms(), input, &mut wanted);
         self.changed();
-        self.carry_out(common, wanted);
+        self.execute(common, wanted);
     }
 
     /// Total size of the hints, in bytes.
@@ -215,7 +215,7 @@ impl HintStore {
         }
     }
 
-    fn carry_out(&mut self, common: &mut Common, wanted: Vec<hints::Effect<NodeId, PartitionId>>) {
+    fn execute(&mut self, common: &mut Common, wanted: Vec<hints::Effect<NodeId, PartitionId>>) {
         for effect in wanted {
             common.begin(match effect {
                 hints::Effect::Read { target, partition, after, limit } => {
@@ -236,10 +236,10 @@ impl HintStore {
     pub(super) fn keep(&mut self, common: &mut Common, missed: Missed) {
         if let Some(error) = common.log.failure() {
             let why = error.to_string();
-            return refuse(common, missed.then, &why);
+            return reject_request(common, missed.then, &why);
         }
-        if let Some(why) = common.no_room() {
-            return refuse_missed(common, &missed, why);
+        if let Some(why) = common.write_backpressure() {
+            return reject_missed(common, &missed, why);
         }
         let content = content_key(missed.target, missed.kind, &missed.key);
         let (key, record) = (missed.key.detached(), missed.record.detached());
@@ -247,7 +247,7 @@ impl HintStore {
         match common.overlay.newest(&content) {
             Some((kept, seq)) => {
                 let kept = (kept.cloned(), Some(seq));
-                self.keep_beside(common, &content, missed, kept);
+                self.keep_merged(common, &content, missed, kept);
             }
             None => {
                 common.newest_or_wait(&content, || Waiter::Hint(missed), true);
@@ -256,7 +256,7 @@ impl HintStore {
     }
 
     /// Stores the hint, once the key's existing hint (`kept`) has been loaded.
-    pub(super) fn keep_beside(
+    pub(super) fn keep_merged(
         &mut self,
         common: &mut Common,
         content: &StoredKey,
@@ -273,9 +273,9 @@ impl HintStore {
             }
             None => i64::from(bytes),
         };
-        let most = if kind == Kind::Spare { self.spare_bytes } else { self.bytes };
+        let most = if kind == Kind::Spare { self.best_effort_bytes } else { self.bytes };
         if more > 0 && self.size().saturating_add_signed(more) > most {
-            return refuse_missed(common, &missed, TOO_MANY);
+            return reject_missed(common, &missed, TOO_MANY);
         }
         if kept.0.is_some() {
             self.grown += more;
@@ -284,7 +284,7 @@ impl HintStore {
             let taken = self.hints.take(unix_ms, target, partition, bytes, kind);
             let Taken::New(seq) = taken else {
                 self.report_dropped(common);
-                return refuse(common, *then, TOO_MANY);
+                return reject_request(common, *then, TOO_MANY);
             };
             // Recovery of this partition will find the new hint and must not count it twice.
             if self.recovering.as_ref().is_none_or(|left| left.contains(&partition)) {
@@ -307,16 +307,16 @@ impl HintStore {
 
     fn changed(&mut self) {
         self.next = self.hints.next_timeout();
-        self.is_told = false;
+        self.is_reported = false;
     }
 }
 
 /// Rejects a hint. For a counted hint, the coordinator then tries another fallback.
-pub(super) fn refuse_missed(common: &mut Common, missed: &Missed, why: &str) {
+pub(super) fn reject_missed(common: &mut Common, missed: &Missed, why: &str) {
     if missed.kind == Kind::Spare {
         self::missed(common, missed.target, missed.key.partition());
     }
-    refuse(common, missed.then, why);
+    reject_request(common, missed.then, why);
 }
 
 /// Reports a write that no hint will deliver, and schedules repair of its partition.
@@ -325,8 +325,8 @@ fn missed(common: &mut Common, target: NodeId, partition: PartitionId) {
     common.then(Next::Repair(Outcome::Wanted(target, partition)));
 }
 
-fn refuse(common: &mut Common, then: Merged, why: &str) {
-    if let Merged::Answer(asker) = then {
-        common.refuse(asker, FailureKind::Rejected, why);
+fn reject_request(common: &mut Common, then: Merged, why: &str) {
+    if let Merged::Answer(requester) = then {
+        common.reject_request(requester, FailureKind::Rejected, why);
     }
 }

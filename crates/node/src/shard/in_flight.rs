@@ -4,13 +4,13 @@
 use core::time::Duration;
 
 use super::coordinator::{forward, get, put, scan, why};
-use super::{Common, Effect, NoAnswer, Page, StoreError, hints, repair, replica};
+use super::{Common, Effect, NoResponse, Page, StoreError, hints, repair, replica};
 use crate::{Failure, FailureKind, Message, NodeId, Op, Record, Replicas, StoredKey};
 
 /// The event handlers of an operation. Unexpected events are ignored.
 pub(super) trait InFlight {
     /// Starts the operation with the id `op`, which routes results back to it. Called again with a
-    /// new id after [`Common::begin_anew`], so that results still in flight are ignored.
+    /// new id after [`Common::restart`], so that results still in flight are ignored.
     fn begin(&mut self, common: &mut Common, op: Op);
 
     /// Whether a request to `node` is outstanding.
@@ -19,48 +19,53 @@ pub(super) trait InFlight {
     }
 
     /// Called when a node responds.
-    fn answered(&mut self, _common: &mut Common, _from: NodeId, _answer: Message) {}
+    fn on_response(&mut self, _common: &mut Common, _from: NodeId, _answer: Message) {}
 
     /// Called when a request to a node has failed.
-    fn unanswered(&mut self, _common: &mut Common, _from: NodeId, _why: NoAnswer) {}
+    fn on_no_response(&mut self, _common: &mut Common, _from: NodeId, _why: NoResponse) {}
 
     /// Called when a node ignored a request because it has a newer replica set version. This node
     /// will learn of that version soon.
-    fn row_is_newer(&mut self, common: &mut Common, from: NodeId) {
+    fn on_newer_replica_set(&mut self, common: &mut Common, from: NodeId) {
         let message = format!("{} has a newer cluster state", common.view.name_of(from));
         let failure = Failure::new(FailureKind::Rejected, message);
-        self.unanswered(common, from, NoAnswer::Refused(failure));
+        self.on_no_response(common, from, NoResponse::Refused(failure));
     }
 
     /// Called when the layout changes, possibly including this operation's replica set. Responses
     /// from before and after such a change must not be counted together.
-    fn row_may_have_changed(&mut self, _common: &mut Common) {}
+    fn on_layout_change(&mut self, _common: &mut Common) {}
 
     /// Called with the result of a load.
-    fn loaded(&mut self, _common: &mut Common, _found: Result<Option<Record>, StoreError>) {}
+    fn on_loaded(&mut self, _common: &mut Common, _found: Result<Option<Record>, StoreError>) {}
 
     /// Called when a load has to wait for the disk.
-    fn is_loading(&mut self, _common: &mut Common) {}
+    fn on_slow_read(&mut self, _common: &mut Common) {}
 
     /// Called with the result of a range scan.
-    fn scanned(&mut self, _common: &mut Common, _page: Result<Page, StoreError>) {}
+    fn on_scanned(&mut self, _common: &mut Common, _page: Result<Page, StoreError>) {}
 
     /// Called with the base record that the operation has been waiting for.
-    fn found(&mut self, _common: &mut Common, _stored: Result<Option<Record>, StoreError>) {}
+    fn on_base_record(
+        &mut self,
+        _common: &mut Common,
+        _stored: Result<Option<Record>, StoreError>,
+    ) {
+    }
 
     /// Called when the operation's write has become durable, or has failed.
-    fn stored(&mut self, _common: &mut Common, _result: Result<(), StoreError>) {}
+    fn on_stored(&mut self, _common: &mut Common, _result: Result<(), StoreError>) {}
 
     /// Called with the result of a child operation.
-    fn told(&mut self, _common: &mut Common, _told: Told) {}
+    fn on_child_result(&mut self, _common: &mut Common, _result: ChildResult) {}
 
     /// Called when the operation's timer fires, which may be early.
-    fn is_due(&mut self, _common: &mut Common) {}
+    fn on_timeout(&mut self, _common: &mut Common) {}
 }
 
 /// A result passed from a child operation to its parent.
 #[derive(Debug)]
-pub(super) enum Told {
+pub(super) enum ChildResult {
     /// For a write: the merged record from its pre-read, and the replica counts.
     Read(Result<(Option<Record>, Replicas), Failure>),
     /// For `Why`: the hints stored for the key's replicas.
@@ -78,7 +83,7 @@ pub(super) enum Pending {
     Forward(Box<forward::Forward>),
     ReplicaRead(replica::ReplicaRead),
     ReplicaScan(replica::ReplicaScan),
-    StandInRead(hints::StandInRead),
+    FallbackRead(hints::FallbackRead),
     HintLookup(hints::HintLookup),
     HintRecovery(hints::HintRecovery),
     HintPage(hints::HintPage),
@@ -116,7 +121,7 @@ impl Pending {
             Self::Forward(forward) => &mut **forward,
             Self::ReplicaRead(read) => read,
             Self::ReplicaScan(scan) => scan,
-            Self::StandInRead(read) => read,
+            Self::FallbackRead(read) => read,
             Self::HintLookup(lookup) => lookup,
             Self::HintRecovery(recovery) => recovery,
             Self::HintPage(page) => page,

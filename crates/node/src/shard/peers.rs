@@ -51,12 +51,12 @@ impl Peers {
     }
 
     /// Returns whether a failure of `node` should be reported now, and if so records the time.
-    pub(super) fn is_news(&mut self, now: Duration, node: NodeId) -> bool {
+    pub(super) fn should_report(&mut self, now: Duration, node: NodeId) -> bool {
         let last = self.reported.get(&node);
-        let is_news = last.is_none_or(|last| now.saturating_sub(*last) >= REPORT_EVERY);
-        if is_news {
+        let should_report = last.is_none_or(|last| now.saturating_sub(*last) >= REPORT_EVERY);
+        if should_report {
             self.reported.insert(node, now);
         }
-        is_news
+        should_report
     }
 }

@@ -38,29 +38,29 @@ pub(super) use serve::ReplicaFetch;
 pub use streaming::PullProgress;
 pub(super) use sweep::Sweep;
 
-use cleanup::{Cleared, Clearing};
+use cleanup::{Cleanup, Cleared};
 use meter::Meter;
-use scheduler::Routine;
-use streaming::Filling;
+use scheduler::Scheduler;
+use streaming::Streaming;
 
 /// Delay before retrying a failed step.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A longer pause after another task's step counts as rate limiting of streaming.
 const LONG_PAUSE: Duration = Duration::from_secs(5);
 
 /// Page size under request load. A page is stored in one go, which delays requests. Full pages are
-/// used again after `CALM` without requests.
+/// used again after `IDLE_AFTER` without requests.
 const SMALL_PAGE_BYTES: u32 = 4 << 10;
 /// Page size under request load when an explicit rate is set.
 const PACED_PAGE_BYTES: u32 = 16 << 10;
-const CALM: Duration = Duration::from_millis(200);
+const IDLE_AFTER: Duration = Duration::from_millis(200);
 /// Under heavy load, the pause after a step is this multiple of the step's duration, unless the
 /// step read and fetched almost nothing.
-const STAND_BACK: u32 = 2;
+const BACKOFF_FACTOR: u32 = 2;
 /// The multiple for rebalancing, which runs on several nodes concurrently and is not urgent,
 /// because no replica is missing.
-const STAND_FURTHER_BACK: u32 = 5;
-const NEXT_TO_NOTHING: u64 = 1 << 10;
+const REBALANCE_BACKOFF_FACTOR: u32 = 5;
+const NEGLIGIBLE_BYTES: u64 = 1 << 10;
 
 /// The result of a repair step.
 #[derive(Debug)]
@@ -84,23 +84,23 @@ pub(super) enum Outcome {
 #[derive(Debug, PartialEq)]
 enum Turn {
     /// An operation was started.
-    Begun,
+    Started,
     /// There is no work before this time.
     Wait(Duration),
 }
 
 #[derive(Debug)]
 pub(super) struct Repair {
-    filling: Filling,
+    streaming: Streaming,
     /// The progress of streaming.
     meter: Meter,
-    clearing: Clearing,
-    routine: Routine,
+    cleanup: Cleanup,
+    scheduler: Scheduler,
     /// Totals since startup.
     done: RepairProgress,
-    begun: Option<Step>,
+    current: Option<Step>,
     /// The task that ran the last step.
-    last: Option<Part>,
+    last: Option<Task>,
     /// When the next step is due. `paused` is the earliest time that the rate limit allows.
     next: Duration,
     paused: Duration,
@@ -113,33 +113,33 @@ pub(super) struct Repair {
 #[derive(Clone, Copy, Debug)]
 struct Step {
     since: Duration,
-    of: Part,
+    of: Task,
 }
 
 /// The tasks that share the repair schedule.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Part {
-    Filling,
-    Clearing,
-    Routine,
+enum Task {
+    Streaming,
+    Cleanup,
+    Scheduler,
 }
 
 impl Repair {
     /// Repair stays idle until it adopts its first view.
     pub(super) fn new() -> Self {
-        let (routine, done) = (Routine::default(), RepairProgress::default());
+        let (scheduler, done) = (Scheduler::default(), RepairProgress::default());
         let (next, paused) = (Duration::MAX, Duration::ZERO);
         let (served, last_served) = (0, None);
-        let (filling, clearing) = (Filling::default(), Clearing::default());
-        let (begun, last) = (None, None);
+        let (streaming, cleanup) = (Streaming::default(), Cleanup::default());
+        let (current, last) = (None, None);
         let meter = Meter::default();
         Self {
-            filling,
+            streaming,
             meter,
-            clearing,
-            routine,
+            cleanup,
+            scheduler,
             done,
-            begun,
+            current,
             last,
             next,
             paused,
@@ -153,25 +153,25 @@ impl Repair {
         let partitions = shared_partitions(common).collect();
         let view = std::sync::Arc::clone(&common.view);
         common.trees.adopt(&view, partitions);
-        self.routine.adopt(common);
-        self.clearing.adopt(common);
-        let is_useless = self.filling.adopt(common);
-        let is_over = is_useless && self.begun.is_some_and(|step| step.of == Part::Filling);
+        self.scheduler.adopt(common);
+        self.cleanup.adopt(common);
+        let is_useless = self.streaming.adopt(common);
+        let is_over = is_useless && self.current.is_some_and(|step| step.of == Task::Streaming);
         self.wake(common);
         is_over
     }
 
     /// Records that the step in progress was aborted.
-    pub(super) fn step_is_ended(&mut self) {
-        self.begun = None;
+    pub(super) fn on_step_aborted(&mut self) {
+        self.current = None;
     }
 
     /// Starts a full repair of all partitions against all their replicas.
     pub(super) fn everything(&mut self, common: &mut Common, run: u64) {
         self.done.run = run;
-        self.routine.want_everything(common);
+        self.scheduler.want_everything(common);
         self.wake(common);
-        self.go_on(common);
+        self.advance(common);
     }
 
     /// Schedules the next step as early as the rate limit allows.
@@ -180,63 +180,63 @@ impl Repair {
     }
 
     /// Applies a new rate limit immediately.
-    pub(super) fn rate_has_changed(&mut self, common: &mut Common) {
+    pub(super) fn on_rate_change(&mut self, common: &mut Common) {
         self.paused = common.now.elapsed;
         self.wake(common);
-        self.go_on(common);
+        self.advance(common);
     }
 
     pub(super) fn next_timeout(&self) -> Option<Duration> {
-        let step = self.begun.is_none().then_some(self.next);
-        self.routine.next_timeout(step).into_iter().chain(self.filling.next_timeout()).min()
+        let step = self.current.is_none().then_some(self.next);
+        self.scheduler.next_timeout(step).into_iter().chain(self.streaming.next_timeout()).min()
     }
 
     /// Starts the next step if it is due.
-    pub(super) fn go_on(&mut self, common: &mut Common) {
+    pub(super) fn advance(&mut self, common: &mut Common) {
         let now = common.now.elapsed;
-        if self.begun.is_none() && self.next <= now {
+        if self.current.is_none() && self.next <= now {
             let has_failed = common.log.failure().is_some();
             // Streaming has priority, and the other two alternate. Cleanup runs even on an almost
             // full disk, because it frees space.
-            let parts: &[Part] = match self.last {
+            let tasks: &[Task] = match self.last {
                 _ if has_failed => &[],
-                _ if common.disk_is_low => &[Part::Clearing],
-                Some(Part::Clearing) => &[Part::Filling, Part::Routine, Part::Clearing],
-                _ => &[Part::Filling, Part::Clearing, Part::Routine],
+                _ if common.disk_is_low => &[Task::Cleanup],
+                Some(Task::Cleanup) => &[Task::Streaming, Task::Scheduler, Task::Cleanup],
+                _ => &[Task::Streaming, Task::Cleanup, Task::Scheduler],
             };
             self.next = Duration::MAX;
             if has_failed || common.disk_is_low {
-                self.next = now.saturating_add(AGAIN);
-                self.routine.disagree();
+                self.next = now.saturating_add(RETRY_DELAY);
+                self.scheduler.disagree();
             }
-            for of in parts.iter().copied() {
+            for of in tasks.iter().copied() {
                 let next = match of {
-                    Part::Filling => self.filling.go_on(common),
-                    Part::Clearing => self.clearing.go_on(common),
-                    Part::Routine => self.routine.go_on(common),
+                    Task::Streaming => self.streaming.advance(common),
+                    Task::Cleanup => self.cleanup.advance(common),
+                    Task::Scheduler => self.scheduler.advance(common),
                 };
                 match next {
-                    Turn::Begun => {
-                        (self.begun, self.last) = (Some(Step { since: now, of }), Some(of));
+                    Turn::Started => {
+                        (self.current, self.last) = (Some(Step { since: now, of }), Some(of));
                         break;
                     }
                     Turn::Wait(until) => self.next = self.next.min(until),
                 }
             }
         }
-        self.filling.report(common, &self.meter);
-        self.routine.report(common, self.done);
+        self.streaming.report(common, &self.meter);
+        self.scheduler.report(common, self.done);
     }
 
     /// Handles the result of a step.
     pub(super) fn done(&mut self, common: &mut Common, outcome: Outcome) {
         let bytes = match &outcome {
             Outcome::Wanted(node, partition) => {
-                self.routine.want_first(*node, *partition);
+                self.scheduler.want_first(*node, *partition);
                 return self.wake(common);
             }
             Outcome::Agreed(node, partition) => {
-                return self.routine.agree(common, *node, *partition);
+                return self.scheduler.agree(common, *node, *partition);
             }
             Outcome::Swept(bytes) => *bytes,
             Outcome::Compared(compared) => compared.as_ref().map(|compared| compared.bytes),
@@ -250,19 +250,19 @@ impl Repair {
             _ => {}
         }
         let pause = self.pause(common, bytes);
-        if pause > LONG_PAUSE || self.begun.is_some_and(|step| step.of == Part::Filling) {
+        if pause > LONG_PAUSE || self.current.is_some_and(|step| step.of == Task::Streaming) {
             self.meter.record(common.now.elapsed, bytes.unwrap_or(0), pause);
         }
         self.paused = common.now.elapsed.saturating_add(pause);
         self.next = self.paused;
-        match (self.begun.take().map(|step| step.of), outcome) {
+        match (self.current.take().map(|step| step.of), outcome) {
             (_, Outcome::Cleared(cleared)) => {
-                cleared.into_iter().for_each(|cleared| self.clearing.done(cleared));
+                cleared.into_iter().for_each(|cleared| self.cleanup.done(cleared));
             }
-            (Some(Part::Filling), outcome) => self.filling.done(outcome),
-            (_, outcome) => self.routine.done(common, outcome),
+            (Some(Task::Streaming), outcome) => self.streaming.done(outcome),
+            (_, outcome) => self.scheduler.done(common, outcome),
         }
-        self.go_on(common);
+        self.advance(common);
     }
 
     /// The pause after a step. An explicit rate is followed exactly. Otherwise, request load makes
@@ -273,10 +273,10 @@ impl Repair {
         if requests > 0 {
             self.last_served = Some(now);
         }
-        let is_calm = self.last_served.is_none_or(|at| now >= at.saturating_add(CALM));
-        let Some(bytes) = bytes else { return AGAIN };
+        let is_calm = self.last_served.is_none_or(|at| now >= at.saturating_add(IDLE_AFTER));
+        let Some(bytes) = bytes else { return RETRY_DELAY };
         let limits = common.limits;
-        let fills = self.begun.is_some_and(|step| step.of == Part::Filling);
+        let fills = self.current.is_some_and(|step| step.of == Task::Streaming);
         let asked = limits.transfer_rate.filter(|_| fills).or(limits.repair_rate);
         let rate = asked.unwrap_or(limits.pull_bytes_per_second).max(1);
         let pause = Duration::from_micros(bytes.saturating_mul(1_000_000) / rate);
@@ -285,20 +285,20 @@ impl Repair {
             Some(_) => PACED_PAGE_BYTES,
             None => SMALL_PAGE_BYTES,
         };
-        if asked.is_some() || bytes < NEXT_TO_NOTHING {
+        if asked.is_some() || bytes < NEGLIGIBLE_BYTES {
             return pause;
         }
-        let took = self.begun.map_or(Duration::ZERO, |step| now.saturating_sub(step.since));
+        let took = self.current.map_or(Duration::ZERO, |step| now.saturating_sub(step.since));
         // Back off less at under one request per millisecond.
         let requests = u32::try_from(requests).unwrap_or(u32::MAX);
         let most = Duration::from_millis(1).saturating_mul(requests);
-        let moves = match self.begun.map(|step| step.of) {
-            Some(Part::Filling) => !self.filling.is_urgent(common),
+        let moves = match self.current.map(|step| step.of) {
+            Some(Task::Streaming) => !self.streaming.is_urgent(common),
             // Cleanup is urgent on a node that rejects writes for lack of space.
-            Some(Part::Clearing) => !common.disk_is_low,
-            Some(Part::Routine) | None => false,
+            Some(Task::Cleanup) => !common.disk_is_low,
+            Some(Task::Scheduler) | None => false,
         };
-        pause.max(took.min(most) * if moves { STAND_FURTHER_BACK } else { STAND_BACK })
+        pause.max(took.min(most) * if moves { REBALANCE_BACKOFF_FACTOR } else { BACKOFF_FACTOR })
     }
 }
 

@@ -5,7 +5,7 @@ use core::time::Duration;
 use kvorum_hints::Kind;
 use kvorum_vclock::Timestamp;
 
-use super::common::{Asker, Common, Next};
+use super::common::{Common, Next, Requester};
 use super::coordinator::scan::PAGE_BYTES;
 use super::hints::{HINTS_KEYSPACE, Missed};
 use super::in_flight::InFlight;
@@ -17,7 +17,7 @@ use crate::{Digest, FailureKind, KeyRange, Message, Mode, NodeId, Op, Record, St
 pub(super) const NO_REPLICA: &str = "holds no replica of that partition";
 const NO_SUCH_REPLICA: &str = "does not know that node as a replica of that partition";
 /// The reason why a recovering replica rejects reads.
-pub(super) const IN_DOUBT: &str = "recovering: may have lost acknowledged writes";
+pub(super) const RECOVERING: &str = "recovering: may have lost acknowledged writes";
 
 /// A record sent to a replica.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ impl Common {
     /// Merges a coordinator's record into the stored one, and responds once the result is durable.
     pub(super) fn write_replica(
         &mut self,
-        asker: Asker,
+        requester: Requester,
         write: Write,
         stand_in_for: Option<NodeId>,
     ) {
@@ -40,15 +40,15 @@ impl Common {
         let holder = stand_in_for.unwrap_or(self.me.node);
         if !self.view.replicas(key.partition()).any(|replica| replica.id == holder) {
             let why = if stand_in_for.is_some() { NO_SUCH_REPLICA } else { NO_REPLICA };
-            return self.refuse(asker, FailureKind::Rejected, why);
+            return self.reject_request(requester, FailureKind::Rejected, why);
         }
         if let Err(failure) = self.admit_keyspace(key.keyspace()) {
-            return self.send(asker.shard, Message::Refused { op: asker.op, failure });
+            return self.send(requester.shard, Message::Refused { op: requester.op, failure });
         }
         let mode = self.view.keyspace(key.keyspace()).map(|keyspace| keyspace.mode);
         if mode.is_some_and(|mode| record.is_causal() != (mode == Mode::Causal)) {
             let why = "has that keyspace in another mode";
-            return self.refuse(asker, FailureKind::Invalid, why);
+            return self.reject_request(requester, FailureKind::Invalid, why);
         }
         // Old records are accepted regardless of their timestamp, or they could never be repaired.
         // The clock still does not advance beyond the drift limit.
@@ -57,11 +57,11 @@ impl Common {
             && minted.is_some()
         {
             if let kvorum_vclock::Error::ClockDrift { ahead_ms, .. } = error {
-                self.report(Report::ClockDrift { from: asker.shard.node, ahead_ms });
+                self.report(Report::ClockDrift { from: requester.shard.node, ahead_ms });
             }
-            return self.refuse(asker, FailureKind::Rejected, &error.to_string());
+            return self.reject_request(requester, FailureKind::Rejected, &error.to_string());
         }
-        let then = Merged::Answer(asker);
+        let then = Merged::Answer(requester);
         match stand_in_for.filter(|target| *target != self.me.node) {
             Some(target) => {
                 let kind = Kind::Owed;
@@ -73,23 +73,23 @@ impl Common {
 
     /// Relays a write to other replicas in this data centre, which respond directly to the
     /// coordinator.
-    pub(super) fn relay(&mut self, coordinator: Asker, write: &Write, to: &[NodeId]) {
+    pub(super) fn relay(&mut self, coordinator: Requester, write: &Write, to: &[NodeId]) {
         let replicas = self.view.replicas(write.key.partition()).map(|replica| replica.id);
         // Skip nodes that are not replicas in this view. A sender with a different layout was
         // rejected earlier.
         let asked = replicas.filter(|id| to.contains(id) && *id != self.me.node);
         for node in asked.collect::<Vec<_>>() {
             let (key, record, minted) = (write.key.clone(), write.record.clone(), write.minted);
-            let Asker { shard: coordinator, op, row } = coordinator;
+            let Requester { shard: coordinator, op, row } = coordinator;
             let message = Message::Relayed { coordinator, op, key, record, minted };
             self.ask(node, row, Duration::MAX, message);
         }
     }
 
     /// Responds to a read, omitting the record if it matches the coordinator's digest.
-    pub(super) fn answer_read(
+    pub(super) fn respond_to_read(
         &mut self,
-        Asker { shard, op, .. }: Asker,
+        Requester { shard, op, .. }: Requester,
         record: Option<Record>,
         known: Option<Digest>,
     ) {
@@ -102,7 +102,7 @@ impl Common {
 /// Reads a record for a coordinator.
 #[derive(Debug)]
 pub(super) struct ReplicaRead {
-    pub(super) asker: Asker,
+    pub(super) requester: Requester,
     pub(super) key: StoredKey,
     /// The digest of the coordinator's own record.
     pub(super) known: Option<Digest>,
@@ -112,35 +112,35 @@ pub(super) struct ReplicaRead {
 
 impl InFlight for ReplicaRead {
     fn begin(&mut self, common: &mut Common, op: Op) {
-        let Self { asker, known, until, .. } = *self;
+        let Self { requester, known, until, .. } = *self;
         let refused = match () {
-            () if common.view.is_silent(self.key.partition()) => Some(IN_DOUBT),
+            () if common.view.is_silent(self.key.partition()) => Some(RECOVERING),
             () if !common.holds(self.key.partition()) => Some(NO_REPLICA),
             () => None,
         };
         if let Some(why) = refused {
-            common.refuse(asker, FailureKind::Rejected, why);
+            common.reject_request(requester, FailureKind::Rejected, why);
             return common.end();
         }
         if let Some((Some(record), seq)) = common.overlay.newest(&self.key) {
             // Only a local read gets here, because admission rejects peers. The record will never
             // become durable.
             if let Some(error) = common.log.failure().cloned() {
-                common.refuse(asker, error.kind(), &error.to_string());
+                common.reject_request(requester, error.kind(), &error.to_string());
                 return common.end();
             }
-            let then = AfterDurable::Read { asker, record: record.clone(), known };
+            let then = AfterDurable::Read { requester, record: record.clone(), known };
             common.log.wait(seq, then);
             return common.end();
         }
         common.emit(Effect::Load { op, key: self.key.clone(), until });
     }
 
-    fn loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
         match found {
-            Ok(record) => common.answer_read(self.asker, record, self.known),
+            Ok(record) => common.respond_to_read(self.requester, record, self.known),
             Err(StoreError::TooLate) => {}
-            Err(error) => common.refuse(self.asker, error.kind(), &error.to_string()),
+            Err(error) => common.reject_request(self.requester, error.kind(), &error.to_string()),
         }
         common.end();
     }
@@ -150,7 +150,7 @@ impl InFlight for ReplicaRead {
 #[derive(Debug)]
 pub(super) struct ReplicaScan {
     op: Op,
-    asker: Asker,
+    requester: Requester,
     range: KeyRange,
     limit_bytes: u32,
     /// Whether the scan is for a full resync, in which case the response includes a digest.
@@ -161,13 +161,13 @@ pub(super) struct ReplicaScan {
 
 impl ReplicaScan {
     pub(super) fn new(
-        asker: Asker,
+        requester: Requester,
         range: KeyRange,
         limit_bytes: u32,
         fetches: bool,
         until: Duration,
     ) -> Self {
-        Self { op: Op::UNNAMED, asker, range, limit_bytes, fetches, until }
+        Self { op: Op::UNNAMED, requester, range, limit_bytes, fetches, until }
     }
 
     fn read(&self, common: &mut Common) {
@@ -187,13 +187,13 @@ impl InFlight for ReplicaScan {
             () if !self.fetches
                 && place.is_some_and(|(_, partition)| common.view.is_silent(partition)) =>
             {
-                Some(IN_DOUBT)
+                Some(RECOVERING)
             }
             () if self.range.is_reversed() => Some("the range ends before it starts"),
             () => None,
         };
         if let Some(why) = refused {
-            common.refuse(self.asker, FailureKind::Rejected, why);
+            common.reject_request(self.requester, FailureKind::Rejected, why);
             return common.end();
         }
         if !self.fetches || common.all_is_durable(op) {
@@ -201,25 +201,25 @@ impl InFlight for ReplicaScan {
         }
     }
 
-    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         match result {
             Ok(()) => self.read(common),
             Err(error) => {
-                common.refuse(self.asker, error.kind(), &error.to_string());
+                common.reject_request(self.requester, error.kind(), &error.to_string());
                 common.end();
             }
         }
     }
 
-    fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         match page {
             Ok(Page { rows, more }) => {
                 let digest = self.fetches.then(|| Digest::of_rows(&rows));
-                let op = self.asker.op;
-                common.send(self.asker.shard, Message::ScanReply { op, rows, more, digest });
+                let op = self.requester.op;
+                common.send(self.requester.shard, Message::ScanReply { op, rows, more, digest });
             }
             Err(StoreError::TooLate) => {}
-            Err(error) => common.refuse(self.asker, error.kind(), &error.to_string()),
+            Err(error) => common.reject_request(self.requester, error.kind(), &error.to_string()),
         }
         common.end();
     }

@@ -14,22 +14,22 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use super::common::Asker;
+use super::common::Requester;
 use super::store::overlay::Merged;
 use super::{Common, NodeId, Report, Shard, View, partition_of_message};
 use crate::{Failure, FailureKind, Message, PeerShard, RowVersion};
 use kvorum_ring::PartitionId;
 
 /// Limits on parked requests: their number, total size and waiting time.
-const MOST_EARLY: usize = 1024;
-const MOST_EARLY_BYTES: usize = 8 << 20;
-const PATIENCE: Duration = Duration::from_secs(5);
+const MAX_PARKED: usize = 1024;
+const MAX_PARKED_BYTES: usize = 8 << 20;
+const PARK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum interval between reports of a newer version to the control plane.
-const TELL_EVERY: Duration = Duration::from_millis(50);
+const REPORT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A request parked because its sender has a newer replica set version.
 #[derive(Debug)]
-pub(super) struct Early {
+pub(super) struct Parked {
     from: PeerShard,
     /// The recipient of the response.
     coordinator: PeerShard,
@@ -56,9 +56,9 @@ impl Shard {
                 self.common.left.insert(partition, actor);
             }
             for op in self.ops.iter_mut().map(|(op, _)| op).collect::<Vec<_>>() {
-                self.tell(op, |it, common| it.row_may_have_changed(common));
+                self.dispatch(op, |it, common| it.on_layout_change(common));
             }
-            for Early { from, row, until, message, .. } in core::mem::take(&mut self.early) {
+            for Parked { from, row, until, message, .. } in core::mem::take(&mut self.parked) {
                 if until > self.common.now.elapsed {
                     self.peer(from, row, until, message);
                 }
@@ -80,15 +80,15 @@ impl Shard {
             let step = self.ops.iter_mut().find_map(is_step);
             if let Some(op) = step {
                 self.end(op);
-                self.repair.step_is_ended();
+                self.repair.on_step_aborted();
             }
         }
-        self.repair.go_on(&mut self.common);
+        self.repair.advance(&mut self.common);
     }
 
     /// Returns the request if its replica set version matches this node's. Otherwise parks it or
     /// notifies `coordinator`.
-    pub(super) fn under_same_row(
+    pub(super) fn check_replica_set_version(
         &mut self,
         (from, coordinator): (PeerShard, PeerShard),
         row: RowVersion,
@@ -112,34 +112,35 @@ impl Shard {
             common.send(coordinator, Message::RowChanged { op: message.op() });
             return None;
         }
-        common.heard_of_newer_row(from.node);
-        let bytes: usize = self.early.iter().map(|early| early.message.weight()).sum();
-        if self.early.len() < MOST_EARLY && bytes + message.weight() <= MOST_EARLY_BYTES {
-            let until = until.min(common.now.elapsed.saturating_add(PATIENCE));
+        common.report_newer_replica_set(from.node);
+        let bytes: usize = self.parked.iter().map(|parked| parked.message.weight()).sum();
+        if self.parked.len() < MAX_PARKED && bytes + message.weight() <= MAX_PARKED_BYTES {
+            let until = until.min(common.now.elapsed.saturating_add(PARK_TIMEOUT));
             let message = message.detached();
-            self.early.push(Early { from, coordinator, row, until, message });
+            self.parked.push(Parked { from, coordinator, row, until, message });
         } else {
-            common.refuse_early(coordinator, &message);
+            common.reject_parked(coordinator, &message);
         }
         None
     }
 
     /// The earliest deadline of a parked request.
-    pub(super) fn early_until(&self) -> Option<Duration> {
-        self.early.iter().map(|early| early.until).min()
+    pub(super) fn next_parked_deadline(&self) -> Option<Duration> {
+        self.parked.iter().map(|parked| parked.until).min()
     }
 
     /// Rejects the parked requests whose deadline has passed.
-    pub(super) fn refuse_late_early(&mut self) {
+    pub(super) fn expire_parked_requests(&mut self) {
         let now = self.common.now.elapsed;
-        for Early { coordinator, message, .. } in self.early.extract_if(.., |it| it.until <= now) {
-            self.common.refuse_early(coordinator, &message);
+        for Parked { coordinator, message, .. } in self.parked.extract_if(.., |it| it.until <= now)
+        {
+            self.common.reject_parked(coordinator, &message);
         }
     }
 }
 
 impl Common {
-    fn refuse_early(&mut self, coordinator: PeerShard, message: &Message) {
+    fn reject_parked(&mut self, coordinator: PeerShard, message: &Message) {
         let name = self.my_name();
         let why = format!("{name} has not received the latest cluster state yet; retry");
         let failure = Failure::new(FailureKind::Overloaded, why);
@@ -147,18 +148,18 @@ impl Common {
     }
 
     /// Reports that `node` has a newer replica set version. Rate-limited.
-    pub(super) fn heard_of_newer_row(&mut self, node: NodeId) {
+    pub(super) fn report_newer_replica_set(&mut self, node: NodeId) {
         let now = self.now.elapsed;
-        if now >= self.row_told.saturating_add(TELL_EVERY) {
-            self.row_told = now;
+        if now >= self.newer_set_reported_at.saturating_add(REPORT_INTERVAL) {
+            self.newer_set_reported_at = now;
             self.report(Report::RowChanged { known_by: node });
         }
     }
 
     /// Returns whether the replica set has changed since a waiting write arrived. If so, notifies
     /// its coordinator, and the write must not be stored.
-    pub(super) fn came_before_change(&mut self, then: &Merged, partition: PartitionId) -> bool {
-        let Merged::Answer(Asker { shard, op, row: before }) = *then else { return false };
+    pub(super) fn reject_if_outdated(&mut self, then: &Merged, partition: PartitionId) -> bool {
+        let Merged::Answer(Requester { shard, op, row: before }) = *then else { return false };
         let has_changed = self.view.row_version(partition) != before;
         if has_changed {
             self.send(shard, Message::RowChanged { op });

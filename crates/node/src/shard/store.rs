@@ -58,7 +58,7 @@ impl Common {
         // A merge that originates locally is background work: a repair, or a hint for a departed
         // node.
         let is_asked_for =
-            matches!(then, Merged::Answer(asker) if asker.shard.node != self.me.node);
+            matches!(then, Merged::Answer(requester) if requester.shard.node != self.me.node);
         let waiter = || Waiter::Merge { record: record.clone(), then };
         if let Some(newest) = self.newest_or_wait(key, waiter, !is_asked_for) {
             self.merge_into(newest, &key.detached(), record, then);

@@ -49,8 +49,8 @@ impl Shard {
     /// Takes the trace of a completed request.
     pub fn followed(&mut self, client: ClientRef) -> Option<Vec<TraceStep>> {
         let traces = &mut self.common.traces.0;
-        let place = traces.iter().position(|(followed, _)| *followed == client)?;
-        Some(traces.swap_remove(place).1)
+        let index = traces.iter().position(|(followed, _)| *followed == client)?;
+        Some(traces.swap_remove(index).1)
     }
 }
 

@@ -4,13 +4,13 @@
 use crate::NodeId;
 
 #[derive(Debug, Default)]
-pub(in crate::shard) struct StandIns {
+pub(in crate::shard) struct Fallbacks {
     asked: Vec<(NodeId, usize)>,
     /// The nodes in `asked` that have not responded.
     open: Vec<NodeId>,
 }
 
-impl StandIns {
+impl Fallbacks {
     pub(in crate::shard) fn ask(&mut self, node: NodeId, replica: usize) {
         self.asked.push((node, replica));
         self.open.push(node);

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use kvorum_quorum::{Level, ReplicaSet};
 
-use crate::shard::common::{Common, Coordinated, Next, NoAnswer, Origin};
+use crate::shard::common::{Common, Coordinated, Next, NoResponse, Origin};
 use crate::shard::in_flight::InFlight;
 use crate::shard::trace::TraceEvent;
 use crate::shard::{Preference, READ_FIRST};
@@ -16,7 +16,7 @@ use crate::{Consistency, Failure, FailureKind, Message, NodeId, Op, Operation, R
 pub(in crate::shard) struct Forward {
     op: Op,
     origin: Origin,
-    place: Preference,
+    preference: Preference,
     request: Request,
     deadline: Duration,
     /// Positions of the replicas that may coordinate the request.
@@ -26,19 +26,19 @@ pub(in crate::shard) struct Forward {
 }
 
 /// Shortens a timeout so that the coordinator's more detailed error reaches the client in time.
-pub(in crate::shard) fn a_little_less(left: Duration) -> Duration {
+pub(in crate::shard) fn shorten_timeout(left: Duration) -> Duration {
     left - left / 16
 }
 
 impl Forward {
     pub(in crate::shard) fn new(
         origin: Origin,
-        place: Preference,
+        preference: Preference,
         request: Request,
         deadline: Duration,
     ) -> Self {
         let able = ReplicaSet::EMPTY;
-        Self { op: Op::UNNAMED, origin, place, request, deadline, able, asked: 0 }
+        Self { op: Op::UNNAMED, origin, preference, request, deadline, able, asked: 0 }
     }
 
     /// Selects the replicas that may coordinate, excluding pending ones. In another data centre
@@ -46,14 +46,14 @@ impl Forward {
     /// data centre has no replicas, the level becomes `quorum`.
     fn find_able(&mut self, common: &Common) {
         let is_strict = self.is_strict(common);
-        let holders = (0..self.place.len()).filter(|it| !self.place.replica(*it).joins);
+        let holders = (0..self.preference.len()).filter(|it| !self.preference.replica(*it).joins);
         self.able = holders.collect();
         let settings = common.settings(self.request.keyspace);
         let own = if self.request.operation.is_write() { settings.write } else { settings.read };
         let Some(level) = self.request.operation.level_mut() else { return };
         let level_now = level.or(own).unwrap_or_else(|| common.view.default_level());
         if level_now == Level::LocalQuorum {
-            let is_local = |it: &usize| self.place.is_local(*it);
+            let is_local = |it: &usize| self.preference.is_local(*it);
             let local: ReplicaSet = self.able.iter().filter(is_local).collect();
             match local.is_empty() {
                 true => *level = Some(Level::Quorum),
@@ -77,12 +77,12 @@ impl Forward {
     /// Forwards to the first eligible live replica at or after position `from`. Returns false if
     /// there is none.
     fn send(&mut self, common: &mut Common, from: usize) -> bool {
-        let up = self.able.difference(self.place.down());
+        let up = self.able.difference(self.preference.down());
         let Some(asked) = up.iter().find(|position| *position >= from) else { return false };
         self.asked = asked;
         let left = self.deadline.saturating_sub(common.now.elapsed);
-        let request = Request { timeout: a_little_less(left), ..self.request.clone() };
-        let (node, row) = self.place.address(asked);
+        let request = Request { timeout: shorten_timeout(left), ..self.request.clone() };
+        let (node, row) = self.preference.address(asked);
         common.trace(Some(self.origin), TraceEvent::HandedOn, node);
         common.ask(node, row, self.deadline, Message::Forward { op: self.op, request });
         true
@@ -91,8 +91,8 @@ impl Forward {
     /// Tries the next replica. Only call this if the previous attempt certainly had no effect.
     fn send_elsewhere(&mut self, common: &mut Common, what_happened: &str) {
         if !self.send(common, self.asked + 1) {
-            common.begun.undo(self.request.operation.attempt());
-            let name = common.view.name_of(self.place.replica(self.asked).id);
+            common.started_writes.undo(self.request.operation.attempt());
+            let name = common.view.name_of(self.preference.replica(self.asked).id);
             let why = format!("{name}, a replica of that key, {what_happened}. Try again");
             self.stay(common, why);
         }
@@ -105,10 +105,10 @@ impl Forward {
             return self.fail(common, FailureKind::Rejected, why);
         }
         // A view that is being adopted may mark further nodes as down.
-        self.place.refresh(common);
+        self.preference.refresh(common);
         common.then(Next::Coordinate(Box::new(Coordinated {
             origin: self.origin,
-            place: self.place.clone(),
+            preference: self.preference.clone(),
             request: self.request.clone(),
             deadline: self.deadline,
         })));
@@ -116,11 +116,11 @@ impl Forward {
     }
 
     fn fail(&mut self, common: &mut Common, kind: FailureKind, why: String) {
-        self.answer(common, Response::Failed(Failure::new(kind, why)));
+        self.respond(common, Response::Failed(Failure::new(kind, why)));
     }
 
-    fn answer(&mut self, common: &mut Common, response: Response) {
-        common.answer(self.origin, response);
+    fn respond(&mut self, common: &mut Common, response: Response) {
+        common.respond(self.origin, response);
         common.end();
     }
 }
@@ -133,9 +133,9 @@ impl InFlight for Forward {
             return self.fail(common, FailureKind::Rejected, why);
         }
         self.find_able(common);
-        if self.able.difference(self.place.down()).is_empty() {
-            let down = self.place.who_is_down();
-            let why = match self.place.all() == self.place.down() {
+        if self.able.difference(self.preference.down()).is_empty() {
+            let down = self.preference.describe_down();
+            let why = match self.preference.all() == self.preference.down() {
                 true => format!("no replica of that key is up: {down}. Start one"),
                 false => format!(
                     "no replica of that key in this data centre is up: {down}. Start one, or use \
@@ -145,18 +145,18 @@ impl InFlight for Forward {
             return self.stay(common, why);
         }
         let attempt = self.request.operation.attempt();
-        if let Err(failure) = common.begun.begin(attempt, common.now.elapsed) {
-            return self.answer(common, Response::Failed(failure));
+        if let Err(failure) = common.started_writes.begin(attempt, common.now.elapsed) {
+            return self.respond(common, Response::Failed(failure));
         }
         common.deadlines.add(common.now.elapsed, self.deadline, op);
         self.send(common, 0);
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
-        self.place.replica(self.asked).id == node
+        self.preference.replica(self.asked).id == node
     }
 
-    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         if let Message::ForwardReply { response, .. } = answer
             && self.waits_for(from)
         {
@@ -169,24 +169,24 @@ impl InFlight for Forward {
                 return;
             }
             if matches!(kind, Some(FailureKind::Rejected | FailureKind::Overloaded)) {
-                common.begun.undo(self.request.operation.attempt());
+                common.started_writes.undo(self.request.operation.attempt());
             }
-            self.answer(common, response);
+            self.respond(common, response);
         }
     }
 
-    fn unanswered(&mut self, common: &mut Common, from: NodeId, why: NoAnswer) {
+    fn on_no_response(&mut self, common: &mut Common, from: NodeId, why: NoResponse) {
         let is_write = self.request.operation.is_write();
         match why {
             _ if !self.waits_for(from) => {}
-            NoAnswer::Refused(failure) => {
+            NoResponse::Refused(failure) => {
                 let response = Response::Failed(failure);
-                self.answered(common, from, Message::ForwardReply { op: self.op, response });
+                self.on_response(common, from, Message::ForwardReply { op: self.op, response });
             }
-            NoAnswer::Unsent => self.send_elsewhere(common, "could not be reached"),
+            NoResponse::Unsent => self.send_elsewhere(common, "could not be reached"),
             // A read can be retried elsewhere, but a write may have been applied.
-            NoAnswer::Lost if !is_write => self.send_elsewhere(common, "disconnected"),
-            NoAnswer::Lost => {
+            NoResponse::Lost if !is_write => self.send_elsewhere(common, "disconnected"),
+            NoResponse::Lost => {
                 let name = common.view.name_of(from);
                 let why = format!(
                     "indeterminate: lost the connection to {name}, which coordinated the write. \
@@ -197,12 +197,12 @@ impl InFlight for Forward {
         }
     }
 
-    fn is_due(&mut self, common: &mut Common) {
+    fn on_timeout(&mut self, common: &mut Common) {
         let (now, deadline) = (common.now.elapsed, self.deadline);
         if now < deadline {
             return common.deadlines.add(now, deadline, self.op);
         }
-        let node = self.place.replica(self.asked).id;
+        let node = self.preference.replica(self.asked).id;
         common.report_failed(node);
         let name = common.view.name_of(node);
         if self.request.operation.is_write() {

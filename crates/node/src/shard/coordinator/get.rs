@@ -15,13 +15,13 @@ use core::time::Duration;
 use bytes::Bytes;
 use kvorum_quorum::{self as quorum, Level, Outcome, QuorumSet, ReplicaSet, Requirement};
 
-use super::fallbacks::StandIns;
-use super::preference::Terms;
+use super::fallbacks::Fallbacks;
+use super::preference::RequestedLevel;
 use super::reading::{Need, Reading};
 use crate::data::record::Pruned;
 use crate::data::{context, record};
-use crate::shard::common::{Common, Next, NoAnswer, Origin};
-use crate::shard::in_flight::{InFlight, Told};
+use crate::shard::common::{Common, Next, NoResponse, Origin};
+use crate::shard::in_flight::{ChildResult, InFlight};
 use crate::shard::trace::TraceEvent;
 use crate::shard::{Preference, StoreError};
 use crate::{
@@ -49,7 +49,7 @@ pub(in crate::shard) struct Get {
     own: Own,
     /// Replicas to query once it is clear whether the local record is available for a digest.
     deferred: ReplicaSet,
-    stand_ins: StandIns,
+    fallbacks: Fallbacks,
     /// For a strict read, the write quorum that must hold the result.
     strict: Option<Box<Need>>,
     repair: Option<Box<quorum::Repair>>,
@@ -57,7 +57,7 @@ pub(in crate::shard) struct Get {
 
 /// The quorum that must hold the result of a strict read: a write quorum that also intersects the
 /// next read at the same level. The write quorum alone might lie within one data centre.
-fn lasting(write: &Requirement, read: &Requirement) -> Requirement {
+fn write_back_quorum(write: &Requirement, read: &Requirement) -> Requirement {
     let met = |set: &QuorumSet| {
         let (of, need) = (set.members.len(), usize::from(set.need));
         let need = u8::try_from((of + 1 - need).min(need)).unwrap_or(u8::MAX);
@@ -85,25 +85,29 @@ impl Get {
     pub(in crate::shard) fn new(
         common: &mut Common,
         origin: Origin,
-        place: Preference,
+        preference: Preference,
         key: StoredKey,
         (level, consistency): (Option<Level>, Option<Consistency>),
         deadline: Duration,
     ) -> Result<Self, Failure> {
         let consistency = common.consistency_of(key.keyspace(), consistency);
         let settings = common.settings(key.keyspace());
-        let stand_ins = place.stand_in_count(consistency);
+        let fallbacks = preference.fallback_count(consistency);
         // A strict read needs a write quorum to hold its result, so the error must not suggest a
         // lower level.
         let (strict, least) = match consistency {
             Consistency::Sloppy => (None, Some(settings.min_read)),
             Consistency::Strict => {
                 let (own, least) = (settings.write, settings.min_write);
-                (Some(Need::Terms(Terms { level: None, own, least })), None)
+                (Some(Need::RequestedLevel(RequestedLevel { level: None, own, least })), None)
             }
         };
-        let need = Need::Terms(Terms { level, own: settings.read, least: settings.min_read });
-        let reading = Reading::new(common, place, (need, least), stand_ins, deadline)?;
+        let need = Need::RequestedLevel(RequestedLevel {
+            level,
+            own: settings.read,
+            least: settings.min_read,
+        });
+        let reading = Reading::new(common, preference, (need, least), fallbacks, deadline)?;
         Ok(Self::start(origin, key, reading, strict))
     }
 
@@ -115,13 +119,13 @@ impl Get {
     pub(in crate::shard) fn for_write(
         common: &mut Common,
         write: Op,
-        place: Preference,
+        preference: Preference,
         key: StoredKey,
         (read, hold): (Requirement, Option<Requirement>),
         deadline: Duration,
     ) -> Result<Self, Failure> {
         let exactly = |requirement| Need::Exactly(Box::new(requirement));
-        let reading = Reading::new(common, place, (exactly(read), None), 0, deadline)?;
+        let reading = Reading::new(common, preference, (exactly(read), None), 0, deadline)?;
         Ok(Self::start(Origin::Write(write), key, reading, hold.map(exactly)))
     }
 
@@ -143,26 +147,26 @@ impl Get {
             pruned: Pruned::new(),
             own: Own::Unknown,
             deferred: ReplicaSet::EMPTY,
-            stand_ins: StandIns::default(),
+            fallbacks: Fallbacks::default(),
             strict: strict.map(Box::new),
             repair: None,
         }
     }
 
-    fn carry_out(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
+    fn execute(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
         // Send repairs before finishing, even those that the read need not wait for.
         decisions.sort_by_key(|decision| matches!(decision, quorum::Effect::Done(_)));
         for decision in decisions.drain(..) {
             match decision {
                 quorum::Effect::Send { replica } => self.send(common, replica),
-                quorum::Effect::StandIn { replica } => self.ask_stand_in(common, replica),
+                quorum::Effect::StandIn { replica } => self.ask_fallback(common, replica),
                 quorum::Effect::Repair { replica } => self.send_repair(common, replica),
                 quorum::Effect::Done(outcome) => self.finish(common, outcome),
                 quorum::Effect::Hint { .. } => unreachable!("a read leaves no hints"),
             }
         }
         common.keep_decisions(decisions);
-        if common.goes_on() {
+        if common.continues() {
             let next = match &self.repair {
                 Some(repair) => repair.next_timeout(),
                 None => self.reading.tally.next_timeout(),
@@ -172,7 +176,7 @@ impl Get {
     }
 
     fn send(&mut self, common: &mut Common, replica: usize) {
-        if !self.reading.place.is_me(replica) {
+        if !self.reading.preference.is_me(replica) {
             if matches!(self.own, Own::Reading) {
                 self.deferred.insert(replica);
             } else {
@@ -187,7 +191,7 @@ impl Get {
             };
             let loading = common.load(self.op, self.key.clone(), self.reading.deadline);
             if let Err(error) = loading {
-                self.loaded(common, Err(error));
+                self.on_loaded(common, Err(error));
             }
         }
     }
@@ -197,7 +201,7 @@ impl Get {
             Own::Known(Some(record)) if record.as_bytes().len() > SMALL => Some(record.digest()),
             _ => None,
         };
-        let (node, row) = self.reading.place.address(replica);
+        let (node, row) = self.reading.preference.address(replica);
         let (op, key) = (self.op, self.key.clone());
         let message = Message::Read { op, key, known, stand_in_for: None };
         common.ask(node, row, self.reading.deadline, message);
@@ -211,27 +215,27 @@ impl Get {
     }
 
     /// Queries the next fallback, which may be this node, for its hint for `replica`.
-    fn ask_stand_in(&mut self, common: &mut Common, replica: usize) {
-        let place = &self.reading.place;
-        let next = place.stand_ins(replica).find(|node| !self.stand_ins.was_asked(*node));
+    fn ask_fallback(&mut self, common: &mut Common, replica: usize) {
+        let preference = &self.reading.preference;
+        let next = preference.fallbacks(replica).find(|node| !self.fallbacks.was_asked(*node));
         let Some(node) = next else {
             return self.vote(common, quorum::Input::NoStandIn { replica });
         };
-        let (target, row) = place.address(replica);
-        self.stand_ins.ask(node, replica);
+        let (target, row) = preference.address(replica);
+        self.fallbacks.ask(node, replica);
         let (op, key, stand_in_for) = (self.op, self.key.clone(), Some(target));
         let message = Message::Read { op, key, known: None, stand_in_for };
         common.ask(node, row, self.reading.deadline, message);
     }
 
     /// Handles a fallback's response. `None` means that it has no hint or has failed.
-    fn stood_in(&mut self, common: &mut Common, node: NodeId, record: Option<Record>) {
-        let Some(replica) = self.stand_ins.close(node) else { return };
+    fn on_fallback_response(&mut self, common: &mut Common, node: NodeId, record: Option<Record>) {
+        let Some(replica) = self.fallbacks.close(node) else { return };
         if record.is_some() {
             self.merge(None, record);
             self.vote(common, quorum::Input::StoodIn { replica });
         } else {
-            self.ask_stand_in(common, replica);
+            self.ask_fallback(common, replica);
         }
     }
 
@@ -262,7 +266,7 @@ impl Get {
     fn vote(&mut self, common: &mut Common, vote: quorum::Input) {
         if self.repair.is_none() {
             let decisions = self.reading.vote(common, vote);
-            self.carry_out(common, decisions);
+            self.execute(common, decisions);
         }
     }
 
@@ -273,13 +277,13 @@ impl Get {
             && self.newest.is_some()
             && let Some(need) = &self.strict
         {
-            return match need.of(&self.reading.place) {
+            return match need.of(&self.reading.preference) {
                 Ok(requirement) if matches!(self.origin, Origin::Write(_)) => {
-                    self.make_last(common, requirement);
+                    self.start_write_back(common, requirement);
                 }
                 Ok(write) => {
-                    let requirement = lasting(&write, self.reading.tally.requirement());
-                    self.make_last(common, requirement);
+                    let requirement = write_back_quorum(&write, self.reading.tally.requirement());
+                    self.start_write_back(common, requirement);
                 }
                 Err(failure) => {
                     fail(common, self.origin, failure);
@@ -288,7 +292,7 @@ impl Get {
             };
         }
         common.end();
-        self.reading.time_the_silent(common);
+        self.reading.time_unresponsive(common);
         let found = match outcome {
             Outcome::Reached => Ok(self.found(common)),
             Outcome::Impossible | Outcome::TimedOut => Err(match &self.repair {
@@ -299,12 +303,12 @@ impl Get {
         match (self.origin, found) {
             (origin, Err(failure)) => fail(common, origin, failure),
             (Origin::Write(write), found) => {
-                common.then(Next::Tell(write, Told::Read(found)));
+                common.then(Next::Notify(write, ChildResult::Read(found)));
             }
             (origin, Ok((newest, replicas))) => {
                 let response = self.response(common, newest, replicas);
                 common.time(RequestPhase::Read, self.reading.asked_at);
-                common.answer(origin, response);
+                common.respond(origin, response);
             }
         }
     }
@@ -322,8 +326,8 @@ impl Get {
         let context = self.seal_context(common, newest.as_ref());
         let record = newest.filter(|record| record.is_live(as_of_ms));
         if record.is_none() && self.reading.tally.answered().is_empty() {
-            let message = "only fallback nodes were reachable, and only a replica can confirm that a key is \
-                 absent. Try again";
+            let message = "only fallback nodes were reachable, and only a replica can confirm \
+                           that a key is absent. Try again";
             return Response::Failed(Failure::new(FailureKind::Rejected, message));
         }
         Response::Value { record, context, as_of_ms, replicas }
@@ -341,8 +345,8 @@ impl Get {
 /// Reports a failed read to its origin.
 fn fail(common: &mut Common, origin: Origin, failure: Failure) {
     match origin {
-        Origin::Write(write) => common.then(Next::Tell(write, Told::Read(Err(failure)))),
-        origin => common.answer(origin, Response::Failed(failure)),
+        Origin::Write(write) => common.then(Next::Notify(write, ChildResult::Read(Err(failure)))),
+        origin => common.respond(origin, Response::Failed(failure)),
     }
 }
 
@@ -350,23 +354,23 @@ impl InFlight for Get {
     fn begin(&mut self, common: &mut Common, op: Op) {
         (self.op, self.reading.wake) = (op, Duration::MAX);
         let decided = core::mem::take(&mut self.decided);
-        self.carry_out(common, decided);
+        self.execute(common, decided);
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
         match &self.repair {
             Some(repair) => {
-                let replica = self.reading.place.position_of(node);
+                let replica = self.reading.preference.position_of(node);
                 replica.is_some_and(|replica| repair.open().contains(replica))
             }
-            None => self.stand_ins.is_open(node) || self.reading.waits_for(node),
+            None => self.fallbacks.is_open(node) || self.reading.waits_for(node),
         }
     }
 
     /// Keeps waiting until this node learns of the new replica set too.
-    fn row_is_newer(&mut self, _: &mut Common, _: NodeId) {}
+    fn on_newer_replica_set(&mut self, _: &mut Common, _: NodeId) {}
 
-    fn row_may_have_changed(&mut self, common: &mut Common) {
+    fn on_layout_change(&mut self, common: &mut Common) {
         if !self.reading.is_outdated(common) {
             return;
         }
@@ -377,7 +381,7 @@ impl InFlight for Get {
             Ok(reading) => {
                 let strict = self.strict.take().map(|strict| *strict);
                 *self = Self::start(self.origin, self.key.clone(), reading, strict);
-                common.begin_anew();
+                common.restart();
             }
             Err(failure) => {
                 fail(common, self.origin, failure);
@@ -387,7 +391,7 @@ impl InFlight for Get {
     }
 
     /// The local read is slow, so query the other replicas without a digest.
-    fn is_loading(&mut self, common: &mut Common) {
+    fn on_slow_read(&mut self, common: &mut Common) {
         if matches!(self.own, Own::Reading) {
             self.own = Own::Unknown;
         }
@@ -395,7 +399,7 @@ impl InFlight for Get {
     }
 
     /// Handles the result of the local read.
-    fn loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
         common.trace(Some(self.origin), TraceEvent::Read, common.me.node);
         if matches!(self.own, Own::Reading) {
             self.own = found.as_ref().map_or(Own::Unknown, |record| Own::Known(record.clone()));
@@ -407,8 +411,8 @@ impl InFlight for Get {
         }
     }
 
-    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
-        let replica = self.reading.place.position_of(from);
+    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+        let replica = self.reading.preference.position_of(from);
         let record = match (answer, &self.own) {
             (Message::ReadReply { record, .. }, _) => record,
             (Message::ReadSame { .. }, Own::Known(record)) => record.clone(),
@@ -426,22 +430,22 @@ impl InFlight for Get {
                 common.trace(Some(self.origin), TraceEvent::Answered, from);
                 self.replica_answered(common, replica, record);
             }
-            None => self.stood_in(common, from, record),
+            None => self.on_fallback_response(common, from, record),
         }
     }
 
-    fn unanswered(&mut self, common: &mut Common, from: NodeId, _: NoAnswer) {
-        match self.reading.place.position_of(from) {
+    fn on_no_response(&mut self, common: &mut Common, from: NodeId, _: NoResponse) {
+        match self.reading.preference.position_of(from) {
             Some(replica) if self.repair.is_some() => {
                 self.repair_voted(common, quorum::Input::Error { replica });
             }
             Some(replica) => self.vote(common, quorum::Input::Error { replica }),
-            None => self.stood_in(common, from, None),
+            None => self.on_fallback_response(common, from, None),
         }
     }
 
     /// Handles the result of repairing the local replica.
-    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         self.repair_voted(
             common,
             match result {
@@ -451,8 +455,8 @@ impl InFlight for Get {
         );
     }
 
-    fn is_due(&mut self, common: &mut Common) {
-        self.is_loading(common);
+    fn on_timeout(&mut self, common: &mut Common) {
+        self.on_slow_read(common);
         let decisions = match &mut self.repair {
             Some(repair) => {
                 self.reading.wake = Duration::MAX;
@@ -460,8 +464,8 @@ impl InFlight for Get {
                 repair.handle_timeout(common.now.elapsed, &mut decisions);
                 decisions
             }
-            None => self.reading.is_due(common),
+            None => self.reading.on_timeout(common),
         };
-        self.carry_out(common, decisions);
+        self.execute(common, decisions);
     }
 }

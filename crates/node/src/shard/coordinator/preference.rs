@@ -21,7 +21,7 @@ const ORDERED: usize = 16;
 
 /// The requested consistency level, before it is resolved against a replica set.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shard) struct Terms {
+pub(in crate::shard) struct RequestedLevel {
     /// The level specified in the request.
     pub(in crate::shard) level: Option<Level>,
     /// The keyspace's default level. `least` is its minimum number of replicas.
@@ -73,8 +73,8 @@ impl Preference {
                 ranked[index] = (is_other, replica.joins, is_far, slow, turn, index as u8);
             }
             ranked[..len].sort_unstable();
-            for (place, (.., index)) in order.iter_mut().zip(&ranked[..len]) {
-                *place = *index;
+            for (slot, (.., index)) in order.iter_mut().zip(&ranked[..len]) {
+                *slot = *index;
             }
         }
         let mut it = Self {
@@ -89,12 +89,12 @@ impl Preference {
             silent: ReplicaSet::EMPTY,
             is_changing: false,
         };
-        it.judge();
+        it.update_states();
         it
     }
 
     /// Recomputes the replica states from the view.
-    fn judge(&mut self) {
+    fn update_states(&mut self) {
         (self.down, self.unreadable) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);
         (self.silent, self.is_changing) = (ReplicaSet::EMPTY, false);
         for position in 0..self.len {
@@ -169,7 +169,7 @@ impl Preference {
         }
         if view.row_version(self.partition) == self.version() {
             self.view = Arc::clone(view);
-            self.judge();
+            self.update_states();
             return true;
         }
         let slowness = |node| common.peers.slowness(node);
@@ -183,7 +183,7 @@ impl Preference {
 
     /// The live fallbacks for a replica: this node if it is not a replica, then the next nodes
     /// clockwise on the ring. Those in the replica's data centre come first.
-    pub(in crate::shard) fn stand_ins(&self, position: usize) -> impl Iterator<Item = NodeId> + '_ {
+    pub(in crate::shard) fn fallbacks(&self, position: usize) -> impl Iterator<Item = NodeId> + '_ {
         let centre = self.replica(position).centre;
         let near = self.candidates().filter(move |candidate| candidate.centre == centre);
         near.chain(self.candidates().filter(move |candidate| candidate.centre != centre))
@@ -191,7 +191,7 @@ impl Preference {
     }
 
     /// Number of usable fallbacks, which is zero for a strict request.
-    pub(in crate::shard) fn stand_in_count(&self, consistency: Consistency) -> usize {
+    pub(in crate::shard) fn fallback_count(&self, consistency: Consistency) -> usize {
         if consistency == Consistency::Sloppy { self.candidates().count() } else { 0 }
     }
 
@@ -244,7 +244,10 @@ impl Preference {
     /// Resolves the consistency level to a quorum; the default is a majority. While the replica set
     /// changes, this is a joint quorum of the old and new sets, so that it intersects later quorums
     /// both before and after the change.
-    pub(in crate::shard) fn requirement(&self, asked: Terms) -> Result<Requirement, Failure> {
+    pub(in crate::shard) fn requirement(
+        &self,
+        asked: RequestedLevel,
+    ) -> Result<Requirement, Failure> {
         let level = asked.level.or(asked.own).unwrap_or_else(|| self.view.default_level());
         let resolve = |is_counted: fn(&Replica) -> bool| self.resolve_for(level, asked, is_counted);
         let requirement = if self.is_changing {
@@ -281,7 +284,7 @@ impl Preference {
     fn resolve_for(
         &self,
         level: Level,
-        asked: Terms,
+        asked: RequestedLevel,
         is_counted: fn(&Replica) -> bool,
     ) -> Result<Requirement, quorum::Error> {
         let resolve = |level| self.resolve(level, is_counted);
@@ -338,7 +341,7 @@ impl Preference {
             .sets()
             .iter()
             .map(|set| QuorumSet {
-                members: set.members.iter().map(|place| usize::from(positions[place])).collect(),
+                members: set.members.iter().map(|index| usize::from(positions[index])).collect(),
                 ..*set
             })
             .collect();
@@ -353,7 +356,7 @@ impl Preference {
     ///
     /// # Errors
     /// Too few readable replicas remain to determine the newest version.
-    pub(in crate::shard) fn with_knowing(
+    pub(in crate::shard) fn with_readable_quorum(
         &self,
         requirement: &Requirement,
         consistency: Consistency,
@@ -378,7 +381,7 @@ impl Preference {
                 let message = format!(
                     "{}: the write needs {known} other replicas to determine the newest version. \
                      Try again after recovery, or write with consistency `sloppy`",
-                    self.who_is_silent(silent)
+                    self.describe_recovering(silent)
                 );
                 return Err(Failure::new(FailureKind::Rejected, message));
             }

@@ -25,12 +25,12 @@ use core::time::Duration;
 use kvorum_quorum::{self as quorum, ReplicaSet, Requirement};
 use kvorum_vclock::{Context, Dot, Timestamp};
 
-use super::fallbacks::StandIns;
-use super::preference::Terms;
+use super::fallbacks::Fallbacks;
+use super::preference::RequestedLevel;
 use super::shortage::facts;
 use crate::shard::clock::Minted;
-use crate::shard::common::{Common, NoAnswer, Origin};
-use crate::shard::in_flight::{InFlight, Told};
+use crate::shard::common::{Common, NoResponse, Origin};
+use crate::shard::in_flight::{ChildResult, InFlight};
 use crate::shard::repair::trees::Before;
 use crate::shard::store::overlay::Waiter;
 use crate::shard::trace::TraceEvent;
@@ -41,38 +41,38 @@ use crate::{
 };
 
 use intent::Intent;
-pub(in crate::shard) use intent::{Lifetime, NewValue};
+pub(in crate::shard) use intent::{Expiry, NewValue};
 
 /// How long to wait for unresponsive replicas before using fallbacks, if the quorum needs them.
-const COVER_AFTER: Duration = Duration::from_millis(250);
+const FALLBACK_AFTER: Duration = Duration::from_millis(250);
 /// How long a completed write waits for unresponsive replicas before storing hints for them.
 const SETTLE_AFTER: Duration = Duration::from_millis(500);
 
-const LATE_DISK: &str = "the coordinator's disk did not respond in time. Try again";
+const DISK_TIMED_OUT: &str = "the coordinator's disk did not respond in time. Try again";
 
 #[derive(Debug)]
 pub(in crate::shard) struct Put {
     op: Op,
     /// `None` after the response has been sent.
     origin: Option<Origin>,
-    place: Preference,
+    preference: Preference,
     intent: Intent,
-    asked: Terms,
+    asked: RequestedLevel,
     /// The requested level, resolved against the current replica set.
     requirement: Requirement,
     consistency: Consistency,
     deadline: Duration,
-    begun: Duration,
+    started_at: Duration,
     /// Whether a record was sent earlier, even unsuccessfully. If so, a failure is indeterminate.
     was_sent: bool,
     /// A timestamp that the new version must exceed, in addition to the local record's.
     above: Option<Timestamp>,
     /// Whether `above` came from a quorum read.
-    has_surveyed: bool,
+    pre_read_done: bool,
     /// During the second attempt, the newest timestamp that the first one lost to.
     lost_to: Option<Timestamp>,
     stage: Stage,
-    stand_ins: StandIns,
+    fallbacks: Fallbacks,
     /// The relay in each remote data centre, and the replicas that it forwards to.
     relays: Vec<(usize, ReplicaSet)>,
     /// Deadline for the relays.
@@ -89,13 +89,13 @@ enum Stage {
     /// The stored record is being read. This attempt has not minted a version yet.
     Loading,
     /// The same record is about to be sent again.
-    Resending(Minting),
+    Resending(NewVersion),
     Writing(Writing),
 }
 
 /// A newly minted version.
 #[derive(Clone, Debug)]
-struct Minting {
+struct NewVersion {
     dot: Dot<ActorId>,
     /// The version's timestamp, if replicas should check it against their clocks.
     minted: Option<Timestamp>,
@@ -109,7 +109,7 @@ struct Minting {
 #[derive(Debug)]
 struct Writing {
     tally: quorum::Write,
-    version: Minting,
+    version: NewVersion,
     /// When the record was sent.
     since: Duration,
     /// The highest newer timestamp reported by a replica or fallback. `ahead` has the replicas that
@@ -124,32 +124,32 @@ impl Put {
     pub(in crate::shard) fn new(
         common: &Common,
         origin: Origin,
-        place: Preference,
+        preference: Preference,
         wanted: NewValue,
         deadline: Duration,
     ) -> Result<Box<Self>, Failure> {
         let consistency = common.consistency_of(wanted.key.keyspace(), wanted.consistency);
         let asked = wanted.asked(common);
-        let requirement = place.requirement(asked)?;
-        let stand_ins = place.stand_in_count(consistency);
-        place.enough_are_up(&requirement, stand_ins, Some(asked.least))?;
+        let requirement = preference.requirement(asked)?;
+        let fallbacks = preference.fallback_count(consistency);
+        preference.enough_are_up(&requirement, fallbacks, Some(asked.least))?;
         let intent = Intent::new(common, wanted)?;
         Ok(Box::new(Self {
             op: Op::UNNAMED,
             origin: Some(origin),
-            place,
+            preference,
             intent,
             asked,
             requirement,
             consistency,
             deadline,
-            begun: common.now.elapsed,
+            started_at: common.now.elapsed,
             was_sent: false,
             above: None,
-            has_surveyed: false,
+            pre_read_done: false,
             lost_to: None,
             stage: Stage::Checking,
-            stand_ins: StandIns::default(),
+            fallbacks: Fallbacks::default(),
             relays: Vec::new(),
             relays_until: Duration::MAX,
             wake: Duration::MAX,
@@ -163,12 +163,12 @@ impl Put {
             let why = format!("cannot write: {error}");
             return self.reject(common, why);
         }
-        if let Err(failure) = self.look_again(common) {
-            return self.refuse(common, failure);
+        if let Err(failure) = self.refresh_quorum(common) {
+            return self.abort(common, failure);
         }
         let (now, until) = (common.now.elapsed, Some(self.deadline));
         common.deadlines.watch(now, until, &mut self.wake, self.op);
-        if !self.place.contains_me() {
+        if !self.preference.contains_me() {
             // A non-replica has no record to merge into.
             return self.write_above(common, None);
         }
@@ -183,11 +183,11 @@ impl Put {
         let now = common.now;
         common.trace(self.origin, TraceEvent::Read, common.me.node);
         if now.elapsed >= self.deadline {
-            return self.reject(common, LATE_DISK.to_owned());
+            return self.reject(common, DISK_TIMED_OUT.to_owned());
         }
         let requirement = match self.requirement_now(common) {
             Ok(requirement) => requirement,
-            Err(failure) => return self.refuse(common, failure),
+            Err(failure) => return self.abort(common, failure),
         };
         let seen = self.intent.context.iter().flat_map(Context::iter).map(|(_, time)| time).max();
         let above = stored.map(Record::time).max(self.above).max(self.lost_to).max(seen);
@@ -198,12 +198,12 @@ impl Put {
                 return self.reject(common, format!("cannot write: this node's clock: {why}"));
             }
         };
-        if let Err(failure) = common.begun.begin(self.intent.attempt, now.elapsed) {
-            return self.refuse(common, failure);
+        if let Err(failure) = common.started_writes.begin(self.intent.attempt, now.elapsed) {
+            return self.abort(common, failure);
         }
-        let since_left = common.left.get(&self.place.partition()).copied();
+        let since_left = common.left.get(&self.preference.partition()).copied();
         let actor = since_left.unwrap_or(common.actor);
-        let actor = self.place.contains_me().then_some(actor);
+        let actor = self.preference.contains_me().then_some(actor);
         let name = self.intent.name;
         let dot = name.unwrap_or_else(|| common.clock.name(time, stored, actor));
         let max_bytes = common.view.layout.as_ref().map_or(0, |layout| layout.sibling_bytes());
@@ -213,25 +213,25 @@ impl Put {
                 record
             }
             Err(error) => {
-                common.begun.undo(self.intent.attempt);
+                common.started_writes.undo(self.intent.attempt);
                 let failure = Failure::new(FailureKind::Precondition, error.to_string());
-                return self.refuse(common, failure);
+                return self.abort(common, failure);
             }
         };
         let minted = is_fresh.then_some(time);
         let before = Some(common.trees.before(&self.intent.key, stored));
-        self.send_everywhere(common, requirement, Minting { dot, minted, record, before });
+        self.send_everywhere(common, requirement, NewVersion { dot, minted, record, before });
     }
 
     /// Adopts the current view and recomputes the write quorum.
     ///
     /// # Errors
     /// Too few replicas are up.
-    fn look_again(&mut self, common: &Common) -> Result<(), Failure> {
-        if self.place.refresh(common) {
-            self.requirement = self.place.requirement(self.asked)?;
-            let stand_ins = self.place.stand_in_count(self.consistency);
-            self.place.enough_are_up(&self.requirement, stand_ins, Some(self.asked.least))?;
+    fn refresh_quorum(&mut self, common: &Common) -> Result<(), Failure> {
+        if self.preference.refresh(common) {
+            self.requirement = self.preference.requirement(self.asked)?;
+            let fallbacks = self.preference.fallback_count(self.consistency);
+            self.preference.enough_are_up(&self.requirement, fallbacks, Some(self.asked.least))?;
         }
         Ok(())
     }
@@ -241,9 +241,9 @@ impl Put {
     /// # Errors
     /// Too few replicas are up, or too few are readable to determine the newest version.
     fn requirement_now(&mut self, common: &Common) -> Result<Requirement, Failure> {
-        self.look_again(common)?;
+        self.refresh_quorum(common)?;
         match self.intent.mode {
-            Mode::Lww => self.place.with_knowing(&self.requirement, self.consistency),
+            Mode::Lww => self.preference.with_readable_quorum(&self.requirement, self.consistency),
             Mode::Causal => Ok(self.requirement.clone()),
         }
     }
@@ -259,38 +259,43 @@ impl Put {
         }
         match self.requirement_now(common) {
             Ok(requirement) => self.send_everywhere(common, requirement, version),
-            Err(failure) => self.refuse(common, failure),
+            Err(failure) => self.abort(common, failure),
         }
     }
 
-    fn send_everywhere(&mut self, common: &mut Common, requirement: Requirement, version: Minting) {
+    fn send_everywhere(
+        &mut self,
+        common: &mut Common,
+        requirement: Requirement,
+        version: NewVersion,
+    ) {
         let now = common.now;
         let config = quorum::WriteConfig {
             requirement,
-            replicas: self.place.all(),
-            down: self.place.down(),
-            stand_ins: self.place.stand_in_count(self.consistency),
+            replicas: self.preference.all(),
+            down: self.preference.down(),
+            stand_ins: self.preference.fallback_count(self.consistency),
             deadline: self.deadline,
-            cover_after: COVER_AFTER,
+            cover_after: FALLBACK_AFTER,
             settle_after: SETTLE_AFTER,
         };
         let mut decisions = common.decisions();
         let tally = quorum::Write::start(now.elapsed, config, &mut decisions);
-        self.stand_ins.clear();
+        self.fallbacks.clear();
         self.relays.clear();
         let (since, newer, ahead) = (now.elapsed, None, ReplicaSet::EMPTY);
         common.trace(self.origin, TraceEvent::Sent, common.me.node);
         self.stage = Stage::Writing(Writing { tally, version, since, newer, ahead });
-        self.carry_out(common, decisions);
+        self.execute(common, decisions);
     }
 
     fn reject(&mut self, common: &mut Common, why: String) {
-        self.refuse(common, Failure::new(FailureKind::Rejected, why));
+        self.abort(common, Failure::new(FailureKind::Rejected, why));
     }
 
     /// Fails a write that is not being replicated. The outcome is indeterminate if the record was
     /// sent earlier; otherwise the write certainly had no effect.
-    fn refuse(&mut self, common: &mut Common, failure: Failure) {
+    fn abort(&mut self, common: &mut Common, failure: Failure) {
         assert!(
             matches!(self.stage, Stage::Loading),
             "a write cannot be rejected while it is being replicated"
@@ -304,15 +309,15 @@ impl Put {
             );
             Failure::new(FailureKind::Indeterminate, message)
         };
-        self.answer(common, Response::Failed(failure));
+        self.respond(common, Response::Failed(failure));
         common.end();
     }
 
     /// Responds to the client, at most once.
-    fn answer(&mut self, common: &mut Common, response: Response) {
+    fn respond(&mut self, common: &mut Common, response: Response) {
         if let Some(origin) = self.origin.take() {
-            common.time(RequestPhase::Write, self.begun);
-            common.answer(origin, response);
+            common.time(RequestPhase::Write, self.started_at);
+            common.respond(origin, response);
         }
     }
 }
@@ -325,24 +330,29 @@ impl InFlight for Put {
             (Stage::Checking, Some(Attempt { retried_after_ms: Some(_), .. })) => {
                 self.find_earlier_attempts(common);
             }
-            (Stage::Checking, Some(_)) if self.intent.mode == Mode::Lww => self.survey(common),
+            (Stage::Checking, Some(_)) if self.intent.mode == Mode::Lww => {
+                self.pre_read_timestamp(common)
+            }
             _ => self.load(common),
         }
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
         let Stage::Writing(Writing { tally, .. }) = &self.stage else { return false };
-        self.stand_ins.is_open(node)
-            || self.place.position_of(node).is_some_and(|replica| tally.open().contains(replica))
+        self.fallbacks.is_open(node)
+            || self
+                .preference
+                .position_of(node)
+                .is_some_and(|replica| tally.open().contains(replica))
     }
 
-    fn told(&mut self, common: &mut Common, told: Told) {
-        if let (Told::Read(found), Stage::Checking) = (told, &self.stage) {
-            self.has_read_first(common, found);
+    fn on_child_result(&mut self, common: &mut Common, result: ChildResult) {
+        if let (ChildResult::Read(found), Stage::Checking) = (result, &self.stage) {
+            self.on_pre_read(common, found);
         }
     }
 
-    fn found(&mut self, common: &mut Common, stored: Result<Option<Record>, StoreError>) {
+    fn on_base_record(&mut self, common: &mut Common, stored: Result<Option<Record>, StoreError>) {
         match (&self.stage, stored) {
             (Stage::Loading, Ok(stored)) => self.write_above(common, stored.as_ref()),
             (Stage::Loading, Err(error)) => {
@@ -354,7 +364,7 @@ impl InFlight for Put {
     }
 
     /// Handles the result of the local write.
-    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         if let Stage::Writing(Writing { since, .. }) = &self.stage {
             common.time(RequestPhase::OwnWrite, *since);
             common.trace(self.origin, TraceEvent::Answered, common.me.node);
@@ -369,55 +379,55 @@ impl InFlight for Put {
     }
 
     /// Handles an acknowledgement: a replica or fallback durably holds the record or a newer one.
-    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         let Message::WriteReply { newest, .. } = answer else { return };
-        if let Some(replica) = self.place.position_of(from) {
+        if let Some(replica) = self.preference.position_of(from) {
             if let Stage::Writing(Writing { since, .. }) = &self.stage {
                 common.time(RequestPhase::PeerWrite, *since);
                 common.trace(self.origin, TraceEvent::Answered, from);
             }
             self.notice(replica, newest);
             self.vote(common, quorum::Input::Answer { replica });
-        } else if let Some(replica) = self.stand_ins.close(from) {
+        } else if let Some(replica) = self.fallbacks.close(from) {
             self.notice(replica, newest);
             self.vote(common, quorum::Input::StoodIn { replica });
         }
     }
 
-    fn unanswered(&mut self, common: &mut Common, from: NodeId, _: NoAnswer) {
-        if let Some(replica) = self.place.position_of(from) {
+    fn on_no_response(&mut self, common: &mut Common, from: NodeId, _: NoResponse) {
+        if let Some(replica) = self.preference.position_of(from) {
             self.relay_failed(common, replica);
             self.vote(common, quorum::Input::Error { replica });
-        } else if let Some(replica) = self.stand_ins.close(from) {
-            self.ask_stand_in(common, replica);
+        } else if let Some(replica) = self.fallbacks.close(from) {
+            self.ask_fallback(common, replica);
         }
     }
 
     /// Keeps waiting until this node learns of the new replica set too. A write that has already
     /// responded stores a hint instead.
-    fn row_is_newer(&mut self, _: &mut Common, _: NodeId) {}
+    fn on_newer_replica_set(&mut self, _: &mut Common, _: NodeId) {}
 
-    fn row_may_have_changed(&mut self, common: &mut Common) {
-        let row = common.view.row_version(self.place.partition());
-        if self.origin.is_none() || self.place.version() == row {
+    fn on_layout_change(&mut self, common: &mut Common) {
+        let row = common.view.row_version(self.preference.partition());
+        if self.origin.is_none() || self.preference.version() == row {
             return;
         }
         match &self.stage {
             Stage::Writing(Writing { version, .. }) => {
-                let version = Minting { before: None, ..version.clone() };
+                let version = NewVersion { before: None, ..version.clone() };
                 (self.stage, self.was_sent) = (Stage::Resending(version), true);
-                common.begin_anew();
+                common.restart();
             }
             // The pre-read must be repeated on the new replica set.
-            Stage::Checking => match self.look_again(common) {
-                Ok(()) => common.begin_anew(),
+            Stage::Checking => match self.refresh_quorum(common) {
+                Ok(()) => common.restart(),
                 Err(failure) => self.end(common, Response::Failed(failure)),
             },
             Stage::Loading | Stage::Resending(_) => {}
         }
     }
 
-    fn is_due(&mut self, common: &mut Common) {
+    fn on_timeout(&mut self, common: &mut Common) {
         self.wake = Duration::MAX;
         let now = common.now.elapsed;
         match &self.stage {
@@ -428,9 +438,9 @@ impl InFlight for Put {
             }
             Stage::Loading => {
                 common.overlay.forget_waiter(&self.intent.key, self.op);
-                self.reject(common, LATE_DISK.to_owned());
+                self.reject(common, DISK_TIMED_OUT.to_owned());
             }
-            Stage::Writing(_) => self.writing_is_due(common),
+            Stage::Writing(_) => self.on_writing_timeout(common),
         }
     }
 }

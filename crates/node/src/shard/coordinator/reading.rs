@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use kvorum_quorum::{self as quorum, Outcome, Requirement};
 
-use super::preference::Terms;
+use super::preference::RequestedLevel;
 use super::shortage::{Standing, lower_level};
 use crate::shard::{Common, Preference};
 use crate::{Failure, FailureKind, NodeId, Op, Replicas, RequestPhase};
@@ -13,15 +13,15 @@ use crate::{Failure, FailureKind, NodeId, Op, Replicas, RequestPhase};
 #[derive(Clone, Debug)]
 pub(in crate::shard) enum Need {
     /// The client's consistency level.
-    Terms(Terms),
+    RequestedLevel(RequestedLevel),
     /// A quorum that a write has already resolved.
     Exactly(Box<Requirement>),
 }
 
 impl Need {
-    pub(in crate::shard) fn of(&self, place: &Preference) -> Result<Requirement, Failure> {
+    pub(in crate::shard) fn of(&self, preference: &Preference) -> Result<Requirement, Failure> {
         match self {
-            Self::Terms(asked) => place.requirement(*asked),
+            Self::RequestedLevel(asked) => preference.requirement(*asked),
             Self::Exactly(requirement) => Ok((**requirement).clone()),
         }
     }
@@ -29,14 +29,14 @@ impl Need {
 
 #[derive(Debug)]
 pub(in crate::shard) struct Reading {
-    pub(in crate::shard) place: Preference,
+    pub(in crate::shard) preference: Preference,
     pub(in crate::shard) tally: quorum::Read,
     pub(in crate::shard) deadline: Duration,
     need: Need,
     /// The lowest level to suggest on failure; `None` if a lower level would not help.
     least: Option<u8>,
     /// Number of usable fallbacks.
-    stand_ins: usize,
+    fallbacks: usize,
     pub(in crate::shard) asked_at: Duration,
     /// The next scheduled wake-up.
     pub(in crate::shard) wake: Duration,
@@ -49,21 +49,21 @@ impl Reading {
     /// The replica set is too small, or too few replicas are up.
     pub(in crate::shard) fn new(
         common: &mut Common,
-        place: Preference,
+        preference: Preference,
         (need, least): (Need, Option<u8>),
-        stand_ins: usize,
+        fallbacks: usize,
         deadline: Duration,
     ) -> Result<(Self, Vec<quorum::Effect>), Failure> {
-        let requirement = need.of(&place)?;
-        place.enough_are_up(&requirement, stand_ins, least)?;
-        let first = 0..requirement.minimum().min(place.len());
-        let others = first.filter(|position| !place.is_me(*position));
-        let hedge = common.peers.hedge(others.map(|position| place.replica(position).id));
+        let requirement = need.of(&preference)?;
+        preference.enough_are_up(&requirement, fallbacks, least)?;
+        let first = 0..requirement.minimum().min(preference.len());
+        let others = first.filter(|position| !preference.is_me(*position));
+        let hedge = common.peers.hedge(others.map(|position| preference.replica(position).id));
         let config = quorum::ReadConfig {
             requirement,
-            replicas: place.all(),
-            down: place.unreadable(),
-            stand_ins,
+            replicas: preference.all(),
+            down: preference.unreadable(),
+            stand_ins: fallbacks,
             deadline,
             hedge: Some(hedge),
         };
@@ -72,12 +72,15 @@ impl Reading {
         let asked_at = common.now.elapsed;
         let tally = quorum::Read::start(asked_at, config, &mut decisions);
         let wake = Duration::MAX;
-        Ok((Self { place, tally, deadline, need, least, stand_ins, asked_at, wake }, decisions))
+        Ok((
+            Self { preference, tally, deadline, need, least, fallbacks, asked_at, wake },
+            decisions,
+        ))
     }
 
     /// Whether the replica set has changed since the read started.
     pub(in crate::shard) fn is_outdated(&self, common: &Common) -> bool {
-        self.place.version() != common.view.row_version(self.place.partition())
+        self.preference.version() != common.view.row_version(self.preference.partition())
     }
 
     /// Starts the same read again under the current view.
@@ -88,15 +91,15 @@ impl Reading {
         &self,
         common: &mut Common,
     ) -> Result<(Self, Vec<quorum::Effect>), Failure> {
-        let (mut place, need) = (self.place.clone(), self.need.clone());
-        place.refresh(common);
-        Self::new(common, place, (need, self.least), self.stand_ins, self.deadline)
+        let (mut preference, need) = (self.preference.clone(), self.need.clone());
+        preference.refresh(common);
+        Self::new(common, preference, (need, self.least), self.fallbacks, self.deadline)
     }
 
     /// Whether a request to `node` is outstanding.
     pub(in crate::shard) fn waits_for(&self, node: NodeId) -> bool {
         let waiting = self.tally.asked().intersection(self.tally.open());
-        self.place.position_of(node).is_some_and(|replica| waiting.contains(replica))
+        self.preference.position_of(node).is_some_and(|replica| waiting.contains(replica))
     }
 
     /// Counts a vote and returns the resulting decisions.
@@ -111,7 +114,7 @@ impl Reading {
     }
 
     /// Fires the tally's timer and returns the resulting decisions.
-    pub(in crate::shard) fn is_due(&mut self, common: &mut Common) -> Vec<quorum::Effect> {
+    pub(in crate::shard) fn on_timeout(&mut self, common: &mut Common) -> Vec<quorum::Effect> {
         self.wake = Duration::MAX;
         let mut decisions = common.decisions();
         let (now, hedges) = (common.now.elapsed, &mut common.peers.hedges);
@@ -128,18 +131,18 @@ impl Reading {
     pub(in crate::shard) fn time(&self, common: &mut Common, replica: usize) {
         if self.tally.open().contains(replica) && !self.tally.hedged().contains(replica) {
             let took = common.now.elapsed.saturating_sub(self.asked_at);
-            common.peers.latency_of(self.place.replica(replica).id).sample(took);
+            common.peers.latency_of(self.preference.replica(replica).id).sample(took);
             common.phases.add(RequestPhase::PeerRead, took);
         }
     }
 
     /// Records a lower bound on the latency of replicas that have not responded, excluding hedged
     /// requests.
-    pub(in crate::shard) fn time_the_silent(&self, common: &mut Common) {
+    pub(in crate::shard) fn time_unresponsive(&self, common: &mut Common) {
         let waited = common.now.elapsed.saturating_sub(self.asked_at);
         for replica in self.tally.open().difference(self.tally.hedged()).iter() {
-            if !self.place.is_me(replica) {
-                common.peers.latency_of(self.place.replica(replica).id).waited(waited);
+            if !self.preference.is_me(replica) {
+                common.peers.latency_of(self.preference.replica(replica).id).waited(waited);
             }
         }
     }
@@ -157,13 +160,13 @@ impl Reading {
     pub(in crate::shard) fn failure(&self, common: &mut Common, outcome: Outcome) -> Failure {
         let tally = &self.tally;
         let silent = tally.open().intersection(tally.asked());
-        common.report_silent(&self.place, silent, outcome);
+        common.report_unresponsive(&self.preference, silent, outcome);
         let is_late = outcome == Outcome::TimedOut;
         let kind = if is_late { FailureKind::TimedOut } else { FailureKind::Rejected };
         let (need, answered) = (tally.requirement().minimum(), tally.answered());
         let standing = Standing { answered, failed: tally.failed(), silent, outcome };
         let level = lower_level(answered.len(), need, self.least);
-        let account = self.place.too_few_answered(need, standing);
+        let account = self.preference.too_few_answered(need, standing);
         Failure::new(kind, format!("{account}. Try again{level}"))
     }
 }

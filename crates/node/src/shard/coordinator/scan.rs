@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use kvorum_quorum::{self as quorum, Outcome};
 
-use super::preference::Terms;
+use super::preference::RequestedLevel;
 use super::reading::{Need, Reading};
 use crate::data::record;
 use crate::data::record::Pruned;
-use crate::shard::common::{Common, NoAnswer, Origin};
+use crate::shard::common::{Common, NoResponse, Origin};
 use crate::shard::in_flight::InFlight;
 use crate::shard::{Effect, Page, Preference, StoreError};
 use crate::{
@@ -42,15 +42,16 @@ impl Scan {
     pub(in crate::shard) fn new(
         common: &mut Common,
         origin: Origin,
-        place: Preference,
+        preference: Preference,
         keyspace: KeyspaceId,
         scan: &request::Scan,
         deadline: Duration,
     ) -> Result<Self, Failure> {
         let settings = common.settings(keyspace);
         let (own, least) = (settings.read, settings.min_read);
-        let need = Need::Terms(Terms { level: scan.level, own, least });
-        let (reading, decided) = Reading::new(common, place, (need, Some(least)), 0, deadline)?;
+        let need = Need::RequestedLevel(RequestedLevel { level: scan.level, own, least });
+        let (reading, decided) =
+            Reading::new(common, preference, (need, Some(least)), 0, deadline)?;
         let after = scan.after.as_deref();
         Ok(Self {
             op: Op::UNNAMED,
@@ -65,7 +66,7 @@ impl Scan {
         })
     }
 
-    fn carry_out(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
+    fn execute(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
         for decision in decisions.drain(..) {
             match decision {
                 quorum::Effect::Send { replica } => self.send(common, replica),
@@ -78,7 +79,7 @@ impl Scan {
             }
         }
         common.keep_decisions(decisions);
-        if common.goes_on() {
+        if common.continues() {
             let next = self.reading.tally.next_timeout();
             self.reading.watch(common, self.op, next);
         }
@@ -86,12 +87,12 @@ impl Scan {
 
     fn send(&mut self, common: &mut Common, replica: usize) {
         let (op, range, limit_bytes) = (self.op, self.range.clone(), self.limit_bytes);
-        let Reading { place, deadline: until, .. } = &self.reading;
-        if !place.is_me(replica) {
-            let (node, row) = place.address(replica);
+        let Reading { preference, deadline: until, .. } = &self.reading;
+        if !preference.is_me(replica) {
+            let (node, row) = preference.address(replica);
             let message = Message::Scan { op, range, limit_bytes, fetches: false };
             common.ask(node, row, *until, message);
-        } else if common.view.is_silent(place.partition()) {
+        } else if common.view.is_silent(preference.partition()) {
             self.vote(common, quorum::Input::Error { replica });
         } else {
             common.emit(Effect::Scan { op, range, limit_bytes, until: *until });
@@ -113,27 +114,27 @@ impl Scan {
 
     fn vote(&mut self, common: &mut Common, vote: quorum::Input) {
         let decisions = self.reading.vote(common, vote);
-        self.carry_out(common, decisions);
+        self.execute(common, decisions);
     }
 
     fn finish(&mut self, common: &mut Common, outcome: Outcome) {
         common.end();
         let response = match outcome {
             Outcome::Reached => {
-                let (partition, as_of_ms) = (self.reading.place.partition(), common.unix_ms());
+                let (partition, as_of_ms) = (self.reading.preference.partition(), common.unix_ms());
                 let replicas = self.reading.replicas(self.pages.len());
                 let most_rows = self.limit_rows.map_or(usize::MAX, |rows| rows as usize);
                 let limits = (self.limit_bytes as usize, most_rows);
                 let pages = core::mem::take(&mut self.pages);
-                let tell = |key: &StoredKey, pruned| common.report_pruned(key, pruned);
-                let (rows, next) = merge_pages(pages, as_of_ms, self.keys_only, limits, tell);
+                let on_pruned = |key: &StoredKey, pruned| common.report_pruned(key, pruned);
+                let (rows, next) = merge_pages(pages, as_of_ms, self.keys_only, limits, on_pruned);
                 Response::Page { partition, rows, as_of_ms, next, replicas }
             }
             Outcome::Impossible | Outcome::TimedOut => {
                 Response::Failed(self.reading.failure(common, outcome))
             }
         };
-        common.answer(self.origin, response);
+        common.respond(self.origin, response);
     }
 }
 
@@ -141,38 +142,38 @@ impl InFlight for Scan {
     fn begin(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         let decided = core::mem::take(&mut self.decided);
-        self.carry_out(common, decided);
+        self.execute(common, decided);
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
         self.reading.waits_for(node)
     }
 
-    fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         match page {
             Ok(page) => self.replica_answered(common, 0, page),
             Err(_) => self.vote(common, quorum::Input::Error { replica: 0 }),
         }
     }
 
-    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         if let Message::ScanReply { rows, more, .. } = answer
-            && let Some(replica) = self.reading.place.position_of(from)
+            && let Some(replica) = self.reading.preference.position_of(from)
         {
             self.replica_answered(common, replica, Page { rows, more });
         }
     }
 
-    fn unanswered(&mut self, common: &mut Common, from: NodeId, _: NoAnswer) {
-        if let Some(replica) = self.reading.place.position_of(from) {
+    fn on_no_response(&mut self, common: &mut Common, from: NodeId, _: NoResponse) {
+        if let Some(replica) = self.reading.preference.position_of(from) {
             self.vote(common, quorum::Input::Error { replica });
         }
     }
 
     /// Keeps waiting until this node learns of the new replica set too.
-    fn row_is_newer(&mut self, _: &mut Common, _: NodeId) {}
+    fn on_newer_replica_set(&mut self, _: &mut Common, _: NodeId) {}
 
-    fn row_may_have_changed(&mut self, common: &mut Common) {
+    fn on_layout_change(&mut self, common: &mut Common) {
         if !self.reading.is_outdated(common) {
             return;
         }
@@ -180,18 +181,18 @@ impl InFlight for Scan {
             Ok((reading, decided)) => {
                 (self.reading, self.decided) = (reading, decided);
                 self.pages.clear();
-                common.begin_anew();
+                common.restart();
             }
             Err(failure) => {
-                common.answer(self.origin, Response::Failed(failure));
+                common.respond(self.origin, Response::Failed(failure));
                 common.end();
             }
         }
     }
 
-    fn is_due(&mut self, common: &mut Common) {
-        let decisions = self.reading.is_due(common);
-        self.carry_out(common, decisions);
+    fn on_timeout(&mut self, common: &mut Common) {
+        let decisions = self.reading.on_timeout(common);
+        self.execute(common, decisions);
     }
 }
 
@@ -202,7 +203,7 @@ fn merge_pages(
     unix_ms: u64,
     keys_only: bool,
     (limit_bytes, limit_rows): (usize, usize),
-    mut tell: impl FnMut(&StoredKey, Pruned),
+    mut on_pruned: impl FnMut(&StoredKey, Pruned),
 ) -> (Vec<(Bytes, Record)>, Option<Bytes>) {
     let reach = pages
         .iter()
@@ -215,7 +216,7 @@ fn merge_pages(
     for (key, found) in pages.into_iter().flat_map(|page| page.rows) {
         if reach.as_ref().is_none_or(|reach| key <= *reach) {
             let (newest, pruned) = record::merge_telling(merged.remove(&key), Some(found));
-            tell(&key, pruned);
+            on_pruned(&key, pruned);
             merged.extend(newest.map(|newest| (key, newest)));
         }
     }

@@ -30,7 +30,7 @@ impl Preference {
     pub(in crate::shard) fn enough_are_up(
         &self,
         requirement: &Requirement,
-        stand_ins: usize,
+        fallbacks: usize,
         least: Option<u8>,
     ) -> Result<(), Failure> {
         let up = self.all().difference(self.down());
@@ -38,10 +38,10 @@ impl Preference {
             return Ok(());
         }
         let lacking = requirement.missing(up);
-        if lacking <= stand_ins {
+        if lacking <= fallbacks {
             return Ok(());
         }
-        let message = self.too_few_are_up(requirement.minimum(), lacking - stand_ins, least);
+        let message = self.too_few_are_up(requirement.minimum(), lacking - fallbacks, least);
         Err(Failure::new(FailureKind::Rejected, message))
     }
 
@@ -57,7 +57,7 @@ impl Preference {
             (_, lacking) => format!("Start {lacking} of them"),
         };
         let level = lower_level(up.len(), need, least);
-        format!("needs {need} of {} replicas; {}. {start}{level}", self.len(), self.who_is_down())
+        format!("needs {need} of {} replicas; {}. {start}{level}", self.len(), self.describe_down())
     }
 
     /// The message for a request that failed after it was sent: `needs 2 of 3 replicas; n2 is down,
@@ -69,13 +69,13 @@ impl Preference {
     }
 
     /// `n1 and n2 are down`.
-    pub(in crate::shard) fn who_is_down(&self) -> String {
+    pub(in crate::shard) fn describe_down(&self) -> String {
         let down = self.down();
         format!("{} {} down", self.names(down), are(down))
     }
 
     /// `n1 and n2 are recovering`.
-    pub(in crate::shard) fn who_is_silent(&self, silent: ReplicaSet) -> String {
+    pub(in crate::shard) fn describe_recovering(&self, silent: ReplicaSet) -> String {
         format!("{} {} recovering", self.names(silent), are(silent))
     }
 
@@ -84,9 +84,9 @@ impl Preference {
         let Standing { answered, failed, silent, outcome } = standing;
         let down = self.down().difference(answered);
         let failed = failed.difference(answered.union(down));
-        let in_doubt: ReplicaSet =
+        let recovering: ReplicaSet =
             failed.iter().filter(|position| self.replica(*position).silent).collect();
-        let failed = failed.difference(in_doubt);
+        let failed = failed.difference(recovering);
         // If the request failed early, the remaining replicas had no time to respond and are not
         // listed.
         let is_late = outcome == Outcome::TimedOut;
@@ -97,12 +97,13 @@ impl Preference {
         };
         let groups = [
             (down, format!("{} down", are(down))),
-            (in_doubt, format!("{} recovering", are(in_doubt))),
+            (recovering, format!("{} recovering", are(recovering))),
             (failed, "failed".to_owned()),
             (silent, "did not respond in time".to_owned()),
         ];
-        let told = groups.iter().filter(|(members, _)| !members.is_empty());
-        told.map(|(members, what)| format!("{} {what}", self.names(*members)))
+        let listed = groups.iter().filter(|(members, _)| !members.is_empty());
+        listed
+            .map(|(members, reason)| format!("{} {reason}", self.names(*members)))
             .collect::<Vec<_>>()
             .join(", ")
     }

@@ -8,15 +8,15 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::{ActorId, Attempt, Failure, FailureKind};
 
 /// Maximum number of ids retained.
-const REMEMBERED: usize = 1 << 16;
+const MAX_IDS: usize = 1 << 16;
 /// Margin added to the age that a client reports for its first attempt, to allow for clock drift.
 const AGE_SLACK: Duration = Duration::from_secs(1);
 /// The error for a duplicate request.
-const BEGUN_ELSEWHERE: &str = "indeterminate: another request for the same write arrived first. Read the key before you \
-     write it again";
+const DUPLICATE_REQUEST: &str = "indeterminate: another request for the same write arrived first. \
+    Read the key before you write it again";
 
 #[derive(Debug, Default)]
-pub(in crate::shard) struct Begun {
+pub(in crate::shard) struct StartedWrites {
     /// Maps each id to the sequence number of its entry.
     noted: BTreeMap<u64, u64>,
     order: VecDeque<Entry>,
@@ -32,7 +32,7 @@ struct Entry {
     at: Duration,
 }
 
-impl Begun {
+impl StartedWrites {
     /// Claims the write's id before it is started or forwarded, so that no other request can start
     /// it.
     ///
@@ -45,7 +45,7 @@ impl Begun {
     ) -> Result<(), Failure> {
         match attempt {
             Some(Attempt { id, retried_after_ms: None, .. }) if !self.note(id, now) => {
-                Err(Failure::new(FailureKind::Indeterminate, BEGUN_ELSEWHERE.to_owned()))
+                Err(Failure::new(FailureKind::Indeterminate, DUPLICATE_REQUEST.to_owned()))
             }
             _ => Ok(()),
         }
@@ -78,7 +78,7 @@ impl Begun {
         self.numbered += 1;
         self.noted.insert(id, self.numbered);
         self.order.push_back(Entry { id, number: self.numbered, at: now });
-        while self.order.len() > REMEMBERED {
+        while self.order.len() > MAX_IDS {
             let Some(Entry { id, number, at }) = self.order.pop_front() else { break };
             if self.noted.get(&id) == Some(&number) {
                 self.noted.remove(&id);
@@ -108,27 +108,27 @@ mod tests {
 
     #[test]
     fn a_write_starts_once_unless_it_was_undone() {
-        let mut begun = Begun::default();
-        assert!(begun.certainly_not(1, at(1)));
-        assert!(begun.note(1, at(1)) && !begun.note(1, at(2)));
-        assert!(!begun.certainly_not(1, at(3)) && begun.certainly_not(2, at(3)));
-        begun.undo(first(1));
-        assert!(begun.certainly_not(1, at(3)) && begun.note(1, at(4)));
+        let mut started = StartedWrites::default();
+        assert!(started.certainly_not(1, at(1)));
+        assert!(started.note(1, at(1)) && !started.note(1, at(2)));
+        assert!(!started.certainly_not(1, at(3)) && started.certainly_not(2, at(3)));
+        started.undo(first(1));
+        assert!(started.certainly_not(1, at(3)) && started.note(1, at(4)));
     }
 
     #[test]
     fn evicted_ids_are_uncertain() {
-        let mut begun = Begun::default();
-        assert!(begun.note(0, at(1)));
-        begun.undo(first(0));
-        assert!(begun.note(0, at(2)));
-        for id in 1..REMEMBERED as u64 - 1 {
-            assert!(begun.note(id, at(3)));
+        let mut started = StartedWrites::default();
+        assert!(started.note(0, at(1)));
+        started.undo(first(0));
+        assert!(started.note(0, at(2)));
+        for id in 1..MAX_IDS as u64 - 1 {
+            assert!(started.note(id, at(3)));
         }
-        assert!(begun.note(u64::MAX, at(4)), "the entry that was undone is evicted first");
-        assert!(!begun.certainly_not(0, at(5)) && begun.certainly_not(7 << 32, at(1)));
-        assert!(begun.note(u64::MAX - 1, at(4)), "this evicts id 0");
-        assert!(!begun.certainly_not(0, at(2)) && begun.certainly_not(0, at(3)));
-        assert!(begun.noted.len() <= REMEMBERED && begun.order.len() <= REMEMBERED);
+        assert!(started.note(u64::MAX, at(4)), "the entry that was undone is evicted first");
+        assert!(!started.certainly_not(0, at(5)) && started.certainly_not(7 << 32, at(1)));
+        assert!(started.note(u64::MAX - 1, at(4)), "this evicts id 0");
+        assert!(!started.certainly_not(0, at(2)) && started.certainly_not(0, at(3)));
+        assert!(started.noted.len() <= MAX_IDS && started.order.len() <= MAX_IDS);
     }
 }

@@ -7,8 +7,8 @@ mod hints;
 
 use core::time::Duration;
 
-use crate::shard::common::{Common, NoAnswer, Origin};
-use crate::shard::in_flight::{InFlight, Pending, Told};
+use crate::shard::common::{Common, NoResponse, Origin};
+use crate::shard::in_flight::{ChildResult, InFlight, Pending};
 use crate::shard::{Preference, StoreError};
 use crate::{Explanation, Holding, Message, NodeId, Op, Record, Response, StoredKey};
 
@@ -21,7 +21,7 @@ type Answer = Result<Option<Record>, String>;
 pub(in crate::shard) struct Why {
     op: Op,
     origin: Origin,
-    place: Preference,
+    preference: Preference,
     key: StoredKey,
     /// Deadline for responses.
     until: Duration,
@@ -35,30 +35,30 @@ impl Why {
     pub(in crate::shard) fn new(
         common: &Common,
         origin: Origin,
-        place: Preference,
+        preference: Preference,
         key: StoredKey,
         deadline: Duration,
     ) -> Self {
         // Wait only half the timeout, so that partial results still reach the client.
         let now = common.now.elapsed;
         let until = now.saturating_add(deadline.saturating_sub(now) / 2);
-        let answers = vec![None; place.len()];
-        Self { op: Op::UNNAMED, origin, place, key, until, answers, hints: None }
+        let answers = vec![None; preference.len()];
+        Self { op: Op::UNNAMED, origin, preference, key, until, answers, hints: None }
     }
 
     fn ask(&mut self, common: &mut Common, replica: usize) {
         let (op, key, until) = (self.op, self.key.clone(), self.until);
-        if !self.place.is_me(replica) {
-            let (node, row) = self.place.address(replica);
+        if !self.preference.is_me(replica) {
+            let (node, row) = self.preference.address(replica);
             let message = Message::Read { op, key, known: None, stand_in_for: None };
             common.ask(node, row, until, message);
         } else if let Err(error) = common.load(op, key, until) {
-            self.loaded(common, Err(error));
+            self.on_loaded(common, Err(error));
         }
     }
 
     /// Records a replica's first response, and finishes if it was the last one outstanding.
-    fn heard(&mut self, common: &mut Common, replica: Option<usize>, answer: Answer) {
+    fn on_reply(&mut self, common: &mut Common, replica: Option<usize>, answer: Answer) {
         if let Some(replica) = replica {
             self.answers[replica].get_or_insert(answer);
         }
@@ -72,12 +72,12 @@ impl Why {
         let Some(hints) = self.hints.take() else { return };
         let answers = core::mem::take(&mut self.answers).into_iter().flatten().enumerate();
         let holdings = answers.map(|(position, held)| {
-            let node = self.place.replica(position).id;
+            let node = self.preference.replica(position).id;
             Holding { node, held, hints: hints.kept_for(node) }
         });
         let replicas = holdings.collect();
-        let told = Explanation { replicas, silent: hints.silent(), unasked: hints.unasked() };
-        common.answer(self.origin, Response::Why(told));
+        let result = Explanation { replicas, silent: hints.silent(), unasked: hints.unasked() };
+        common.respond(self.origin, Response::Why(result));
         common.end();
     }
 }
@@ -86,44 +86,46 @@ impl InFlight for Why {
     fn begin(&mut self, common: &mut Common, op: Op) {
         self.op = op;
         common.deadlines.add(common.now.elapsed, self.until, op);
-        let hints = WhyHints::new(common, op, &self.place, self.key.clone(), self.until);
+        let hints = WhyHints::new(common, op, &self.preference, self.key.clone(), self.until);
         common.begin(Pending::WhyHints(hints));
-        for replica in 0..self.place.len() {
+        for replica in 0..self.preference.len() {
             self.ask(common, replica);
         }
     }
 
     fn waits_for(&self, node: NodeId) -> bool {
-        let replica = self.place.position_of(node);
+        let replica = self.preference.position_of(node);
         replica.is_some_and(|replica| self.answers.get(replica).is_some_and(Option::is_none))
     }
 
-    fn loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
-        self.heard(common, Some(0), found.map_err(|error| error.to_string()));
+    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+        self.on_reply(common, Some(0), found.map_err(|error| error.to_string()));
     }
 
-    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         if let Message::ReadReply { record, .. } = answer {
-            self.heard(common, self.place.position_of(from), Ok(record));
+            self.on_reply(common, self.preference.position_of(from), Ok(record));
         }
     }
 
-    fn unanswered(&mut self, common: &mut Common, from: NodeId, why: NoAnswer) {
+    fn on_no_response(&mut self, common: &mut Common, from: NodeId, why: NoResponse) {
         let why = match why {
-            NoAnswer::Refused(failure) => failure.message,
-            NoAnswer::Unsent | NoAnswer::Lost => "it was unreachable or disconnected".to_owned(),
+            NoResponse::Refused(failure) => failure.message,
+            NoResponse::Unsent | NoResponse::Lost => {
+                "it was unreachable or disconnected".to_owned()
+            }
         };
-        self.heard(common, self.place.position_of(from), Err(why));
+        self.on_reply(common, self.preference.position_of(from), Err(why));
     }
 
-    fn told(&mut self, common: &mut Common, told: Told) {
-        if let Told::Hints(hints) = told {
+    fn on_child_result(&mut self, common: &mut Common, result: ChildResult) {
+        if let ChildResult::Hints(hints) = result {
             self.hints = Some(hints);
             self.finish_if_complete(common);
         }
     }
 
-    fn is_due(&mut self, common: &mut Common) {
+    fn on_timeout(&mut self, common: &mut Common) {
         let now = common.now.elapsed;
         if now < self.until {
             return common.deadlines.add(now, self.until, self.op);

@@ -7,9 +7,9 @@ use core::time::Duration;
 use kvorum_hints::{Input as HintInput, Kind, Seq};
 use kvorum_ring::PartitionId;
 
-use super::format::{Named, content_key, growth, order_key, parse_order_key, parse_order_row};
+use super::format::{OrderRow, content_key, growth, order_key, parse_order_key, parse_order_row};
 use super::{HINTS_KEYSPACE, Missed};
-use crate::shard::common::{Common, Next, NoAnswer};
+use crate::shard::common::{Common, Next, NoResponse};
 use crate::shard::in_flight::InFlight;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::{Merged, Waiter};
@@ -17,7 +17,7 @@ use crate::shard::{Effect, Page, StoreError};
 use crate::{FailureKind, KeyRange, Lane, Message, NodeId, Op, PeerShard, Record, Replica};
 
 /// Timeout for delivering one hint.
-const PATIENCE: Duration = Duration::from_secs(5);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Upper bound on the size of an order row in a page.
 const ORDER_ROW: usize = 1024 + 64;
 
@@ -62,7 +62,7 @@ impl InFlight for HintPage {
         }
     }
 
-    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         let Self { target, partition, .. } = *self;
         match result {
             Ok(()) => self.scan(common),
@@ -73,7 +73,7 @@ impl InFlight for HintPage {
         }
     }
 
-    fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         let Self { target, partition, limit, .. } = *self;
         common.then(Next::Hints(match page {
             Ok(Page { rows, more }) => {
@@ -114,11 +114,11 @@ enum Stage {
     /// The order row is being read.
     Naming,
     /// The content is being read.
-    Reading(Named),
+    Reading(OrderRow),
     /// The hint has been sent to the given node.
-    Sent(NodeId, Named, Record),
+    Sent(NodeId, OrderRow, Record),
     /// The hint is being erased, unless it has changed since it was sent.
-    Erasing(Named, Option<Record>),
+    Erasing(OrderRow, Option<Record>),
 }
 
 impl Delivery {
@@ -127,13 +127,13 @@ impl Delivery {
         (target, partition, seq): (NodeId, PartitionId, Seq),
         drops: bool,
     ) -> Self {
-        let deadline = common.now.elapsed.saturating_add(PATIENCE);
+        let deadline = common.now.elapsed.saturating_add(DELIVERY_TIMEOUT);
         let (op, stage, others) = (Op::UNNAMED, Stage::Naming, Vec::new());
         Self { op, target, partition, seq, drops, others, stage, deadline }
     }
 
     /// Handles the order row, which identifies the hinted key.
-    fn named(&mut self, common: &mut Common, named: Option<Named>) {
+    fn named(&mut self, common: &mut Common, named: Option<OrderRow>) {
         let Some(named) = named else {
             // The row is already gone, or is unparsable.
             self.erase_order_row(common, 0);
@@ -154,7 +154,7 @@ impl Delivery {
     }
 
     /// Sends the content to its recipients, or erases the hint if there is nothing to send.
-    fn send(&mut self, common: &mut Common, named: Named, record: Option<Record>) {
+    fn send(&mut self, common: &mut Common, named: OrderRow, record: Option<Record>) {
         let admitted = common.admit_keyspace(named.key.keyspace());
         let is_dropped = admitted.is_err_and(|failure| failure.kind == FailureKind::Invalid);
         let Some(record) = record else { return self.erase(common, named, None) };
@@ -175,7 +175,7 @@ impl Delivery {
     }
 
     /// Sends the hint to each recipient in turn, then erases it.
-    fn send_to_next(&mut self, common: &mut Common, named: Named, record: Record) {
+    fn send_to_next(&mut self, common: &mut Common, named: OrderRow, record: Record) {
         let Some(node) = self.others.pop() else { return self.erase(common, named, Some(record)) };
         let (op, key, minted, stand_in_for) = (self.op, named.key.clone(), None, None);
         let kind = named.kind;
@@ -185,7 +185,7 @@ impl Delivery {
         if node != self.target && !common.view.is_up(node) {
             // Store a hint for this recipient, so that it does not block the others.
             let Message::Write { key, record, .. } = message else { return };
-            let (target, then) = (node, Merged::Tell(self.op));
+            let (target, then) = (node, Merged::Notify(self.op));
             return common.then(Next::KeepHint(Missed { target, key, record, kind, then }));
         }
         if node == common.me.node {
@@ -197,7 +197,7 @@ impl Delivery {
     }
 
     /// Erases a delivered or dropped hint, unless a newer write has been merged into it.
-    fn erase(&mut self, common: &mut Common, named: Named, sent: Option<Record>) {
+    fn erase(&mut self, common: &mut Common, named: OrderRow, sent: Option<Record>) {
         if common.log.failure().is_some() {
             return self.fail(common);
         }
@@ -205,7 +205,7 @@ impl Delivery {
         self.stage = Stage::Erasing(named, sent);
         let waiter = || Waiter::Operation(self.op);
         if let Some((kept, _)) = common.newest_or_wait(&content, waiter, true) {
-            self.found(common, Ok(kept));
+            self.on_base_record(common, Ok(kept));
         }
     }
 
@@ -235,7 +235,7 @@ impl InFlight for Delivery {
         matches!(self.stage, Stage::Sent(to, ..) if to == node)
     }
 
-    fn loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
         let row = match found {
             Ok(row) if common.log.failure().is_none() => row,
             _ => return self.fail(common),
@@ -248,7 +248,7 @@ impl InFlight for Delivery {
     }
 
     /// Handles the current recipient's acknowledgement.
-    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         if let (Message::WriteReply { .. }, Stage::Sent(to, named, record)) = (answer, &self.stage)
             && from == *to
         {
@@ -257,7 +257,7 @@ impl InFlight for Delivery {
     }
 
     /// Handles the result of storing a hint for an unreachable recipient.
-    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         match (result, &self.stage) {
             (Ok(()), Stage::Sent(_, named, record)) => {
                 self.send_to_next(common, named.clone(), record.clone());
@@ -266,11 +266,11 @@ impl InFlight for Delivery {
         }
     }
 
-    fn unanswered(&mut self, common: &mut Common, _: NodeId, why: NoAnswer) {
+    fn on_no_response(&mut self, common: &mut Common, _: NodeId, why: NoResponse) {
         match (why, &self.stage) {
             // The keyspace was dropped, or has a different mode on the target, so the hint is
             // undeliverable.
-            (NoAnswer::Refused(failure), Stage::Sent(_, named, record))
+            (NoResponse::Refused(failure), Stage::Sent(_, named, record))
                 if failure.kind == FailureKind::Invalid =>
             {
                 self.erase(common, named.clone(), Some(record.clone()));
@@ -280,7 +280,7 @@ impl InFlight for Delivery {
     }
 
     /// Erases the hint if its current content is still the content that was delivered.
-    fn found(&mut self, common: &mut Common, stored: Result<Option<Record>, StoreError>) {
+    fn on_base_record(&mut self, common: &mut Common, stored: Result<Option<Record>, StoreError>) {
         let (Ok(kept), Stage::Erasing(named, sent)) = (stored, &self.stage) else {
             return self.fail(common);
         };
@@ -299,7 +299,7 @@ impl InFlight for Delivery {
         common.end();
     }
 
-    fn is_due(&mut self, common: &mut Common) {
+    fn on_timeout(&mut self, common: &mut Common) {
         if common.now.elapsed < self.deadline {
             return common.deadlines.add(common.now.elapsed, self.deadline, self.op);
         }

@@ -10,7 +10,7 @@ use crate::{ActorId, NodeId, Record, StoredKey};
 
 /// The contents of an order row.
 #[derive(Clone, Debug)]
-pub(in crate::shard) struct Named {
+pub(in crate::shard) struct OrderRow {
     pub(in crate::shard) kind: Kind,
     pub(in crate::shard) bytes: u32,
     pub(in crate::shard) key: StoredKey,
@@ -46,7 +46,7 @@ pub(in crate::shard) fn order_row(kind: Kind, bytes: u32, key: &StoredKey) -> Re
     Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, Some(&value), None)
 }
 
-pub(in crate::shard) fn parse_order_row(record: &Record) -> Option<Named> {
+pub(in crate::shard) fn parse_order_row(record: &Record) -> Option<OrderRow> {
     let value = record.versions().next()?.value?;
     let (head, _) = value.split_at_checked(5)?;
     let kind = match head[0] {
@@ -56,7 +56,7 @@ pub(in crate::shard) fn parse_order_row(record: &Record) -> Option<Named> {
     };
     let bytes = u32::from_be_bytes(head[1..].try_into().ok()?);
     let key = StoredKey::parse(value.slice(5..)).ok()?;
-    Some(Named { kind, bytes, key })
+    Some(OrderRow { kind, bytes, key })
 }
 
 pub(in crate::shard) fn content_key(target: NodeId, kind: Kind, key: &StoredKey) -> StoredKey {

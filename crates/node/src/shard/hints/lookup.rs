@@ -7,7 +7,7 @@ use kvorum_hints::Kind;
 
 use super::content_key;
 use crate::shard::StoreError;
-use crate::shard::common::{Asker, Common};
+use crate::shard::common::{Common, Requester};
 use crate::shard::in_flight::InFlight;
 use crate::{KeptHint, Message, NodeId, Op, Outline, Record, StoredKey};
 
@@ -16,7 +16,7 @@ use crate::{KeptHint, Message, NodeId, Op, Outline, Record, StoredKey};
 #[derive(Debug)]
 pub(in crate::shard) struct HintLookup {
     op: Op,
-    asker: Asker,
+    requester: Requester,
     key: StoredKey,
     /// The coordinator's deadline.
     until: Duration,
@@ -28,7 +28,7 @@ pub(in crate::shard) struct HintLookup {
 impl HintLookup {
     pub(in crate::shard) fn new(
         common: &Common,
-        asker: Asker,
+        requester: Requester,
         key: &StoredKey,
         until: Duration,
     ) -> Self {
@@ -36,18 +36,18 @@ impl HintLookup {
         let targets = replicas.filter(|id| *id != common.me.node);
         let left =
             targets.flat_map(|target| [(target, Kind::Spare), (target, Kind::Owed)]).collect();
-        Self { op: Op::UNNAMED, asker, key: key.detached(), until, left, found: Vec::new() }
+        Self { op: Op::UNNAMED, requester, key: key.detached(), until, left, found: Vec::new() }
     }
 
-    fn read_on(&mut self, common: &mut Common) {
+    fn read_next(&mut self, common: &mut Common) {
         let Some((target, kind)) = self.left.last() else {
-            let (op, hints) = (self.asker.op, core::mem::take(&mut self.found));
-            common.send(self.asker.shard, Message::HintsReply { op, hints });
+            let (op, hints) = (self.requester.op, core::mem::take(&mut self.found));
+            common.send(self.requester.shard, Message::HintsReply { op, hints });
             return common.end();
         };
         let content = content_key(*target, *kind, &self.key);
         if let Err(error) = common.load(self.op, content, self.until) {
-            self.loaded(common, Err(error));
+            self.on_loaded(common, Err(error));
         }
     }
 }
@@ -55,21 +55,21 @@ impl HintLookup {
 impl InFlight for HintLookup {
     fn begin(&mut self, common: &mut Common, op: Op) {
         self.op = op;
-        self.read_on(common);
+        self.read_next(common);
     }
 
     /// Handles the result of reading one candidate.
-    fn loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
+    fn on_loaded(&mut self, common: &mut Common, found: Result<Option<Record>, StoreError>) {
         match found {
             Ok(record) => {
                 if let (Some((target, kind)), Some(record)) = (self.left.pop(), record) {
                     let versions = record.versions().map(Outline::from).collect();
                     self.found.push(KeptHint { target, owed: kind == Kind::Owed, versions });
                 }
-                self.read_on(common);
+                self.read_next(common);
             }
             Err(error) => {
-                common.refuse(self.asker, error.kind(), &error.to_string());
+                common.reject_request(self.requester, error.kind(), &error.to_string());
                 common.end();
             }
         }

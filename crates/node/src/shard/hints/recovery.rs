@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kvorum_hints::Input as HintInput;
 use kvorum_ring::PartitionId;
 
-use super::format::{Named, parse_order_key, parse_order_row};
+use super::format::{OrderRow, parse_order_key, parse_order_row};
 use super::{HINTS_KEYSPACE, HintStore};
 use crate::shard::common::{Common, Next};
 use crate::shard::coordinator::scan::PAGE_BYTES;
@@ -15,7 +15,7 @@ use crate::shard::{Effect, Page, StoreError};
 use crate::{KeyRange, Op};
 
 /// Delay before retrying a failed read.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Reads one page of order rows.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl InFlight for HintRecovery {
         common.emit(Effect::Scan { op, range, limit_bytes: PAGE_BYTES, until: Duration::MAX });
     }
 
-    fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         common.then(Next::HintsRecovered(page));
         common.end();
     }
@@ -66,7 +66,7 @@ impl HintStore {
     }
 
     /// Counts a partition as attempted. Delivery can start after the last one.
-    fn is_tried(&mut self, common: &mut Common) {
+    fn mark_tried(&mut self, common: &mut Common) {
         self.untried = self.untried.saturating_sub(1);
         if self.untried == 0 {
             self.adopt_view(common);
@@ -85,14 +85,14 @@ impl HintStore {
             // The hints must not be lost, so reread the partition from the start after all the
             // others.
             self.recovering.iter_mut().for_each(|left| left.rotate_right(1));
-            self.is_tried(common);
-            self.recover_at = Some(common.now.elapsed.saturating_add(AGAIN));
+            self.mark_tried(common);
+            self.recover_at = Some(common.now.elapsed.saturating_add(RETRY_DELAY));
             return;
         };
         let last = rows.last().map(|(key, _)| key.key()).filter(|_| more);
         for (key, row) in rows {
             let named = parse_order_key(&key).zip(parse_order_row(&row));
-            let Some(((target, seq), Named { kind, bytes, .. })) = named else { continue };
+            let Some(((target, seq), OrderRow { kind, bytes, .. })) = named else { continue };
             if self.taken.insert((partition, target, seq)) {
                 self.handle(common, HintInput::Recovered { target, partition, seq, bytes, kind });
             }
@@ -102,7 +102,7 @@ impl HintStore {
         {
             left.pop();
             self.taken.retain(|(of, ..)| *of != partition);
-            self.is_tried(common);
+            self.mark_tried(common);
         }
         self.recover_next(common, last);
     }

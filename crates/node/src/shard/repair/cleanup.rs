@@ -20,11 +20,11 @@ use core::time::Duration;
 /// be missing data.
 const SETTLED: Duration = Duration::from_secs(5);
 /// Delay before retrying keys that were in use.
-const SOON: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The cleanup that remains to be done.
 #[derive(Debug, Default)]
-pub(super) struct Clearing {
+pub(super) struct Cleanup {
     /// The partitions replicated here. `None` before the first layout, when any partition may have
     /// data left by an earlier process.
     held: Option<BTreeSet<PartitionId>>,
@@ -43,16 +43,16 @@ struct Round {
     /// The remaining keyspaces. The last one is being scanned.
     keyspaces: Vec<KeyspaceId>,
     /// The resume position in the current keyspace.
-    next: Place,
+    next: Cursor,
     /// Whether a key was skipped because it was in use.
     is_left: bool,
 }
 
 /// A partition and the last key scanned in it. Each page resumes after the previous one, because
 /// the engine would otherwise have to skip all erased keys again.
-type Place = (PartitionId, Option<Vec<u8>>);
+type Cursor = (PartitionId, Option<Vec<u8>>);
 
-const START: Place = (PartitionId(0), None);
+const START: Cursor = (PartitionId(0), None);
 
 /// The result of a cleanup step.
 #[derive(Debug)]
@@ -60,11 +60,11 @@ pub(in crate::shard) struct Cleared {
     /// Number of bytes erased.
     pub(super) bytes: u64,
     /// The resume position; `None` if the keyspace is finished.
-    next: Option<Place>,
+    next: Option<Cursor>,
     is_left: bool,
 }
 
-impl Clearing {
+impl Cleanup {
     /// Updates the partitions to erase for the current view.
     pub(super) fn adopt(&mut self, common: &Common) {
         let me = common.me.node;
@@ -94,7 +94,7 @@ impl Clearing {
     }
 
     /// Starts the next step.
-    pub(super) fn go_on(&mut self, common: &mut Common) -> Turn {
+    pub(super) fn advance(&mut self, common: &mut Common) -> Turn {
         let is_new = self.round.is_none();
         if is_new {
             let settled_at = |(partition, (_, since)): (&PartitionId, &(_, Duration))| {
@@ -120,10 +120,10 @@ impl Clearing {
                 let after = after.take().filter(|_| partition == *from);
                 let row = common.view.row_version(partition);
                 let searches = after.is_none();
-                let (op, place) = (Op::UNNAMED, (partition, after));
-                let clear = Clear { op, keyspace, place, row, is_first: is_new, searches };
+                let (op, cursor) = (Op::UNNAMED, (partition, after));
+                let clear = Clear { op, keyspace, cursor, row, is_first: is_new, searches };
                 common.begin(Pending::Clear(clear));
-                return Turn::Begun;
+                return Turn::Started;
             }
             (_, round.next) = (round.keyspaces.pop(), START);
         }
@@ -131,7 +131,7 @@ impl Clearing {
         if !round.is_left {
             self.partitions.retain(|partition, _| !round.partitions.contains(partition));
         }
-        Turn::Wait(common.now.elapsed.saturating_add(SOON))
+        Turn::Wait(common.now.elapsed.saturating_add(POLL_INTERVAL))
     }
 
     /// Handles the result of a step.
@@ -156,7 +156,7 @@ fn others_have(common: &Common, partition: PartitionId) -> bool {
 pub(in crate::shard) struct Clear {
     op: Op,
     keyspace: KeyspaceId,
-    place: Place,
+    cursor: Cursor,
     /// The replica set version when the step started.
     row: RowVersion,
     /// Whether to wait for the WAL first, because the scan would miss appends that are not yet
@@ -168,7 +168,7 @@ pub(in crate::shard) struct Clear {
 
 impl Clear {
     fn read(&self, common: &mut Common) {
-        let (partition, after) = &self.place;
+        let (partition, after) = &self.cursor;
         let (range, limit_bytes) = match self.searches {
             true => (KeyRange::from_partition(self.keyspace, *partition), 1),
             false => {
@@ -194,16 +194,16 @@ impl InFlight for Clear {
         }
     }
 
-    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         match result {
             Ok(()) => self.read(common),
             Err(_) => self.end(common, None),
         }
     }
 
-    fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         let Ok(Page { rows, more }) = page else { return self.end(common, None) };
-        let partition = self.place.0;
+        let partition = self.cursor.0;
         if self.searches {
             let found = rows.first().map(|(key, _)| key.partition());
             if found == Some(partition) {

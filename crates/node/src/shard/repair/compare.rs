@@ -8,15 +8,15 @@ use kvorum_ring::PartitionId;
 
 use super::Outcome;
 use crate::message::{answer_weight, question_weight};
-use crate::shard::common::{Asker, Common, Next, NoAnswer};
+use crate::shard::common::{Common, Next, NoResponse, Requester};
 use crate::shard::in_flight::InFlight;
 use crate::shard::replica::NO_REPLICA;
 use crate::{FailureKind, KeyspaceId, Message, NodeId, Op};
 
 /// Timeout for the peer's response.
-const PATIENCE: Duration = Duration::from_secs(10);
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of parts in one request.
-const MOST_QUESTIONS: usize = 256;
+const MAX_QUESTIONS: usize = 256;
 
 #[derive(Debug)]
 pub(in crate::shard) struct Compare {
@@ -49,7 +49,7 @@ impl Compare {
         parts: &[(KeyspaceId, Part)],
     ) -> Self {
         let comparison = Comparison::new(Direction::Pull, parts.iter().copied());
-        let deadline = common.now.elapsed.saturating_add(PATIENCE);
+        let deadline = common.now.elapsed.saturating_add(COMPARE_TIMEOUT);
         Self { op: Op::UNNAMED, node, partition, comparison, deadline, found: Compared::default() }
     }
 
@@ -66,7 +66,7 @@ impl InFlight for Compare {
         // The operation id is the salt: it differs for each request, and the peer knows it.
         let (partition, trees, salt) = (self.partition, &common.trees, op.to_bits());
         loop {
-            match self.comparison.next(|id| trees.tree((*id, partition)), MOST_QUESTIONS, salt) {
+            match self.comparison.next(|id| trees.tree((*id, partition)), MAX_QUESTIONS, salt) {
                 Some(Step::Ask(questions)) => {
                     common.deadlines.add(common.now.elapsed, self.deadline, op);
                     self.found.bytes += questions.iter().map(question_weight).sum::<usize>() as u64;
@@ -90,7 +90,7 @@ impl InFlight for Compare {
         self.node == node
     }
 
-    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         let Message::CompareReply { answers, .. } = answer else { return };
         if from != self.node {
             return;
@@ -101,15 +101,15 @@ impl InFlight for Compare {
         self.found.bytes += answers.iter().map(answer_weight).sum::<usize>() as u64;
         let partition = self.partition;
         self.comparison.answered(&answers, |id| common.trees.tree((*id, partition)));
-        self.deadline = common.now.elapsed.saturating_add(PATIENCE);
-        common.begin_anew();
+        self.deadline = common.now.elapsed.saturating_add(COMPARE_TIMEOUT);
+        common.restart();
     }
 
-    fn unanswered(&mut self, common: &mut Common, _: NodeId, _: NoAnswer) {
+    fn on_no_response(&mut self, common: &mut Common, _: NodeId, _: NoResponse) {
         self.end(common, None);
     }
 
-    fn is_due(&mut self, common: &mut Common) {
+    fn on_timeout(&mut self, common: &mut Common) {
         if common.now.elapsed < self.deadline {
             return common.deadlines.add(common.now.elapsed, self.deadline, self.op);
         }
@@ -119,18 +119,18 @@ impl InFlight for Compare {
 }
 
 impl Common {
-    /// Responds to a peer's tree comparison request, up to `MOST_QUESTIONS` parts.
+    /// Responds to a peer's tree comparison request, up to `MAX_QUESTIONS` parts.
     pub(in crate::shard) fn compare(
         &mut self,
-        asker: Asker,
+        requester: Requester,
         partition: PartitionId,
         questions: &[Question<KeyspaceId>],
     ) {
         if !self.holds(partition) {
-            return self.refuse(asker, FailureKind::Rejected, NO_REPLICA);
+            return self.reject_request(requester, FailureKind::Rejected, NO_REPLICA);
         }
-        let questions = &questions[..questions.len().min(MOST_QUESTIONS)];
-        let answers = kvorum_merkle::answer(questions, asker.op.to_bits(), |id| {
+        let questions = &questions[..questions.len().min(MAX_QUESTIONS)];
+        let answers = kvorum_merkle::answer(questions, requester.op.to_bits(), |id| {
             self.trees.tree((*id, partition))
         });
         let is_whole = |it: &Question<KeyspaceId>| it.part == Part::WHOLE;
@@ -139,8 +139,8 @@ impl Common {
             && questions.iter().all(is_whole)
             && questions.len() == self.view.catalog.keyspaces().len()
         {
-            self.then(Next::Repair(Outcome::Agreed(asker.shard.node, partition)));
+            self.then(Next::Repair(Outcome::Agreed(requester.shard.node, partition)));
         }
-        self.send(asker.shard, Message::CompareReply { op: asker.op, answers });
+        self.send(requester.shard, Message::CompareReply { op: requester.op, answers });
     }
 }

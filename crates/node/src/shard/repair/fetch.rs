@@ -7,7 +7,7 @@ use kvorum_merkle::{KeyHash, Listing, Part};
 use kvorum_ring::PartitionId;
 
 use super::Outcome;
-use crate::shard::common::{Common, Next, NoAnswer};
+use crate::shard::common::{Common, Next, NoResponse};
 use crate::shard::coordinator::scan::PAGE_BYTES;
 use crate::shard::in_flight::InFlight;
 use crate::shard::store::overlay::Merged;
@@ -15,11 +15,12 @@ use crate::shard::{Effect, Page, StoreError};
 use crate::{Digest, KeyRange, KeyspaceId, Message, NodeId, Op, Rows, StoredKey, row_weight};
 
 /// Timeout for one fetch.
-const PATIENCE: Duration = Duration::from_secs(10);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum bytes read locally for one listing. `MOST_HELD` is the maximum number of keys in it.
-const MOST_READ: u64 = 16 << 20;
-const MOST_HELD: usize = 8 << 10;
+/// Maximum bytes read locally for one listing. `MAX_LISTED_KEYS` is the maximum number of keys in
+/// it.
+const MAX_READ_BYTES: u64 = 16 << 20;
+const MAX_LISTED_KEYS: usize = 8 << 10;
 /// Bytes read locally when many keys are missing, in which case the response will be full anyway.
 const READ_IF_DENSE: u32 = 64 << 10;
 
@@ -79,7 +80,7 @@ impl Fetch {
     ) -> Self {
         let after = after.map(StoredKey::key);
         let range = KeyRange::of_partition(keyspace, partition, &[], after.as_deref());
-        let deadline = common.now.elapsed.saturating_add(PATIENCE);
+        let deadline = common.now.elapsed.saturating_add(FETCH_TIMEOUT);
         let stage = Stage::Reading { held: Listing::new(0), read: 0 };
         let wanted = wanted.clone();
         Self { op: Op::UNNAMED, from, range, wanted, is_dense, deadline, stage }
@@ -132,10 +133,10 @@ impl Fetch {
         sum: Option<u64>,
     ) {
         let is_within = |key: &StoredKey| self.range.contains(key.as_bytes());
-        let is_sound = digest == Digest::of_rows(&rows)
+        let is_intact = digest == Digest::of_rows(&rows)
             && rows.iter().map(|(key, _)| key).chain(&next).all(is_within)
             && rows.is_sorted_by(|(a, _), (b, _)| a < b);
-        if !is_sound || common.log.failure().is_some() {
+        if !is_intact || common.log.failure().is_some() {
             return self.end(common, None);
         }
         let Stage::Asking { up_to, read } = &mut self.stage else { return };
@@ -149,7 +150,7 @@ impl Fetch {
         }
         self.stage = Stage::Storing(count, fetched, sum);
         for (key, record) in rows {
-            common.merge(&key, record, Merged::Tell(self.op));
+            common.merge(&key, record, Merged::Notify(self.op));
         }
     }
 }
@@ -169,7 +170,7 @@ impl InFlight for Fetch {
     }
 
     /// Adds a local page to the listing, and sends the request once the listing is large enough.
-    fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         let (Ok(Page { rows, more }), Selection::Parts(parts), Stage::Reading { held, read }) =
             (page, &self.wanted, &mut self.stage)
         else {
@@ -186,9 +187,10 @@ impl InFlight for Fetch {
         let up_to = rows.last().map(|(key, _)| key.clone()).filter(|_| more);
         // At a low rate, a large read would cause a long pause.
         let rate = common.limits.repair_rate.unwrap_or(u64::MAX);
-        let most_read = MOST_READ.min(rate.saturating_mul(4));
-        let is_late = common.now.elapsed.saturating_add(PATIENCE / 2) >= self.deadline;
-        let is_enough = self.is_dense || is_late || *read >= most_read || held.len() >= MOST_HELD;
+        let most_read = MAX_READ_BYTES.min(rate.saturating_mul(4));
+        let is_late = common.now.elapsed.saturating_add(FETCH_TIMEOUT / 2) >= self.deadline;
+        let is_enough =
+            self.is_dense || is_late || *read >= most_read || held.len() >= MAX_LISTED_KEYS;
         if up_to.is_some() && !is_enough {
             return self.read(common, up_to.as_ref());
         }
@@ -203,7 +205,7 @@ impl InFlight for Fetch {
         self.from == node && matches!(self.stage, Stage::Asking { .. })
     }
 
-    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         if !self.waits_for(from) {
             return;
         }
@@ -227,12 +229,12 @@ impl InFlight for Fetch {
     }
 
     /// Fails the step, which is retried later.
-    fn unanswered(&mut self, common: &mut Common, _: NodeId, _: NoAnswer) {
+    fn on_no_response(&mut self, common: &mut Common, _: NodeId, _: NoResponse) {
         self.end(common, None);
     }
 
     /// Handles the result of storing one entry.
-    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         let Stage::Storing(rows, fetched, sum) = &mut self.stage else { return };
         *rows -= 1;
         if result.is_err() {
@@ -246,7 +248,7 @@ impl InFlight for Fetch {
     }
 
     /// Times out the fetch. Local writes are awaited without a deadline.
-    fn is_due(&mut self, common: &mut Common) {
+    fn on_timeout(&mut self, common: &mut Common) {
         if matches!(self.stage, Stage::Storing(..)) {
             return;
         }

@@ -9,21 +9,21 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kvorum_ring::PartitionId;
 
-use super::session::{Finding, Visit};
-use super::{AGAIN, Outcome, Sweep, Turn};
+use super::session::{Finding, Session};
+use super::{Outcome, RETRY_DELAY, Sweep, Turn};
 use crate::shard::in_flight::Pending;
 use crate::shard::{Common, Report};
 use crate::{ActorId, KeyspaceId, NodeId, Replica};
 
 /// Delay before rechecking a difference.
-const LOOK_AGAIN: Duration = Duration::from_secs(3);
+const RECHECK_DELAY: Duration = Duration::from_secs(3);
 /// Initial backoff for a node that rejected a request or did not respond. It doubles each time.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LAST_PAUSE: Duration = Duration::from_secs(60);
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// A node with a longer backoff no longer counts as pending in progress reports.
-const WAITED_FOR: Duration = Duration::from_secs(8);
+const MAX_PENDING_BACKOFF: Duration = Duration::from_secs(8);
 /// Maximum number of sessions awaiting a recheck. Further differences are found in a later round.
-const MOST_WAITING: usize = 256;
+const MAX_RECHECKS: usize = 256;
 
 /// The sync state of one partition with one other replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,35 +61,35 @@ pub struct RepairProgress {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Routine {
-    /// Partitions to compare with each node as soon as it is reachable. `visited` is the node that
-    /// was served last.
+pub(super) struct Scheduler {
+    /// Partitions to compare with each node as soon as it is reachable. `last_served_node` is the
+    /// node that was served last.
     wanted: BTreeMap<NodeId, BTreeSet<PartitionId>>,
     /// The entries of `wanted` that are known to differ, which have priority.
     first: BTreeSet<(NodeId, PartitionId)>,
-    visited: Option<NodeId>,
+    last_served_node: Option<NodeId>,
     /// Pairs in which one side is already resyncing. They are compared afterwards.
-    filling: BTreeSet<(PartitionId, NodeId)>,
+    resyncing: BTreeSet<(PartitionId, NodeId)>,
     /// The end and length of the backoff for nodes that rejected a request or did not respond.
     avoided: BTreeMap<NodeId, (Duration, Duration)>,
     /// Sessions awaiting a recheck, with their due times.
-    later: VecDeque<(Duration, Visit)>,
+    later: VecDeque<(Duration, Session)>,
     /// The current session, and whether it is a recheck.
-    visit: Option<(Visit, bool)>,
+    session: Option<(Session, bool)>,
     /// Round-robin index into the partitions. `next` is when the next one is due.
     turn: usize,
     next: Duration,
     /// The live peers and their incarnations.
-    sound: BTreeMap<NodeId, ActorId>,
+    live: BTreeMap<NodeId, ActorId>,
     /// The last incarnation of each node that was seen live.
     known: BTreeMap<NodeId, ActorId>,
     agreements: BTreeMap<(PartitionId, NodeId), Agreement>,
-    /// The time and content of the last report. `is_untold` is set if it may be outdated.
-    told: (Duration, RepairProgress),
-    is_untold: bool,
+    /// The time and content of the last report. `report_pending` is set if it may be outdated.
+    reported: (Duration, RepairProgress),
+    report_pending: bool,
 }
 
-impl Routine {
+impl Scheduler {
     /// Updates the live peers, and schedules a full comparison with each peer that is reachable
     /// again.
     pub(super) fn adopt(&mut self, common: &Common) {
@@ -99,16 +99,16 @@ impl Routine {
         let view = &common.view;
         let members = view.members.iter();
         let others = members.filter(|(id, _)| **id != common.me.node);
-        let sound = others.filter(|(id, _)| view.is_up(**id));
-        let sound: BTreeMap<NodeId, ActorId> = sound.map(|(id, it)| (*id, it.actor)).collect();
+        let live = others.filter(|(id, _)| view.is_up(**id));
+        let live: BTreeMap<NodeId, ActorId> = live.map(|(id, it)| (*id, it.actor)).collect();
         // A process that started after this one compares itself with all peers, so it is skipped
         // here.
         let is_first = self.agreements.is_empty();
         let is_back = |id: &NodeId| {
-            let is_known = self.known.get(id).is_some_and(|before| Some(before) == sound.get(id));
-            sound.contains_key(id) && !self.sound.contains_key(id) && (is_first || is_known)
+            let is_known = self.known.get(id).is_some_and(|before| Some(before) == live.get(id));
+            live.contains_key(id) && !self.live.contains_key(id) && (is_first || is_known)
         };
-        let (mut is_shared, mut filling, mut wanted) =
+        let (mut is_shared, mut resyncing, mut wanted) =
             (BTreeSet::new(), BTreeSet::new(), Vec::new());
         for partition in common.trees.partitions() {
             let replicas = view.replicas(*partition);
@@ -120,7 +120,7 @@ impl Routine {
                 let pair = (*partition, replica.id);
                 is_shared.insert(pair);
                 if can_be_filled && (am_filled || is_filled(&replica)) {
-                    filling.insert(pair);
+                    resyncing.insert(pair);
                 }
                 if is_back(&replica.id) {
                     self.avoided.remove(&replica.id);
@@ -128,10 +128,10 @@ impl Routine {
                 }
             }
         }
-        let filled = core::mem::replace(&mut self.filling, filling);
-        wanted.extend(filled.difference(&self.filling).filter(|pair| is_shared.contains(pair)));
+        let filled = core::mem::replace(&mut self.resyncing, resyncing);
+        wanted.extend(filled.difference(&self.resyncing).filter(|pair| is_shared.contains(pair)));
         wanted.into_iter().for_each(|(partition, node)| self.want(node, partition));
-        for (partition, node) in &self.filling {
+        for (partition, node) in &self.resyncing {
             if let Some(partitions) = self.wanted.get_mut(node) {
                 partitions.remove(partition);
             }
@@ -139,8 +139,9 @@ impl Routine {
         self.wanted.retain(|_, partitions| !partitions.is_empty());
         self.agreements.retain(|pair, _| is_shared.contains(pair));
         for ((_, node), agreement) in &mut self.agreements {
-            if !sound.contains_key(node) {
-                agreement.since_ms = None; // A node that is down may accept or miss writes unobserved.
+            if !live.contains_key(node) {
+                // A node that is down may accept or miss writes unobserved.
+                agreement.since_ms = None;
             }
         }
         for (partition, node) in is_shared {
@@ -148,8 +149,8 @@ impl Routine {
             let fresh = Agreement { partition, node, since_ms, seen_ms, same_ms };
             self.agreements.entry((partition, node)).or_insert(fresh);
         }
-        self.known.extend(&sound);
-        self.sound = sound;
+        self.known.extend(&live);
+        self.live = live;
     }
 
     /// Schedules all shared partitions for comparison with all their replicas.
@@ -163,7 +164,7 @@ impl Routine {
 
     /// Schedules a partition that may differ from `node`'s.
     pub(super) fn want(&mut self, node: NodeId, partition: PartitionId) {
-        if !self.filling.contains(&(partition, node)) {
+        if !self.resyncing.contains(&(partition, node)) {
             self.wanted.entry(node).or_default().insert(partition);
         }
     }
@@ -176,39 +177,39 @@ impl Routine {
 
     /// The next wake-up. `step` is when the next step may start, unless one is in progress.
     pub(super) fn next_timeout(&self, step: Option<Duration>) -> Option<Duration> {
-        let telling = self.is_untold.then(|| self.told.0.saturating_add(AGAIN));
-        step.filter(|step| *step < Duration::MAX).into_iter().chain(telling).min()
+        let report_at = self.report_pending.then(|| self.reported.0.saturating_add(RETRY_DELAY));
+        step.filter(|step| *step < Duration::MAX).into_iter().chain(report_at).min()
     }
 
     /// Starts the next step.
-    pub(super) fn go_on(&mut self, common: &mut Common) -> Turn {
+    pub(super) fn advance(&mut self, common: &mut Common) -> Turn {
         let Some(every) = common.limits.repair_every else { return Turn::Wait(Duration::MAX) };
         let now = common.now.elapsed;
         if !common.trees.are_kept() || common.view.fitness().bar.is_some() {
-            return Turn::Wait(now.saturating_add(AGAIN));
+            return Turn::Wait(now.saturating_add(RETRY_DELAY));
         }
         if let Some(tree) = common.trees.next_unread(now, None) {
             common.begin(Pending::Sweep(Sweep::new(tree)));
-            return Turn::Begun;
+            return Turn::Started;
         }
         loop {
             // Either node may have stopped being a replica, in which case the session can never
             // succeed.
-            self.visit.take_if(|(visit, _)| {
-                let mut replicas = common.view.replicas(visit.partition);
-                !common.holds(visit.partition) || !replicas.any(|it| it.id == visit.node)
+            self.session.take_if(|(session, _)| {
+                let mut replicas = common.view.replicas(session.partition);
+                !common.holds(session.partition) || !replicas.any(|it| it.id == session.node)
             });
-            if let Some((visit, _)) = &mut self.visit {
-                if common.view.is_up(visit.node) && visit.begin(common) {
-                    return Turn::Begun;
+            if let Some((session, _)) = &mut self.session {
+                if common.view.is_up(session.node) && session.begin(common) {
+                    return Turn::Started;
                 }
-                self.end_visit(common);
+                self.end_session(common);
             }
-            self.visit = self.next_visit(common, every);
-            if self.visit.is_none() {
+            self.session = self.next_session(common, every);
+            if self.session.is_none() {
                 let second = self.later.front().map(|(at, _)| *at);
                 let avoided = self.avoided.iter().filter(|(node, _)| {
-                    self.wanted.contains_key(node) && self.sound.contains_key(node)
+                    self.wanted.contains_key(node) && self.live.contains_key(node)
                 });
                 let again = avoided.map(|(_, (until, _))| *until);
                 return Turn::Wait(again.chain(second).fold(self.next, Duration::min));
@@ -217,10 +218,10 @@ impl Routine {
     }
 
     /// Picks the next session: a due recheck, then a scheduled partition, then the round-robin one.
-    fn next_visit(&mut self, common: &mut Common, every: Duration) -> Option<(Visit, bool)> {
+    fn next_session(&mut self, common: &mut Common, every: Duration) -> Option<(Session, bool)> {
         let now = common.now.elapsed;
-        if let Some((_, visit)) = self.later.pop_front_if(|(at, _)| *at <= now) {
-            return Some((visit, true));
+        if let Some((_, session)) = self.later.pop_front_if(|(at, _)| *at <= now) {
+            return Some((session, true));
         }
         let keyspaces = |common: &Common| -> Vec<KeyspaceId> {
             common.view.catalog.keyspaces().iter().map(|keyspace| keyspace.id).collect()
@@ -230,9 +231,13 @@ impl Routine {
         // Serve the nodes round-robin.
         let is_avoided =
             |node: &NodeId| self.avoided.get(node).is_some_and(|(until, _)| *until > now);
-        let can_be_asked = |node: &NodeId| self.sound.contains_key(node) && !is_avoided(node);
+        let can_be_asked = |node: &NodeId| self.live.contains_key(node) && !is_avoided(node);
         let nodes = self.wanted.keys().filter(|node| can_be_asked(node));
-        let next = nodes.clone().find(|node| Some(**node) > self.visited).or(nodes.min()).copied();
+        let next = nodes
+            .clone()
+            .find(|node| Some(**node) > self.last_served_node)
+            .or(nodes.min())
+            .copied();
         let wanted = &self.wanted;
         self.first.retain(|(node, it)| wanted.get(node).is_some_and(|them| them.contains(it)));
         let first = self.first.iter().find(|(node, _)| can_be_asked(node)).copied();
@@ -247,9 +252,9 @@ impl Routine {
             if partitions.is_empty() {
                 self.wanted.remove(&node);
             }
-            self.visited = Some(node);
+            self.last_served_node = Some(node);
             self.next = self.next.max(now.saturating_add(interval));
-            return Some((Visit::new(node, partition, keyspaces(common), false), false));
+            return Some((Session::new(node, partition, keyspaces(common), false), false));
         }
         if count == 0 {
             self.next = now.saturating_add(every);
@@ -260,28 +265,28 @@ impl Routine {
         self.next = now.saturating_add(interval);
         self.turn = (self.turn + 1) % count;
         let partition = common.trees.partitions()[self.turn];
-        let is_filling = |node| self.filling.contains(&(partition, node));
+        let is_resyncing = |node| self.resyncing.contains(&(partition, node));
         let replicas = common.view.replicas(partition);
-        let replicas = replicas.filter(|it| can_be_asked(&it.id) && !is_filling(it.id));
+        let replicas = replicas.filter(|it| can_be_asked(&it.id) && !is_resyncing(it.id));
         let nodes: Vec<NodeId> = replicas.map(|replica| replica.id).collect();
         let drawn = common.draw() % nodes.len().max(1) as u64;
         let node = *nodes.get(drawn as usize)?;
-        Some((Visit::new(node, partition, keyspaces(common), false), false))
+        Some((Session::new(node, partition, keyspaces(common), false), false))
     }
 
     /// Records the result of the current session, which has finished or cannot continue.
-    fn end_visit(&mut self, common: &Common) {
-        let Some((visit, _)) = self.visit.take() else { return };
-        match visit.standing() {
-            Finding::Same => self.agree(common, visit.node, visit.partition),
-            Finding::InStep => {
-                if let Some(it) = self.agreements.get_mut(&(visit.partition, visit.node)) {
+    fn end_session(&mut self, common: &Common) {
+        let Some((session, _)) = self.session.take() else { return };
+        match session.standing() {
+            Finding::Same => self.agree(common, session.node, session.partition),
+            Finding::InSync => {
+                if let Some(it) = self.agreements.get_mut(&(session.partition, session.node)) {
                     it.seen_ms = common.now.unix_ms;
                     it.since_ms.get_or_insert(it.seen_ms);
                 }
             }
-            Finding::Lacking if !common.view.is_up(visit.node) => {
-                self.want(visit.node, visit.partition);
+            Finding::Lacking if !common.view.is_up(session.node) => {
+                self.want(session.node, session.partition);
             }
             Finding::Lacking => {}
         }
@@ -305,37 +310,37 @@ impl Routine {
         let now = common.now.elapsed;
         match outcome {
             Outcome::Compared(Some(compared)) => {
-                let Some((visit, is_second)) = &mut self.visit else { return };
-                self.avoided.remove(&visit.node);
-                visit.compared(compared);
-                if !visit.has_gaps() || *is_second {
+                let Some((session, is_second)) = &mut self.session else { return };
+                self.avoided.remove(&session.node);
+                session.compared(compared);
+                if !session.has_gaps() || *is_second {
                     return;
                 }
-                visit.look_again();
-                if let Some((visit, _)) = self.visit.take()
-                    && self.later.len() < MOST_WAITING
+                session.recheck();
+                if let Some((session, _)) = self.session.take()
+                    && self.later.len() < MAX_RECHECKS
                 {
-                    self.later.push_back((now.saturating_add(LOOK_AGAIN), visit));
+                    self.later.push_back((now.saturating_add(RECHECK_DELAY), session));
                 }
             }
             Outcome::Fetched(Some(fetched)) => {
-                if let Some((visit, _)) = &mut self.visit {
-                    let pair = (visit.partition, visit.node);
+                if let Some((session, _)) = &mut self.session {
+                    let pair = (session.partition, session.node);
                     if fetched.rows > 0
                         && let Some(it) = self.agreements.get_mut(&pair)
                     {
                         (it.since_ms, it.seen_ms) = (None, common.now.unix_ms);
                     }
-                    visit.fetched(fetched);
+                    session.fetched(fetched);
                 }
             }
             // Back off from this node, and retry later.
             Outcome::Compared(None) | Outcome::Fetched(None) => {
-                if let Some((visit, _)) = self.visit.take() {
-                    let before = self.avoided.get(&visit.node).map(|(_, pause)| *pause * 2);
-                    let pause = before.unwrap_or(FIRST_PAUSE).min(LAST_PAUSE);
-                    self.avoided.insert(visit.node, (now.saturating_add(pause), pause));
-                    self.want(visit.node, visit.partition);
+                if let Some((session, _)) = self.session.take() {
+                    let before = self.avoided.get(&session.node).map(|(_, pause)| *pause * 2);
+                    let pause = before.unwrap_or(MIN_BACKOFF).min(MAX_BACKOFF);
+                    self.avoided.insert(session.node, (now.saturating_add(pause), pause));
+                    self.want(session.node, session.partition);
                 }
             }
             Outcome::Swept(_) | Outcome::Cleared(_) | Outcome::Wanted(..) | Outcome::Agreed(..) => {
@@ -348,30 +353,31 @@ impl Routine {
         if common.limits.repair_every.is_none() {
             return;
         }
-        let (now, (told_at, told)) = (common.now.elapsed, self.told);
-        if now.saturating_sub(told_at) < AGAIN {
-            self.is_untold = true;
+        let (now, (reported_at, reported)) = (common.now.elapsed, self.reported);
+        if now.saturating_sub(reported_at) < RETRY_DELAY {
+            self.report_pending = true;
             return;
         }
-        self.is_untold = false;
-        let is_given_up =
-            |node: &NodeId| self.avoided.get(node).is_some_and(|(_, pause)| *pause > WAITED_FOR);
+        self.report_pending = false;
+        let is_given_up = |node: &NodeId| {
+            self.avoided.get(node).is_some_and(|(_, pause)| *pause > MAX_PENDING_BACKOFF)
+        };
         // A node that cannot store data does not run comparisons either.
-        let is_barred = common.disk_is_low
+        let is_blocked = common.disk_is_low
             || common.log.failure().is_some()
             || common.view.fitness().bar.is_some();
         let is_waited_for =
-            |node: &NodeId| self.sound.contains_key(node) && !is_given_up(node) && !is_barred;
+            |node: &NodeId| self.live.contains_key(node) && !is_given_up(node) && !is_blocked;
         let wanted = self.wanted.iter().filter(|(node, _)| is_waited_for(node));
         let wanted: usize = wanted.map(|(_, partitions)| partitions.len()).sum();
-        let under_way = self.later.len() + usize::from(self.visit.is_some());
-        let waiting = if is_barred { 0 } else { wanted + under_way };
+        let under_way = self.later.len() + usize::from(self.session.is_some());
+        let waiting = if is_blocked { 0 } else { wanted + under_way };
         let (trees, tree_bytes) = common.trees.count();
         let progress = RepairProgress { waiting: waiting as u64, trees, tree_bytes, ..done };
-        if progress == told {
+        if progress == reported {
             return;
         }
-        self.told = (now, progress);
+        self.reported = (now, progress);
         let agreements = self.agreements.values().copied().collect();
         common.report(Report::Repair { shard: common.me.shard, progress, agreements });
     }

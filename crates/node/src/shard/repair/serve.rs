@@ -6,7 +6,7 @@ use kvorum_merkle::{Held, Listing, Part};
 
 use super::Outcome;
 use super::fetch::is_in;
-use crate::shard::common::{Asker, Common, Next};
+use crate::shard::common::{Common, Next, Requester};
 use crate::shard::coordinator::scan::PAGE_BYTES;
 use crate::shard::hints::HINTS_KEYSPACE;
 use crate::shard::in_flight::InFlight;
@@ -15,13 +15,13 @@ use crate::shard::{Effect, Page, StoreError};
 use crate::{Digest, FailureKind, KeyRange, Message, Op, Record, Rows, StoredKey, row_weight};
 
 /// Maximum bytes read for one response.
-const MOST_READ: u64 = 16 << 20;
+const MAX_READ_BYTES: u64 = 16 << 20;
 
 /// Scans a range for entries that the peer is missing.
 #[derive(Debug)]
 pub(in crate::shard) struct ReplicaFetch {
     op: Op,
-    asker: Asker,
+    requester: Requester,
     range: KeyRange,
     parts: Vec<Part>,
     /// The peer's keys and versions.
@@ -40,7 +40,7 @@ pub(in crate::shard) struct ReplicaFetch {
 
 impl ReplicaFetch {
     pub(in crate::shard) fn new(
-        asker: Asker,
+        requester: Requester,
         range: KeyRange,
         (mut parts, held): (Vec<Part>, Listing),
         limit_bytes: u32,
@@ -49,7 +49,7 @@ impl ReplicaFetch {
         parts.sort_unstable();
         Self {
             op: Op::UNNAMED,
-            asker,
+            requester,
             range,
             parts,
             held,
@@ -94,7 +94,7 @@ impl InFlight for ReplicaFetch {
         let refused = (!is_held).then_some(NO_REPLICA);
         let is_reversed = || self.range.is_reversed().then_some("the range ends before it starts");
         if let Some(why) = refused.or_else(is_reversed) {
-            common.refuse(self.asker, FailureKind::Rejected, why);
+            common.reject_request(self.requester, FailureKind::Rejected, why);
             return common.end();
         }
         if common.all_is_durable(op) {
@@ -102,22 +102,22 @@ impl InFlight for ReplicaFetch {
         }
     }
 
-    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         match result {
             Ok(()) => self.read(common),
             Err(error) => {
-                common.refuse(self.asker, error.kind(), &error.to_string());
+                common.reject_request(self.requester, error.kind(), &error.to_string());
                 common.end();
             }
         }
     }
 
-    fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         let Page { rows, more } = match page {
             Ok(page) => page,
             Err(StoreError::TooLate) => return common.end(),
             Err(error) => {
-                common.refuse(self.asker, error.kind(), &error.to_string());
+                common.reject_request(self.requester, error.kind(), &error.to_string());
                 return common.end();
             }
         };
@@ -136,7 +136,7 @@ impl InFlight for ReplicaFetch {
         }
         if let Some(last) = &last
             && self.found_bytes < self.limit_bytes
-            && self.read < MOST_READ
+            && self.read < MAX_READ_BYTES
             && common.now.elapsed < self.half_time
         {
             (self.range.start, self.range.after_start) = (last.as_bytes().clone(), true);
@@ -145,13 +145,14 @@ impl InFlight for ReplicaFetch {
         // The peer's listing covers the whole range, so unmatched keys are missing here.
         let is_behind = self.is_behind || last.is_none() && self.shared < self.held.len();
         if let (Some((_, partition)), true) = (self.range.place(), is_behind) {
-            common.then(Next::Repair(Outcome::Wanted(self.asker.shard.node, partition)));
+            common.then(Next::Repair(Outcome::Wanted(self.requester.shard.node, partition)));
         }
-        let (rows, op) = (core::mem::take(&mut self.found), self.asker.op);
+        let (rows, op) = (core::mem::take(&mut self.found), self.requester.op);
         let digest = Digest::of_rows(&rows);
         let tree = self.range.place().and_then(|place| common.trees.tree(place));
         let sum = tree.and_then(|tree| tree.sum(Part::WHOLE));
-        common.send(self.asker.shard, Message::FetchReply { op, rows, up_to: last, digest, sum });
+        common
+            .send(self.requester.shard, Message::FetchReply { op, rows, up_to: last, digest, sum });
         common.end();
     }
 }

@@ -15,12 +15,12 @@ use crate::{KeyspaceId, NodeId, StoredKey};
 
 /// Maximum number of comparison rounds, each on different hash bits. Any remaining difference is
 /// due to ongoing writes.
-const MOST_ROUNDS: u8 = 3;
+const MAX_ROUNDS: u8 = 3;
 /// If more parts of a keyspace differ, the whole keyspace is scanned.
-const MOST_PARTS: usize = 1024;
+const MAX_PARTS: usize = 1024;
 
 #[derive(Debug)]
-pub(super) struct Visit {
+pub(super) struct Session {
     pub(super) partition: PartitionId,
     pub(super) node: NodeId,
     /// Whether to repeat until no difference can have been missed. Otherwise the session fetches
@@ -44,7 +44,7 @@ pub(super) enum Finding {
     /// This node is missing writes, or the state is unknown.
     Lacking,
     /// This node has all of the peer's writes.
-    InStep,
+    InSync,
     /// Both replicas are identical.
     Same,
 }
@@ -66,7 +66,7 @@ impl Gap {
     }
 }
 
-impl Visit {
+impl Session {
     /// Creates a session that compares the given keyspaces.
     pub(super) fn new(
         node: NodeId,
@@ -105,7 +105,7 @@ impl Visit {
     }
 
     /// Rechecks the differences before fetching them.
-    pub(super) fn look_again(&mut self) {
+    pub(super) fn recheck(&mut self) {
         for Gap { keyspace, wanted, .. } in self.gaps.drain(..) {
             if let Selection::Parts(parts) = wanted {
                 self.compare.extend(parts.into_iter().map(|part| (keyspace, part)));
@@ -136,7 +136,7 @@ impl Visit {
         let is_whole = self.compare.iter().all(|(_, part)| *part == Part::WHOLE);
         self.compare.clear();
         if compared.is_same {
-            self.standing = if is_whole { Finding::Same } else { Finding::InStep };
+            self.standing = if is_whole { Finding::Same } else { Finding::InSync };
             return self.left.clear();
         }
         self.standing = Finding::Lacking;
@@ -149,7 +149,7 @@ impl Visit {
         }
         for (keyspace, mut parts) in by_keyspace {
             parts.sort_unstable();
-            let parts = if parts.len() > MOST_PARTS { vec![Part::WHOLE] } else { parts };
+            let parts = if parts.len() > MAX_PARTS { vec![Part::WHOLE] } else { parts };
             self.gaps.push_back(Gap::new(keyspace, Selection::Parts(parts)));
         }
         if self.is_thorough {
@@ -180,7 +180,7 @@ impl Visit {
             let lacked_nothing = core::mem::take(&mut self.rows) == 0;
             self.standing = match self.left.is_empty() {
                 true => Finding::Same,
-                false if lacked_nothing => Finding::InStep,
+                false if lacked_nothing => Finding::InSync,
                 false => Finding::Lacking,
             };
             self.end_round();
@@ -190,7 +190,7 @@ impl Visit {
     /// Schedules another comparison of the remaining keyspaces.
     fn end_round(&mut self) {
         self.rounds += 1;
-        if self.rounds < MOST_ROUNDS {
+        if self.rounds < MAX_ROUNDS {
             self.compare = self.left.iter().map(|keyspace| (*keyspace, Part::WHOLE)).collect();
         }
     }

@@ -17,14 +17,14 @@ use std::collections::{BTreeMap, VecDeque};
 use kvorum_ring::PartitionId;
 
 use super::meter::Meter;
-use super::session::Visit;
-use super::{AGAIN, Outcome, Sweep, Turn};
+use super::session::Session;
+use super::{Outcome, RETRY_DELAY, Sweep, Turn};
 use crate::shard::in_flight::Pending;
 use crate::shard::{Common, LogSeq, Report};
 use crate::{KeyspaceId, Replica, RowVersion};
 
 /// Polling interval while the last fetched entries become durable.
-const SOON: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The resync progress of a node or one of its shards.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,25 +39,25 @@ pub struct PullProgress {
 
 /// The streaming that remains to be done.
 #[derive(Debug, Default)]
-pub(super) struct Filling {
-    queue: VecDeque<Share>,
+pub(super) struct Streaming {
+    queue: VecDeque<PartitionSync>,
     /// Partitions that are synced, but that the cluster has not recorded as such yet.
     filled: Vec<Filled>,
     of: usize,
     /// Number of consecutive postponed partitions. Streaming pauses once all have been postponed.
-    put_off: usize,
-    told: Option<Duration>,
+    postponed: usize,
+    reported_at: Option<Duration>,
     /// Number of synced partitions in the last report.
-    told_filled: usize,
+    reported_filled: usize,
 }
 
 /// The streaming state of one partition.
 #[derive(Debug)]
-struct Share {
+struct PartitionSync {
     partition: PartitionId,
     row: RowVersion,
     /// The remaining sessions, one per source; `None` until the partition is first processed.
-    visits: Option<VecDeque<Visit>>,
+    sessions: Option<VecDeque<Session>>,
 }
 
 #[derive(Debug)]
@@ -68,42 +68,45 @@ struct Filled {
     settles_at: LogSeq,
 }
 
-impl Filling {
+impl Streaming {
     /// Updates the partitions to resync. Returns whether the step in progress is now obsolete.
     pub(super) fn adopt(&mut self, common: &Common) -> bool {
-        let silent = common.view.layout.iter().flat_map(|layout| layout.to_fill(common.me.node));
-        let mut silent: BTreeMap<PartitionId, RowVersion> =
-            silent.filter(|(partition, _)| common.owns(*partition)).collect();
-        if silent.is_empty() {
+        let pending = common.view.layout.iter().flat_map(|layout| layout.to_fill(common.me.node));
+        let mut pending: BTreeMap<PartitionId, RowVersion> =
+            pending.filter(|(partition, _)| common.owns(*partition)).collect();
+        if pending.is_empty() {
             let was_busy = !self.queue.is_empty();
             *self = Self::default();
             return was_busy;
         }
-        let first = self.queue.front().map(|share| (share.partition, share.row));
-        self.filled.retain(|it| silent.get(&it.partition) == Some(&it.row));
-        self.queue.retain(|it| silent.get(&it.partition) == Some(&it.row));
+        let first = self.queue.front().map(|sync| (sync.partition, sync.row));
+        self.filled.retain(|it| pending.get(&it.partition) == Some(&it.row));
+        self.queue.retain(|it| pending.get(&it.partition) == Some(&it.row));
         let known = self.filled.iter().map(|it| it.partition);
         for partition in known.chain(self.queue.iter().map(|it| it.partition)) {
-            silent.remove(&partition);
+            pending.remove(&partition);
         }
-        let share = |(partition, row)| Share { partition, row, visits: None };
-        self.queue.extend(silent.into_iter().map(share));
-        self.told_filled = self.told_filled.min(self.filled.len());
+        let sync = |(partition, row)| PartitionSync { partition, row, sessions: None };
+        self.queue.extend(pending.into_iter().map(sync));
+        self.reported_filled = self.reported_filled.min(self.filled.len());
         self.of = self.of.max(self.queue.len() + self.filled.len());
-        first.is_some() && first != self.queue.front().map(|share| (share.partition, share.row))
+        first.is_some() && first != self.queue.front().map(|sync| (sync.partition, sync.row))
     }
 
     /// When the next report is due.
     pub(super) fn next_timeout(&self) -> Option<Duration> {
-        let pause = if self.filled.len() > self.told_filled { SOON } else { AGAIN };
+        let pause =
+            if self.filled.len() > self.reported_filled { POLL_INTERVAL } else { RETRY_DELAY };
         let is_idle = self.queue.is_empty() && self.filled.is_empty();
-        (!is_idle).then(|| self.told.map_or(Duration::ZERO, |told| told.saturating_add(pause)))
+        (!is_idle).then(|| {
+            self.reported_at.map_or(Duration::ZERO, |reported_at| reported_at.saturating_add(pause))
+        })
     }
 
     /// Starts the next step.
-    pub(super) fn go_on(&mut self, common: &mut Common) -> Turn {
-        while let Some(share) = self.queue.pop_front() {
-            if let Some(next) = self.visit(common, share) {
+    pub(super) fn advance(&mut self, common: &mut Common) -> Turn {
+        while let Some(sync) = self.queue.pop_front() {
+            if let Some(next) = self.session(common, sync) {
                 return next;
             }
         }
@@ -111,61 +114,61 @@ impl Filling {
     }
 
     /// Advances or postpones a partition. Returns `None` to move on to the next one.
-    fn visit(&mut self, common: &mut Common, mut share: Share) -> Option<Turn> {
-        let (partition, row) = (share.partition, share.row);
+    fn session(&mut self, common: &mut Common, mut sync: PartitionSync) -> Option<Turn> {
+        let (partition, row) = (sync.partition, sync.row);
         let unread = common.trees.next_unread(common.now.elapsed, Some(partition));
         if let Some(tree) = unread.filter(|_| common.trees.are_kept()) {
             common.begin(Pending::Sweep(Sweep::new(tree)));
-            self.queue.push_front(share);
-            return Some(Turn::Begun);
+            self.queue.push_front(sync);
+            return Some(Turn::Started);
         }
-        let visits = share.visits.get_or_insert_with(|| visits(common, partition));
-        if visits.is_empty() {
-            self.put_off = 0;
+        let sessions = sync.sessions.get_or_insert_with(|| sessions(common, partition));
+        if sessions.is_empty() {
+            self.postponed = 0;
             self.filled.push(Filled { partition, row, settles_at: common.log.appended() });
             return None;
         }
-        if let Some(up) = visits.iter().position(|visit| common.view.is_up(visit.node)) {
-            visits.swap(0, up);
-            let has_begun = visits[0].begin(common);
+        if let Some(up) = sessions.iter().position(|session| common.view.is_up(session.node)) {
+            sessions.swap(0, up);
+            let has_begun = sessions[0].begin(common);
             if !has_begun {
-                visits.pop_front(); // This source has nothing more to fetch.
+                sessions.pop_front(); // This source has nothing more to fetch.
             }
-            self.queue.push_front(share);
-            return has_begun.then_some(Turn::Begun);
+            self.queue.push_front(sync);
+            return has_begun.then_some(Turn::Started);
         }
-        self.queue.push_back(share);
-        self.put_off += 1;
-        if self.put_off < self.queue.len() {
+        self.queue.push_back(sync);
+        self.postponed += 1;
+        if self.postponed < self.queue.len() {
             return None;
         }
-        self.put_off = 0;
-        Some(Turn::Wait(common.now.elapsed.saturating_add(AGAIN)))
+        self.postponed = 0;
+        Some(Turn::Wait(common.now.elapsed.saturating_add(RETRY_DELAY)))
     }
 
     /// Whether the current partition is under-replicated until streaming finishes.
     pub(super) fn is_urgent(&self, common: &Common) -> bool {
-        self.queue.front().is_some_and(|share| {
+        self.queue.front().is_some_and(|sync| {
             let is_lost = |replica: &Replica| replica.removed || replica.silent;
-            common.view.replicas(share.partition).any(|replica| is_lost(&replica))
+            common.view.replicas(sync.partition).any(|replica| is_lost(&replica))
         })
     }
 
     /// Handles the result of a step.
     pub(super) fn done(&mut self, outcome: Outcome) {
-        let visits = self.queue.front_mut().and_then(|share| share.visits.as_mut());
-        let visit = visits.and_then(VecDeque::front_mut);
+        let sessions = self.queue.front_mut().and_then(|sync| sync.sessions.as_mut());
+        let session = sessions.and_then(VecDeque::front_mut);
         match outcome {
             Outcome::Compared(Some(compared)) => {
-                self.put_off = 0;
-                if let Some(visit) = visit {
-                    visit.compared(compared);
+                self.postponed = 0;
+                if let Some(session) = session {
+                    session.compared(compared);
                 }
             }
             Outcome::Fetched(Some(fetched)) => {
-                self.put_off = 0;
-                if let Some(visit) = visit {
-                    visit.fetched(fetched);
+                self.postponed = 0;
+                if let Some(session) = session {
+                    session.fetched(fetched);
                 }
             }
             Outcome::Swept(Some(_))
@@ -185,11 +188,11 @@ impl Filling {
         if self.next_timeout().is_none_or(|at| at > now) {
             return;
         }
-        self.told = Some(now);
+        self.reported_at = Some(now);
         let durable = common.log.durable();
         let settled = self.filled.iter().filter(|it| it.settles_at <= durable);
         let filled: Vec<_> = settled.map(|it| (it.partition, it.row)).collect();
-        self.told_filled = filled.len();
+        self.reported_filled = filled.len();
         let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
         let pulled = count(self.of - self.queue.len().min(self.of));
         let progress = PullProgress { pulled, of: count(self.of), bytes: meter.bytes(now) };
@@ -198,14 +201,14 @@ impl Filling {
 }
 
 /// One session over all keyspaces for each other replica of the partition.
-fn visits(common: &Common, partition: PartitionId) -> VecDeque<Visit> {
+fn sessions(common: &Common, partition: PartitionId) -> VecDeque<Session> {
     let keyspaces = common.view.catalog.keyspaces().iter();
     let keyspaces: Vec<KeyspaceId> = keyspaces.map(|keyspace| keyspace.id).collect();
     let is_other = |it: &Replica| it.id != common.me.node && !it.removed;
     let others = common.view.replicas(partition).filter(is_other);
-    let visit = |node| {
-        let visit = Visit::new(node, partition, keyspaces.clone(), true);
-        if common.trees.are_kept() { visit } else { visit.everything() }
+    let session = |node| {
+        let session = Session::new(node, partition, keyspaces.clone(), true);
+        if common.trees.are_kept() { session } else { session.everything() }
     };
-    others.map(|replica| visit(replica.id)).collect()
+    others.map(|replica| session(replica.id)).collect()
 }

@@ -12,7 +12,7 @@ use crate::{KeyRange, Op, row_weight};
 use core::time::Duration;
 
 /// Delay before retrying a failed read.
-const AGAIN: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(in crate::shard) struct Sweep {
@@ -54,7 +54,7 @@ impl Sweep {
     }
 
     /// Reads the next page of the partition.
-    fn go_on(&mut self, common: &mut Common) {
+    fn advance(&mut self, common: &mut Common) {
         self.stage = Stage::Reading;
         if common.trees.begin(self.tree) {
             self.read_when_durable(common);
@@ -75,20 +75,20 @@ impl InFlight for Sweep {
         if common.trees.search(self.tree) {
             self.read_when_durable(common);
         } else {
-            self.go_on(common);
+            self.advance(common);
         }
     }
 
-    fn stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
+    fn on_stored(&mut self, common: &mut Common, result: Result<(), StoreError>) {
         match result {
             Ok(()) => self.read(common),
             Err(_) => self.end(common, None),
         }
     }
 
-    fn scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
+    fn on_scanned(&mut self, common: &mut Common, page: Result<Page, StoreError>) {
         let Ok(page) = page else {
-            common.trees.give_up(self.tree, common.now.elapsed.saturating_add(AGAIN));
+            common.trees.give_up(self.tree, common.now.elapsed.saturating_add(RETRY_DELAY));
             return self.end(common, Some(0));
         };
         if self.stage == Stage::Searching {
@@ -96,7 +96,7 @@ impl InFlight for Sweep {
             if common.trees.found(self.tree, first) {
                 return self.end(common, Some(0));
             }
-            return self.go_on(common);
+            return self.advance(common);
         }
         common.trees.read(self.tree, &page, common.log.durable());
         let bytes = page.rows.iter().map(|(key, record)| row_weight(key, record) as u64).sum();

@@ -112,8 +112,8 @@ impl Trees {
         let after: BTreeSet<PartitionId> = partitions.iter().copied().collect();
         self.partitions = partitions;
         for partition in before.symmetric_difference(&after) {
-            let place = self.place(*partition);
-            self.slots.values_mut().for_each(|slots| slots.forget(place));
+            let index = self.index(*partition);
+            self.slots.values_mut().for_each(|slots| slots.forget(index));
             self.searched = None;
         }
         self.slots.retain(|id, _| view.catalog.by_id(*id).is_some());
@@ -138,22 +138,22 @@ impl Trees {
         &self.partitions
     }
 
-    fn place(&self, partition: PartitionId) -> usize {
+    fn index(&self, partition: PartitionId) -> usize {
         usize::from(partition.0) / self.shards
     }
 
     fn slot(&mut self, (keyspace, partition): TreeName) -> Option<&mut Slot> {
-        let place = self.place(partition);
-        self.slots.get_mut(&keyspace)?.get_mut(place)
+        let index = self.index(partition);
+        self.slots.get_mut(&keyspace)?.get_mut(index)
     }
 
     /// The tree, if it is complete.
     pub(in crate::shard) fn tree(&self, (keyspace, partition): TreeName) -> Option<&Tree> {
-        let (slots, place) = (self.slots.get(&keyspace)?, self.place(partition));
-        match slots.get(place) {
-            Some(Slot::Whole(tree)) => Some(tree),
+        let (slots, index) = (self.slots.get(&keyspace)?, self.index(partition));
+        match slots.get(index) {
+            Some(Slot::Complete(tree)) => Some(tree),
             Some(Slot::Unfinished(_)) => None,
-            None => slots.is_empty(place).then_some(&self.empty),
+            None => slots.is_empty(index).then_some(&self.empty),
         }
     }
 
@@ -166,8 +166,8 @@ impl Trees {
     /// Captures a key's contribution to its tree before it is overwritten.
     pub(in crate::shard) fn before(&self, key: &StoredKey, stored: Option<&Record>) -> Before {
         let Some(secret) = &self.secret else { return Before::default() };
-        let place = self.place(key.partition());
-        let is_followed = |slots: &&Slots| slots.get(place).is_some() || slots.is_empty(place);
+        let index = self.index(key.partition());
+        let is_followed = |slots: &&Slots| slots.get(index).is_some() || slots.is_empty(index);
         if self.slots.get(&key.keyspace()).filter(is_followed).is_none() {
             return Before::default();
         }
@@ -200,7 +200,7 @@ impl Trees {
                 return;
             }
             Some(Slot::Unfinished(reading)) => &mut reading.tree,
-            Some(Slot::Whole(tree)) => tree,
+            Some(Slot::Complete(tree)) => tree,
         };
         if let Some(before) = before {
             tree.remove(before);
@@ -232,7 +232,7 @@ impl Trees {
             entry.remove();
         }
         let is_unread = |slots: &Slots, name: TreeName| {
-            !slots.is_known(self.place(name.1)) && !self.unreadable.contains_key(&name)
+            !slots.is_known(self.index(name.1)) && !self.unreadable.contains_key(&name)
         };
         if let Some(partition) = of {
             let mut slots = self.slots.iter();
@@ -259,8 +259,8 @@ impl Trees {
     /// Starts a search for data in the keyspace if the tree's state is unknown, because many
     /// partitions may be empty. Earlier appends must be durable before the search runs.
     pub(in crate::shard) fn search(&mut self, name: TreeName) -> bool {
-        let place = self.place(name.1);
-        let is_unread = |slots: &Slots| !slots.is_known(place) && slots.get(place).is_none();
+        let index = self.index(name.1);
+        let is_unread = |slots: &Slots| !slots.is_known(index) && slots.get(index).is_none();
         let is_unread = self.slots.get(&name.0).is_some_and(is_unread);
         self.searched = is_unread.then_some((name.0, false));
         is_unread
@@ -271,12 +271,12 @@ impl Trees {
     pub(in crate::shard) fn found(&mut self, name: TreeName, first: Option<PartitionId>) -> bool {
         let Some((keyspace, false)) = self.searched.take() else { return false };
         let is_empty = |it: &PartitionId| *it >= name.1 && first.is_none_or(|first| *it < first);
-        let places: Vec<usize> =
-            self.partitions.iter().filter(|it| is_empty(it)).map(|it| self.place(*it)).collect();
+        let indexes: Vec<usize> =
+            self.partitions.iter().filter(|it| is_empty(it)).map(|it| self.index(*it)).collect();
         if let Some(slots) = self.slots.get_mut(&keyspace) {
-            for place in places {
-                if slots.get(place).is_none() {
-                    slots.set_empty(place);
+            for index in indexes {
+                if slots.get(index).is_none() {
+                    slots.set_empty(index);
                 }
             }
         }
@@ -288,14 +288,14 @@ impl Trees {
     pub(in crate::shard) fn begin(&mut self, name: TreeName) -> bool {
         self.crowded.remove(&name);
         let finest = self.finest;
-        let place = self.place(name.1);
+        let index = self.index(name.1);
         let Some(slots) = self.slots.get_mut(&name.0) else { return false };
-        if let Some(Slot::Unfinished(reading)) = slots.get(place) {
+        if let Some(Slot::Unfinished(reading)) = slots.get(index) {
             return reading.after.is_none();
         }
         let tree = Tree::new(finest);
         let reading = Unfinished { tree, after: None, recent: BTreeMap::new() };
-        slots.set(place, Slot::Unfinished(Box::new(reading)));
+        slots.set(index, Slot::Unfinished(Box::new(reading)));
         // From now on, an outgrown tree is found like any other unbuilt tree.
         self.unread_from = self.unread_from.map_or(Some(name), |from| Some(from.min(name)));
         self.measure();
@@ -304,9 +304,9 @@ impl Trees {
 
     /// Discards a tree whose data cannot be read, and retries at `again`.
     pub(in crate::shard) fn give_up(&mut self, name: TreeName, again: Duration) {
-        let place = self.place(name.1);
+        let index = self.index(name.1);
         if let Some(slots) = self.slots.get_mut(&name.0) {
-            slots.forget(place);
+            slots.forget(index);
             self.unreadable.insert(name, again);
         }
     }
@@ -347,13 +347,13 @@ impl Trees {
         }
         let mut tree = core::mem::take(&mut reading.tree);
         tree.coarsen(level_for(tree.len()));
-        let place = self.place(name.1);
+        let index = self.index(name.1);
         let Some(slots) = self.slots.get_mut(&name.0) else { return };
         if tree.is_empty() {
-            return slots.set_empty(place);
+            return slots.set_empty(index);
         }
         self.bytes += tree.heap_bytes();
-        slots.set(place, Slot::Whole(tree));
+        slots.set(index, Slot::Complete(tree));
         if self.bytes > self.limit_bytes {
             self.save_memory();
         }
@@ -361,16 +361,16 @@ impl Trees {
 
     /// The number of complete trees, and their size in bytes.
     pub(in crate::shard) fn count(&self) -> (u64, u64) {
-        let places: usize = self.slots.values().map(Slots::place_bytes).sum();
-        (self.slots.values().map(Slots::count).sum(), (self.bytes + places) as u64)
+        let overhead: usize = self.slots.values().map(Slots::overhead_bytes).sum();
+        (self.slots.values().map(Slots::count).sum(), (self.bytes + overhead) as u64)
     }
 
-    fn whole(&mut self) -> impl Iterator<Item = &mut Tree> {
-        self.slots.values_mut().flat_map(Slots::whole)
+    fn complete(&mut self) -> impl Iterator<Item = &mut Tree> {
+        self.slots.values_mut().flat_map(Slots::complete)
     }
 
     fn measure(&mut self) {
-        self.bytes = self.whole().map(|tree| tree.heap_bytes()).sum();
+        self.bytes = self.complete().map(|tree| tree.heap_bytes()).sum();
     }
 
     /// Coarsens the finest trees until all fit in memory. Coarser trees find the same differences,
@@ -379,7 +379,7 @@ impl Trees {
         while self.bytes > self.limit_bytes && self.finest > 0 {
             self.finest -= 1;
             let finest = self.finest;
-            self.whole().for_each(|tree| tree.coarsen(finest));
+            self.complete().for_each(|tree| tree.coarsen(finest));
             self.measure();
         }
     }

@@ -13,22 +13,24 @@ impl Shard {
         self.common.log.settle(seq);
         self.common.overlay.settle(seq);
         while let Some(then) = self.common.log.next_due(seq) {
-            self.come_due(then);
+            self.run_after_durable(then);
         }
     }
 
     /// Runs an action whose append has become durable.
-    pub(in crate::shard) fn come_due(&mut self, then: AfterDurable) {
+    pub(in crate::shard) fn run_after_durable(&mut self, then: AfterDurable) {
         match then {
-            AfterDurable::Stored(op) => self.tell(op, |it, common| it.stored(common, Ok(()))),
+            AfterDurable::Stored(op) => {
+                self.dispatch(op, |it, common| it.on_stored(common, Ok(())))
+            }
             AfterDurable::Loaded { op, record } => {
-                self.tell(op, |it, common| it.loaded(common, Ok(Some(record))));
+                self.dispatch(op, |it, common| it.on_loaded(common, Ok(Some(record))));
             }
-            AfterDurable::Written { asker, newest } => {
-                self.common.send(asker.shard, Message::WriteReply { op: asker.op, newest });
+            AfterDurable::Written { requester, newest } => {
+                self.common.send(requester.shard, Message::WriteReply { op: requester.op, newest });
             }
-            AfterDurable::Read { asker, record, known } => {
-                self.common.answer_read(asker, Some(record), known);
+            AfterDurable::Read { requester, record, known } => {
+                self.common.respond_to_read(requester, Some(record), known);
             }
             AfterDurable::HintGone { target, partition, seq, grown } => {
                 self.hints.gone(&mut self.common, (target, partition, seq), grown);
@@ -47,13 +49,17 @@ impl Shard {
         while let Some(then) = self.common.log.next_due(LogSeq(u64::MAX)) {
             match then {
                 AfterDurable::Stored(op) => {
-                    self.tell(op, |it, common| it.stored(common, Err(error.clone())));
+                    self.dispatch(op, |it, common| it.on_stored(common, Err(error.clone())));
                 }
                 AfterDurable::Loaded { op, .. } => {
-                    self.tell(op, |it, common| it.loaded(common, Err(error.clone())));
+                    self.dispatch(op, |it, common| it.on_loaded(common, Err(error.clone())));
                 }
-                AfterDurable::Written { asker, .. } | AfterDurable::Read { asker, .. } => {
-                    self.common.refuse(asker, FailureKind::Rejected, &error.to_string());
+                AfterDurable::Written { requester, .. } | AfterDurable::Read { requester, .. } => {
+                    self.common.reject_request(
+                        requester,
+                        FailureKind::Rejected,
+                        &error.to_string(),
+                    );
                 }
                 AfterDurable::HintGone { .. } | AfterDurable::Nothing => {}
             }
@@ -81,42 +87,49 @@ impl Shard {
                 let newest = self.common.overlay.newest(&load.key);
                 newest.map_or((stored, None), |(record, seq)| (record.cloned(), Some(seq)))
             });
-            self.go_on_from(newest, &load.key, waiter);
+            self.resume_waiter(newest, &load.key, waiter);
         }
     }
 
-    fn go_on_from(&mut self, newest: Result<Newest, StoreError>, key: &StoredKey, waiter: Waiter) {
+    fn resume_waiter(
+        &mut self,
+        newest: Result<Newest, StoreError>,
+        key: &StoredKey,
+        waiter: Waiter,
+    ) {
         let common = &mut self.common;
         match (waiter, newest) {
             (Waiter::Operation(op), newest) => {
                 let stored = newest.map(|(record, _)| record);
-                self.tell(op, |it, common| it.found(common, stored));
+                self.dispatch(op, |it, common| it.on_base_record(common, stored));
             }
             (Waiter::Merge { record, then }, Ok(newest)) => {
-                let is_told = common.came_before_change(&then, key.partition());
-                if !is_told && !common.holds(key.partition()) {
+                let is_outdated = common.reject_if_outdated(&then, key.partition());
+                if !is_outdated && !common.holds(key.partition()) {
                     // This node is no longer a replica.
-                    if let Merged::Tell(op) = then {
-                        self.tell(op, |it, common| it.stored(common, Err(StoreError::TooLate)));
+                    if let Merged::Notify(op) = then {
+                        self.dispatch(op, |it, common| {
+                            it.on_stored(common, Err(StoreError::TooLate))
+                        });
                     }
-                } else if !is_told {
+                } else if !is_outdated {
                     common.merge_into(newest, key, record, then);
                 }
             }
-            (Waiter::Merge { then: Merged::Answer(asker), .. }, Err(error)) => {
-                common.refuse(asker, error.kind(), &error.to_string());
+            (Waiter::Merge { then: Merged::Answer(requester), .. }, Err(error)) => {
+                common.reject_request(requester, error.kind(), &error.to_string());
             }
-            (Waiter::Merge { then: Merged::Tell(op), .. }, Err(error)) => {
-                self.tell(op, |it, common| it.stored(common, Err(error)));
+            (Waiter::Merge { then: Merged::Notify(op), .. }, Err(error)) => {
+                self.dispatch(op, |it, common| it.on_stored(common, Err(error)));
             }
             (Waiter::Merge { then: Merged::Quietly, .. }, Err(_)) => {}
             (Waiter::Hint(missed), Ok(kept)) => {
-                if !common.came_before_change(&missed.then, missed.key.partition()) {
-                    self.hints.keep_beside(common, key, missed, kept);
+                if !common.reject_if_outdated(&missed.then, missed.key.partition()) {
+                    self.hints.keep_merged(common, key, missed, kept);
                 }
             }
             (Waiter::Hint(missed), Err(error)) => {
-                hints::refuse_missed(common, &missed, &error.to_string());
+                hints::reject_missed(common, &missed, &error.to_string());
             }
         }
     }

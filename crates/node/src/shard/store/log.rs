@@ -7,7 +7,7 @@ use kvorum_hints::Seq;
 use kvorum_ring::PartitionId;
 use kvorum_vclock::Dot;
 
-use crate::shard::common::Asker;
+use crate::shard::common::Requester;
 use crate::shard::{LogSeq, StoreError};
 use crate::{ActorId, Digest, NodeId, Op, Record};
 
@@ -19,9 +19,9 @@ pub(in crate::shard) enum AfterDurable {
     /// Pass the local record to an operation.
     Loaded { op: Op, record: Record },
     /// Acknowledge a write to its coordinator, with the newest local version.
-    Written { asker: Asker, newest: Dot<ActorId> },
+    Written { requester: Requester, newest: Dot<ActorId> },
     /// Send the local record to a read's coordinator.
-    Read { asker: Asker, record: Record, known: Option<Digest> },
+    Read { requester: Requester, record: Record, known: Option<Digest> },
     /// Account for an erased hint that had grown by `grown` bytes.
     HintGone { target: NodeId, partition: PartitionId, seq: Seq, grown: i64 },
     /// No action.
@@ -32,7 +32,9 @@ impl AfterDurable {
     /// Whether the action is a response to another node, rather than to a local operation.
     fn is_for_others(&self, me: NodeId) -> bool {
         match self {
-            Self::Written { asker, .. } | Self::Read { asker, .. } => asker.shard.node != me,
+            Self::Written { requester, .. } | Self::Read { requester, .. } => {
+                requester.shard.node != me
+            }
             _ => false,
         }
     }

@@ -10,7 +10,7 @@ use std::collections::hash_map::Entry;
 use foldhash::fast::FixedState;
 
 use super::log::AfterDurable;
-use crate::shard::common::Asker;
+use crate::shard::common::Requester;
 use crate::shard::hints::Missed;
 use crate::{LogSeq, NodeId, Op, Record, StoredKey};
 
@@ -29,9 +29,9 @@ pub(in crate::shard) enum Waiter {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::shard) enum Merged {
     /// An operation of this shard.
-    Tell(Op),
+    Notify(Op),
     /// The write's coordinator, which receives the newest version.
-    Answer(Asker),
+    Answer(Requester),
     /// No notification.
     Quietly,
 }
@@ -39,13 +39,13 @@ pub(in crate::shard) enum Merged {
 impl Merged {
     /// Whether the merge is for another node's write.
     pub(in crate::shard) fn is_for_others(&self, me: NodeId) -> bool {
-        matches!(self, Self::Answer(asker) if asker.shard.node != me)
+        matches!(self, Self::Answer(requester) if requester.shard.node != me)
     }
 
     pub(in crate::shard) fn when_durable(self, merged: &Record) -> AfterDurable {
         match self {
-            Self::Tell(op) => AfterDurable::Stored(op),
-            Self::Answer(asker) => AfterDurable::Written { asker, newest: merged.dot() },
+            Self::Notify(op) => AfterDurable::Stored(op),
+            Self::Answer(requester) => AfterDurable::Written { requester, newest: merged.dot() },
             Self::Quietly => AfterDurable::Nothing,
         }
     }
@@ -259,7 +259,7 @@ mod tests {
         let op = |slot| Op { slot, generation: 0 };
         let write = |node, slot| {
             let shard = PeerShard { node: NodeId(node), shard: ShardIndex(0) };
-            let then = Merged::Answer(Asker { shard, op: op(slot), row: RowVersion(0) });
+            let then = Merged::Answer(Requester { shard, op: op(slot), row: RowVersion(0) });
             move || Waiter::Merge { record: record(1), then }
         };
         let bytes = record(1).as_bytes().len();

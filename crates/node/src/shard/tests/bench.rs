@@ -1,9 +1,9 @@
 //! A test harness for one shard. Its engine is a map that responds immediately or on demand,
 //! outgoing messages are captured, and the test plays the peers.
 
+mod builders;
 mod cluster;
 mod setup;
-mod words;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,14 +12,14 @@ use kvorum_vclock::Timestamp;
 use super::super::*;
 use crate::{ActorId, KeyspaceId, Lane, Record, ShardIndex};
 
+pub(super) use builders::*;
 pub(super) use cluster::*;
 pub(super) use setup::*;
-pub(super) use words::*;
 
 pub(super) struct Bench {
     pub(super) shard: Shard,
     pub(super) now: Now,
-    pub(super) sight: Sight,
+    pub(super) view_spec: ViewSpec,
     /// The engine's durable contents.
     pub(super) store: BTreeMap<StoredKey, Record>,
     /// Appends that are not yet durable.
@@ -58,19 +58,19 @@ impl Bench {
             seed: (1000 + me) << 32,
         };
         let (layout, catalog) = (Some(layout), setup.catalog);
-        let sight = Sight {
+        let view_spec = ViewSpec {
             me,
             layout,
             catalog,
             newest_catalog: 0,
             down: setup.down,
-            in_doubt: setup.in_doubt,
+            recovering: setup.recovering,
             row: ROW,
         };
         Self {
-            shard: Shard::new(config, sight.view()),
+            shard: Shard::new(config, view_spec.view()),
             now: Now { elapsed: Duration::from_secs(1), unix_ms: WALL },
-            sight,
+            view_spec,
             store: BTreeMap::new(),
             log: VecDeque::new(),
             erased: VecDeque::new(),
@@ -86,7 +86,7 @@ impl Bench {
     }
 
     /// Feeds an input to the shard, and serves its reads unless they are held.
-    pub(super) fn tell(&mut self, input: Input) {
+    pub(super) fn handle(&mut self, input: Input) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             let mut effects = Vec::new();
@@ -100,10 +100,13 @@ impl Bench {
             match effect {
                 Effect::Reply { to, response } => self.replies.push((to.request, response)),
                 Effect::Send { to, lane, message, row, .. } => {
-                    assert!(!message.is_request() || row == self.sight.row, "{message:?}: {row:?}");
+                    assert!(
+                        !message.is_request() || row == self.view_spec.row,
+                        "{message:?}: {row:?}"
+                    );
                     assert_ne!(
                         to.node,
-                        NodeId(self.sight.me),
+                        NodeId(self.view_spec.me),
                         "a shard never sends to its own node"
                     );
                     self.sent.push((to.node.0, lane, message));
@@ -151,13 +154,13 @@ impl Bench {
     pub(super) fn release(&mut self) {
         let effect = self.held.pop_front().expect("a read is held");
         let input = self.read(effect);
-        self.tell(input);
+        self.handle(input);
     }
 
     /// Fails the oldest held load.
     pub(super) fn fail_load(&mut self, error: StoreError) {
         let Some(Effect::Load { op, .. }) = self.held.pop_front() else { panic!("a load is held") };
-        self.tell(Input::Loaded { op, result: Err(error) });
+        self.handle(Input::Loaded { op, result: Err(error) });
     }
 
     /// Makes the oldest `count` appends durable as one group.
@@ -189,7 +192,7 @@ impl Bench {
                 self.store.remove(&key);
             }
         }
-        self.tell(Input::Durable(last));
+        self.handle(Input::Durable(last));
     }
 
     /// Sends a client request with a timeout of one second, and returns its number.
@@ -209,18 +212,18 @@ impl Bench {
     fn request(&mut self, request: Request) -> u64 {
         self.requests += 1;
         let from = ClientRef { session: 7, request: self.requests };
-        self.tell(Input::Client { from, request });
+        self.handle(Input::Client { from, request });
         self.requests
     }
 
     /// Delivers a message from a peer.
     pub(super) fn peer(&mut self, node: u64, message: Message) {
         let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
-        self.tell(Input::Peer { from, row: self.sight.row, until: Duration::MAX, message });
+        self.handle(Input::Peer { from, row: self.view_spec.row, until: Duration::MAX, message });
     }
 
     /// Delivers a peer's rejection of a request.
-    pub(super) fn refuse(&mut self, node: u64, op: Op) {
+    pub(super) fn reject(&mut self, node: u64, op: Op) {
         self.peer(
             node,
             Message::Refused { op, failure: Failure::new(FailureKind::Overloaded, "busy") },
@@ -229,13 +232,13 @@ impl Bench {
 
     /// Sets the nodes that are down.
     pub(super) fn down(&mut self, down: &[u64]) {
-        self.sees(|sight| sight.down = down.to_vec());
+        self.update_view(|view_spec| view_spec.down = down.to_vec());
     }
 
     /// Changes the cluster view.
-    pub(super) fn sees(&mut self, change: impl FnOnce(&mut Sight)) {
-        change(&mut self.sight);
-        self.tell(Input::View(self.sight.view()));
+    pub(super) fn update_view(&mut self, change: impl FnOnce(&mut ViewSpec)) {
+        change(&mut self.view_spec);
+        self.handle(Input::View(self.view_spec.view()));
     }
 
     /// Restarts the node with its durable data, keeping the current time.
@@ -274,7 +277,7 @@ impl Bench {
             );
             let mut inputs = VecDeque::new();
             self.perform(effects, &mut inputs);
-            inputs.into_iter().for_each(|input| self.tell(input));
+            inputs.into_iter().for_each(|input| self.handle(input));
         }
         self.now.elapsed = end;
         self.now.unix_ms = start.unix_ms + u64::try_from(span.as_millis()).unwrap();

@@ -36,10 +36,10 @@ fn an_expired_peer_request_is_not_started() {
     bench.wait(ms(50));
     let now = bench.now.elapsed;
     for message in [read(), scan(), forward()] {
-        bench.tell(from_peer(now, message.clone()));
+        bench.handle(from_peer(now, message.clone()));
         assert_eq!((bench.log.len(), bench.shard.operations()), (0, 0), "{message:?}");
         assert_eq!(bench.sent(), []);
-        bench.tell(from_peer(now + ms(1), message.clone()));
+        bench.handle(from_peer(now + ms(1), message.clone()));
         bench.sync();
         assert!(!bench.sent().is_empty(), "{message:?} has not expired");
     }
@@ -51,8 +51,8 @@ fn engine_reads_carry_the_deadline_and_may_be_skipped() {
     bench.hold_reads = true;
     let until = bench.now.elapsed + ms(20);
     for message in [read(), scan()] {
-        bench.tell(from_peer(until, message));
-        let (told, given_up) = match bench.held.pop_front() {
+        bench.handle(from_peer(until, message));
+        let (reported, given_up) = match bench.held.pop_front() {
             Some(Effect::Load { op, until, .. }) => {
                 (until, Input::Loaded { op, result: Err(StoreError::TooLate) })
             }
@@ -61,8 +61,8 @@ fn engine_reads_carry_the_deadline_and_may_be_skipped() {
             }
             other => panic!("{other:?} is not a read"),
         };
-        assert_eq!(told, until);
-        bench.tell(given_up);
+        assert_eq!(reported, until);
+        bench.handle(given_up);
         // An expired request gets no response.
         bench.assert_idle();
     }

@@ -11,16 +11,16 @@ use crate::{FailureKind, KeyRange, Message, NodeId, Operation, Record, Response,
 impl Bench {
     /// Sets this node's fitness.
     fn fit(&mut self, fitness: Fitness) {
-        let view = View::clone(&self.sight.view());
-        self.tell(Input::View(view.with_fitness(fitness).into()));
+        let view = View::clone(&self.view_spec.view());
+        self.handle(Input::View(view.with_fitness(fitness).into()));
     }
 
     /// Marks `nodes` as recovering.
-    fn in_doubt(&mut self, nodes: &[u64]) {
-        self.sees(|sight| sight.in_doubt = nodes.to_vec());
+    fn recovering(&mut self, nodes: &[u64]) {
+        self.update_view(|view_spec| view_spec.recovering = nodes.to_vec());
     }
 
-    fn refusal(&mut self) -> (u64, FailureKind, String) {
+    fn rejection(&mut self) -> (u64, FailureKind, String) {
         let sent = self.sent();
         let [(to, Message::Refused { failure, .. })] = &sent[..] else {
             panic!("expected a rejection, not {sent:?}")
@@ -109,7 +109,7 @@ fn a_fenced_process_rejects_all_requests() {
             Message::Read { op: their_op(2), key: key("k"), known: None, stand_in_for: None },
         ] {
             bench.peer(2, message);
-            assert_eq!(bench.refusal().1, FailureKind::Rejected);
+            assert_eq!(bench.rejection().1, FailureKind::Rejected);
         }
     }
     assert_eq!(bench.log.len(), 0);
@@ -120,7 +120,7 @@ fn a_fenced_process_rejects_all_requests() {
 fn a_recovering_node_accepts_writes_but_rejects_reads() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "perhaps not the newest"));
-    bench.in_doubt(&[1]);
+    bench.recovering(&[1]);
     let range = KeyRange::of_partition(key("k").keyspace(), key("k").partition(), b"", None);
     let reads = [
         Message::Read { op: their_op(1), key: key("k"), known: None, stand_in_for: None },
@@ -128,7 +128,7 @@ fn a_recovering_node_accepts_writes_but_rejects_reads() {
     ];
     for read in reads {
         bench.peer(2, read);
-        let (to, kind, message) = bench.refusal();
+        let (to, kind, message) = bench.rejection();
         assert_eq!((to, kind), (2, FailureKind::Rejected));
         assert!(message.contains("recovering: may have lost acknowledged writes"), "{message}");
     }
@@ -138,7 +138,7 @@ fn a_recovering_node_accepts_writes_but_rejects_reads() {
     // Even a key written since then is unreadable, because a newer version may have been lost.
     bench
         .peer(2, Message::Read { op: their_op(4), key: key("k"), known: None, stand_in_for: None });
-    assert_eq!(bench.refusal().1, FailureKind::Rejected);
+    assert_eq!(bench.rejection().1, FailureKind::Rejected);
     bench.ask(put("k", "own", Level::One));
     bench.sync();
     written(&bench.reply());
@@ -147,7 +147,7 @@ fn a_recovering_node_accepts_writes_but_rejects_reads() {
 #[test]
 fn a_write_needs_enough_responses_from_readable_replicas() {
     let mut bench = Bench::node(1);
-    bench.in_doubt(&[2]);
+    bench.recovering(&[2]);
     bench.ask(put("k", "v", Level::Quorum));
     let (nodes, op) = bench.asked();
     bench.sync();
@@ -171,20 +171,20 @@ fn a_write_needs_enough_responses_from_readable_replicas() {
 fn a_read_queries_recovering_replicas_last_including_this_node() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "perhaps not the newest"));
-    bench.in_doubt(&[1]);
+    bench.recovering(&[1]);
     for operation in [get("k", Level::One), scan()] {
         bench.ask(operation);
         assert_eq!(bench.asked().0, [2]);
     }
-    bench.in_doubt(&[2]);
+    bench.recovering(&[2]);
     bench.ask(get("k", Level::Two));
     assert_eq!(bench.asked().0, [3], "this node and the third");
     // With too few others, the error names the recovering replicas.
-    bench.in_doubt(&[1, 2]);
+    bench.recovering(&[1, 2]);
     bench.ask(get("k", Level::Two));
     let (_, op) = bench.asked();
-    bench.refuse(2, op);
-    bench.refuse(3, op);
+    bench.reject(2, op);
+    bench.reject(3, op);
     let replies = bench.replies();
     let (_, response) = replies.last().expect("the quorum is impossible");
     assert_eq!(failure(response).kind, FailureKind::Rejected);
@@ -195,8 +195,8 @@ fn a_read_queries_recovering_replicas_last_including_this_node() {
 fn a_recovered_replica_is_read_again() {
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "v"));
-    bench.in_doubt(&[1]);
-    bench.in_doubt(&[]);
+    bench.recovering(&[1]);
+    bench.recovering(&[]);
     assert!(bench.shard.view().replicas(key("k").partition()).all(|replica| !replica.silent));
     bench.ask(get("k", Level::One));
     assert_eq!(value(&bench.reply()).0.as_deref(), Some(&b"v"[..]));

@@ -9,7 +9,7 @@ use crate::{CatalogChange, FailureKind, Lane, Message, NodeId, Op, Record, Store
 /// A harness that has received `Input::Started`.
 pub(super) fn started(setup: Setup) -> Bench {
     let mut bench = Bench::new(setup);
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench
 }
 
@@ -56,14 +56,14 @@ pub(super) fn delivered(bench: &mut Bench) -> (Op, StoredKey, Record) {
 }
 
 /// Waits for the next report of the hint queues, and returns it.
-pub(super) fn told(bench: &mut Bench) -> Vec<HintQueue> {
+pub(super) fn reported_queues(bench: &mut Bench) -> Vec<HintQueue> {
     bench.wait(ms(250));
     bench.queues.clone()
 }
 
 fn assert_nothing_is_kept(bench: &mut Bench) {
     bench.sync();
-    assert_eq!((told(bench), bench.hint_rows()), (vec![], 0));
+    assert_eq!((reported_queues(bench), bench.hint_rows()), (vec![], 0));
     assert_eq!(bench.sent(), []);
 }
 
@@ -83,7 +83,7 @@ fn a_failed_replica_is_hinted_immediately_and_an_unresponsive_one_later() {
     let (_, op) = bench.asked();
     bench.sync();
     written(&bench.reply());
-    bench.refuse(2, op);
+    bench.reject(2, op);
     assert_eq!(appended(&bench), [(0, 2), (2, 2)]);
     bench.wait(ms(490));
     assert_eq!((appended(&bench).len(), bench.shard.settling()), (2, 1));
@@ -121,7 +121,8 @@ fn a_further_write_of_the_key_merges_into_its_hint() {
     bench.ask(put("other", "x", Level::One));
     assert_eq!(appended(&bench), [(2, 3), (0, 3), (2, 3)], "another key is another hint");
     bench.sync();
-    let [HintQueue { target: NodeId(3), count: 2, owed: 0, .. }] = told(&mut bench)[..] else {
+    let [HintQueue { target: NodeId(3), count: 2, owed: 0, .. }] = reported_queues(&mut bench)[..]
+    else {
         panic!("{:?}", bench.queues)
     };
     bench.sent();
@@ -138,11 +139,11 @@ fn a_further_write_of_the_key_merges_into_its_hint() {
 fn hints_outlive_a_restart() {
     let mut bench = started(Setup::default());
     let record = hinted(&mut bench, "v");
-    let before = told(&mut bench);
+    let before = reported_queues(&mut bench);
     let mut bench = bench.restarted(Setup { down: vec![3], ..Setup::default() });
     assert_eq!(bench.queues, []);
-    bench.tell(Input::Started);
-    assert_eq!(told(&mut bench), before);
+    bench.handle(Input::Started);
+    assert_eq!(reported_queues(&mut bench), before);
     assert!(matches!(before[..], [HintQueue { count: 1, oldest_unix_ms: WALL, .. }]), "{before:?}");
     bench.down(&[]);
     assert_eq!(delivered(&mut bench).2, record);
@@ -155,8 +156,8 @@ fn a_hint_stored_before_recovery_is_counted_once() {
     let mut bench = bench.restarted(Setup { down: vec![3], ..Setup::default() });
     bench.ask(put("other", "x", Level::One));
     bench.sync();
-    bench.tell(Input::Started);
-    let queues = told(&mut bench);
+    bench.handle(Input::Started);
+    let queues = reported_queues(&mut bench);
     assert!(matches!(queues[..], [HintQueue { count: 2, .. }]), "{queues:?}");
 }
 
@@ -172,7 +173,7 @@ fn a_hint_is_sent_when_its_target_returns_and_erased_once_acknowledged() {
     let rows: Vec<_> = bench.erased.iter().filter_map(|(_, key)| row(key)).collect();
     assert_eq!(rows, [(2, 3), (0, 3)], "the content first");
     assert!(
-        matches!(told(&mut bench)[..], [HintQueue { count: 1, .. }]),
+        matches!(reported_queues(&mut bench)[..], [HintQueue { count: 1, .. }]),
         "until the erasure is durable"
     );
     assert_nothing_is_kept(&mut bench);
@@ -188,7 +189,7 @@ fn a_write_merged_into_a_hint_during_delivery_is_sent_too() {
     bench.ask(put("k", "new", Level::One));
     let (_, write) = bench.asked();
     let new = bench.log.back().unwrap().2.clone();
-    bench.refuse(3, write);
+    bench.reject(3, write);
     bench.peer(3, Message::WriteReply { op, newest: old.dot() });
     let (again, _, sent) = delivered(&mut bench);
     assert_eq!((sent, bench.erased.len()), (new.clone(), 0));
@@ -201,9 +202,9 @@ fn a_write_merged_into_a_hint_during_delivery_is_sent_too() {
 fn a_failed_delivery_is_retried_later() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 4] = [
-        |bench, op| bench.refuse(3, op),
-        |bench, op| bench.tell(Input::Unsent { to: NodeId(3), op }),
-        |bench, _| bench.tell(Input::PeerLost(NodeId(3))),
+        |bench, op| bench.reject(3, op),
+        |bench, op| bench.handle(Input::Unsent { to: NodeId(3), op }),
+        |bench, _| bench.handle(Input::PeerLost(NodeId(3))),
         |bench, _| bench.wait(ms(5100)),
     ];
     for fail in ways {
@@ -237,7 +238,9 @@ fn a_hint_of_a_keyspace_that_was_dropped_is_erased() {
     bench.sync();
     bench.sent();
     let change = CatalogChange::Drop { name: "carts".into() };
-    bench.sees(|sight| sight.catalog = sight.catalog.changed(&change).unwrap().0.into());
+    bench.update_view(|view_spec| {
+        view_spec.catalog = view_spec.catalog.changed(&change).unwrap().0.into()
+    });
     bench.down(&[]);
     assert_eq!(bench.sent(), []);
     assert_nothing_is_kept(&mut bench);
@@ -283,7 +286,7 @@ fn a_hint_of_a_keyspace_that_is_not_known_yet_is_kept() {
     let mut bench =
         started(Setup { catalog: newer.clone(), me: 4, down: vec![3], ..Setup::default() });
     let (record, stand_in_for) = (record(0, "v"), Some(NodeId(3)));
-    let (key, minted) = (StoredKey::new(UNHEARD, PARTITION, b"k"), Some(record.time()));
+    let (key, minted) = (StoredKey::new(UNKNOWN_KEYSPACE, PARTITION, b"k"), Some(record.time()));
     bench.peer(
         1,
         Message::Write {
@@ -299,10 +302,10 @@ fn a_hint_of_a_keyspace_that_is_not_known_yet_is_kept() {
     assert!(matches!(bench.sent()[..], [(1, Message::WriteReply { .. })]));
     // The node restarts with an older catalog.
     let mut bench = bench.restarted(Setup { me: 4, ..Setup::default() });
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench.sync();
     assert_eq!(bench.hint_rows(), 2);
-    bench.sees(|sight| sight.catalog = newer);
+    bench.update_view(|view_spec| view_spec.catalog = newer);
     bench.wait(ms(2000));
     let sent = bench.sent();
     assert!(
@@ -322,7 +325,7 @@ fn writes_beyond_the_settling_limit_store_hints_immediately() {
         assert_eq!(bench.shard.settling(), n.min(4), "half of the operation limit");
     }
     bench.sync();
-    assert_eq!(told(&mut bench).iter().map(|queue| queue.count).sum::<u64>(), 2 * 4);
+    assert_eq!(reported_queues(&mut bench).iter().map(|queue| queue.count).sum::<u64>(), 2 * 4);
     bench.wait(ms(500));
     assert_eq!(bench.shard.settling(), 0);
 }

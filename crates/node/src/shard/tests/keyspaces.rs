@@ -68,7 +68,9 @@ fn a_level_below_the_keyspace_minimum_is_rejected() {
 #[test]
 fn requests_to_a_missing_keyspace_are_rejected() {
     let mut bench = Bench::node(1);
-    for (keyspace, kind) in [(DROPPED, FailureKind::Invalid), (UNHEARD, FailureKind::Rejected)] {
+    for (keyspace, kind) in
+        [(DROPPED, FailureKind::Invalid), (UNKNOWN_KEYSPACE, FailureKind::Rejected)]
+    {
         bench.ask_in(keyspace, get("k", Level::One));
         assert_eq!(failure(&bench.reply()).kind, kind);
         let key = StoredKey::new(keyspace, PartitionId(0), b"k");

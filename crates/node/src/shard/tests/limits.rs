@@ -96,7 +96,7 @@ fn waiting_peer_requests_are_bounded() {
     let write = |slot| their_write(slot, key("k"), record(0, "v"));
     let read =
         |slot| Message::Read { op: their_op(slot), key: key("k"), known: None, stand_in_for: None };
-    let refusals = |bench: &mut Bench| {
+    let rejections = |bench: &mut Bench| {
         bench
             .sent()
             .iter()
@@ -105,15 +105,15 @@ fn waiting_peer_requests_are_bounded() {
     };
     // Behind a load: the load itself is one of the ten.
     (0..100).for_each(|slot| bench.peer(2, write(slot)));
-    assert_eq!(refusals(&mut bench), 91);
+    assert_eq!(rejections(&mut bench), 91);
     // Behind the log.
     bench.release();
     (0..100).for_each(|slot| bench.peer(2, read(slot)));
-    assert_eq!(refusals(&mut bench), 99);
+    assert_eq!(rejections(&mut bench), 99);
     bench.sync();
     assert_eq!(bench.sent().len(), 10);
     bench.peer(2, write(7));
-    assert_eq!(refusals(&mut bench), 0);
+    assert_eq!(rejections(&mut bench), 0);
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn a_key_with_a_future_timestamp_can_be_overwritten_without_advancing_clocks() {
 #[test]
 fn without_a_layout_requests_are_rejected() {
     let mut bench = Bench::node(1);
-    bench.tell(Input::View(view(1, None, &[])));
+    bench.handle(Input::View(view(1, None, &[])));
     for operation in [get("k", Level::One), put("k", "v", Level::One)] {
         bench.ask(operation);
         assert_eq!(refused(&mut bench), Some(FailureKind::Rejected));

@@ -50,7 +50,7 @@ impl World {
                         .any(|record| value_of(record).as_deref() == value);
                     assert!(!stored, "a rejected write is stored: {}", failure.message);
                 }
-                Response::Why(told) => check_explanation(told),
+                Response::Why(explanation) => check_explanation(explanation),
                 _ => {}
             }
         }
@@ -121,14 +121,14 @@ impl World {
 
 /// Checks that each hint is listed under its target and comes from a member that responded, despite
 /// lost, late and duplicate messages.
-fn check_explanation(told: &Explanation) {
-    for replica in &told.replicas {
+fn check_explanation(explanation: &Explanation) {
+    for replica in &explanation.replicas {
         for (holder, hint) in &replica.hints {
             assert!(
                 hint.target == replica.node && *holder != replica.node && !hint.versions.is_empty(),
-                "{told:?}"
+                "{explanation:?}"
             );
-            assert!(!told.silent.contains(holder), "{told:?}");
+            assert!(!explanation.silent.contains(holder), "{explanation:?}");
         }
     }
 }
@@ -190,7 +190,7 @@ struct Seen {
     hints: usize,
     lost: usize,
     /// Number of hints listed by `why`.
-    told: usize,
+    listed_hints: usize,
 }
 
 /// Runs worlds in which nodes become unreachable.
@@ -220,11 +220,11 @@ fn run_with_absences(seeds: core::ops::Range<u64>, faults: Faults) -> Seen {
                 (seen.strict + usize::from(is_strict), seen.sloppy + usize::from(sloppy));
         }
         let explanations = world.calls.iter().filter_map(|call| match &call.completed {
-            Some((_, Response::Why(told))) => Some(told),
+            Some((_, Response::Why(explanation))) => Some(explanation),
             _ => None,
         });
-        seen.told += explanations
-            .flat_map(|told| &told.replicas)
+        seen.listed_hints += explanations
+            .flat_map(|explanation| &explanation.replicas)
             .map(|replica| replica.hints.len())
             .sum::<usize>();
         seen.hints += world.most_hints;
@@ -237,7 +237,7 @@ fn run_with_absences(seeds: core::ops::Range<u64>, faults: Faults) -> Seen {
 fn strict_requests_are_consistent_and_replicas_converge() {
     let seen = run_with_absences(2000..2060, Faults::default());
     assert!(
-        seen.strict > 600 && seen.sloppy > 120 && seen.hints > 600 && seen.told > 600,
+        seen.strict > 600 && seen.sloppy > 120 && seen.hints > 600 && seen.listed_hints > 600,
         "too little coverage: {seen:?}"
     );
 }
@@ -247,7 +247,7 @@ fn replicas_converge_despite_loss_and_duplication() {
     let seen =
         run_with_absences(3000..3060, Faults { loss: true, repetition: true, ..Faults::default() });
     assert!(
-        seen.strict > 600 && seen.sloppy > 120 && seen.hints > 600 && seen.told > 600,
+        seen.strict > 600 && seen.sloppy > 120 && seen.hints > 600 && seen.listed_hints > 600,
         "too little coverage: {seen:?}"
     );
 }
@@ -256,7 +256,7 @@ fn replicas_converge_despite_loss_and_duplication() {
 fn replicas_converge_despite_crashes() {
     let seen = run_with_absences(4000..4060, Faults { crashes: true, ..Faults::default() });
     assert!(
-        seen.strict > 600 && seen.sloppy > 120 && seen.lost > 30 && seen.told > 600,
+        seen.strict > 600 && seen.sloppy > 120 && seen.lost > 30 && seen.listed_hints > 600,
         "too little coverage: {seen:?}"
     );
 }

@@ -32,23 +32,23 @@ fn moved() -> Arc<Layout> {
 
 impl Bench {
     fn move_begins(&mut self) {
-        self.sees(|sight| (sight.layout, sight.row) = (Some(moving()), MOVING));
+        self.update_view(|view_spec| (view_spec.layout, view_spec.row) = (Some(moving()), MOVING));
     }
 
     fn move_ends(&mut self) {
-        self.sees(|sight| (sight.layout, sight.row) = (Some(moved()), MOVED));
+        self.update_view(|view_spec| (view_spec.layout, view_spec.row) = (Some(moved()), MOVED));
     }
 
-    fn says_under(&mut self, node: u64, row: RowVersion, message: Message) {
+    fn peer_under_version(&mut self, node: u64, row: RowVersion, message: Message) {
         let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
-        self.tell(Input::Peer { from, row, until: core::time::Duration::MAX, message });
+        self.handle(Input::Peer { from, row, until: core::time::Duration::MAX, message });
     }
 }
 
 /// A node while its partition moves.
 fn bench_of(me: u64) -> Bench {
     let mut bench = Bench::node(me);
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench.move_begins();
     bench
 }
@@ -77,8 +77,8 @@ fn a_write_needs_a_quorum_of_both_old_and_new_replicas() {
         bench.sync();
         let record = bench.store[&key("k")].clone();
         acknowledge(&mut bench, second, op, &record);
-        let is_told = !bench.replies().is_empty();
-        assert_eq!(is_told, is_enough, "with node {second}");
+        let is_acknowledged = !bench.replies().is_empty();
+        assert_eq!(is_acknowledged, is_enough, "with node {second}");
         if !is_enough {
             // Two of 1, 2 and 3, and two of 1, 2 and 4.
             acknowledge(&mut bench, 7 - second, op, &record);
@@ -129,9 +129,9 @@ fn a_read_queries_the_pending_replica_only_if_others_do_not_suffice() {
 fn a_former_replica_serves_no_reads() {
     let mut bench = bench_of(3);
     bench.move_ends();
-    bench.says_under(2, MOVING, read(1));
+    bench.peer_under_version(2, MOVING, read(1));
     assert_eq!(bench.sent(), [(2, Message::RowChanged { op: their_op(1) })]);
-    bench.says_under(2, MOVED, read(2));
+    bench.peer_under_version(2, MOVED, read(2));
     let sent = bench.sent();
     let [(2, Message::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!(failure.kind, FailureKind::Rejected);
@@ -148,7 +148,7 @@ fn a_pending_replica_streams_from_all_replicas_and_forwards_requests() {
     let sent = bench.sent();
     assert!(matches!(sent[..], [(1..=3, Message::Forward { .. })]), "{sent:?}");
     // The pending replica still accepts writes.
-    bench.says_under(1, MOVING, their_write(1, key("k"), record(0, "v")));
+    bench.peer_under_version(1, MOVING, their_write(1, key("k"), record(0, "v")));
     bench.sync();
     assert!(matches!(bench.sent()[..], [(1, Message::WriteReply { .. })]));
 }
@@ -156,7 +156,7 @@ fn a_pending_replica_streams_from_all_replicas_and_forwards_requests() {
 #[test]
 fn a_partition_is_erased_only_after_it_has_moved_away() {
     let mut bench = Bench::node(3);
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     for (n, name) in ["a", "b"].into_iter().enumerate() {
         bench.peer(1, their_write(n as u32, key(name), record(n as i64, "v")));
     }
@@ -176,8 +176,10 @@ fn a_partition_is_erased_only_after_it_has_moved_away() {
     bench.sync();
     assert_eq!(bench.pairs(), []);
     // The partition moves back and accepts new writes.
-    bench.sees(|sight| (sight.layout, sight.row) = (Some(layout(3, false)), RowVersion(4)));
-    bench.says_under(1, RowVersion(4), their_write(7, key("a"), record(9, "new")));
+    bench.update_view(|view_spec| {
+        (view_spec.layout, view_spec.row) = (Some(layout(3, false)), RowVersion(4))
+    });
+    bench.peer_under_version(1, RowVersion(4), their_write(7, key("a"), record(9, "new")));
     bench.sync();
     bench.wait(ms(3000));
     assert_eq!(bench.pairs().len(), 1);
@@ -187,7 +189,7 @@ fn a_partition_is_erased_only_after_it_has_moved_away() {
 fn comparing(me: u64, holds: Option<Record>) -> Bench {
     let mut bench = Bench::new(Setup { me, repairs: true, ..Setup::default() });
     bench.store.extend(holds.map(|record| (key("k"), record)));
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench
 }
 
@@ -206,26 +208,26 @@ fn a_former_replica_is_excluded_from_anti_entropy() {
 
 #[test]
 fn fetched_entries_are_discarded_if_the_partition_has_moved_away() {
-    let (mut leaver, mut other) = (comparing(3, None), comparing(1, Some(record(9, "fetched"))));
+    let (mut leaving, mut other) = (comparing(3, None), comparing(1, Some(record(9, "fetched"))));
     other.sent();
     let fetched = (0..100).find_map(|_| {
-        leaver.wait(ms(100));
-        let (node, question) = leaver.sent().pop()?;
+        leaving.wait(ms(100));
+        let (node, question) = leaving.sent().pop()?;
         other.peer(3, question);
         let (_, answer) = other.sent().pop()?;
         if matches!(answer, Message::FetchReply { .. } | Message::ScanReply { .. }) {
             return Some((node, answer));
         }
-        leaver.peer(node, answer);
+        leaving.peer(node, answer);
         None
     });
     let (node, fetched) = fetched.expect("the node fetches its missing entries");
     // While this write is not durable, the key's next record is stored without a load.
-    leaver.peer(2, their_write(1, key("k"), record(0, "written")));
-    leaver.move_ends();
-    leaver.peer(node, fetched);
-    leaver.sync();
-    assert_eq!(leaver.pairs(), [(key("k"), record(0, "written"))]);
+    leaving.peer(2, their_write(1, key("k"), record(0, "written")));
+    leaving.move_ends();
+    leaving.peer(node, fetched);
+    leaving.sync();
+    assert_eq!(leaving.pairs(), [(key("k"), record(0, "written"))]);
 }
 
 /// The partition returns at each step of the cleanup: before a page is read, during the read, and
@@ -235,7 +237,7 @@ fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
     const BACK: RowVersion = RowVersion(4);
     for steps in 0..3 {
         let mut bench = Bench::node(3);
-        bench.tell(Input::Started);
+        bench.handle(Input::Started);
         for (slot, name) in (0..).zip(["deleted", "kept", "written"]) {
             bench.peer(1, their_write(slot, key(name), record(0, "old")));
         }
@@ -256,14 +258,16 @@ fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
         assert_eq!(bench.erased.len(), if steps == 2 { 3 } else { 0 });
 
         bench.hold_reads = false;
-        bench.sees(|sight| (sight.layout, sight.row) = (Some(layout(3, false)), BACK));
+        bench.update_view(|view_spec| {
+            (view_spec.layout, view_spec.row) = (Some(layout(3, false)), BACK)
+        });
         let present = [
             (key("deleted"), Record::lww(dot(9), None, None)),
             (key("kept"), record(0, "old")),
             (key("written"), record(9, "new")),
         ];
         for (slot, (key, record)) in (10..).zip(present.clone()) {
-            bench.says_under(1, BACK, their_write(slot, key, record));
+            bench.peer_under_version(1, BACK, their_write(slot, key, record));
         }
         bench.sync();
         while !bench.held.is_empty() {
@@ -278,7 +282,7 @@ fn slow_cleanup_does_not_erase_writes_to_a_returned_partition() {
 #[test]
 fn a_hint_for_a_former_replica_goes_to_all_current_replicas() {
     let mut bench = Bench::node(1);
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench.down(&[3]);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = written_to(&mut bench);
@@ -291,18 +295,18 @@ fn a_hint_for_a_former_replica_goes_to_all_current_replicas() {
     bench.move_ends();
     bench.down(&[]);
     bench.wait(ms(2000));
-    let mut told = BTreeSet::new();
+    let mut recipients = BTreeSet::new();
     for _ in 0..2 {
         let sent = bench.sent();
         for (node, message) in sent {
             if let Message::Write { op, .. } = message {
-                told.insert(node);
+                recipients.insert(node);
                 acknowledge(&mut bench, node, op, &record);
             }
         }
         bench.sync();
     }
-    assert_eq!(told, [2, 4].into());
+    assert_eq!(recipients, [2, 4].into());
     bench.wait(ms(100));
     bench.sync();
     assert_eq!(bench.hint_rows(), 0);
@@ -318,14 +322,16 @@ fn a_hint_is_kept_while_its_partition_has_no_replica() {
     let waits = |partition| after.row(partition).joining.is_empty();
     let partition = before.partitions().iter().find(|it| waits(*it)).expect("some wait");
     let mut bench = Bench::new(Setup { layout: Some(before), down: vec![3], ..Setup::default() });
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     let (op, record) = (their_op(1), record(0, "v"));
     let key = StoredKey::new(crate::DEFAULT_KEYSPACE, partition, b"k");
     let stand_in_for = Some(NodeId(3));
     bench.peer(2, Message::Write { op, key, record, minted: None, stand_in_for, relay: vec![] });
     bench.sync();
     assert_eq!(bench.hint_rows(), 2);
-    bench.sees(|sight| (sight.layout, sight.row) = (Some(Arc::clone(&after)), MOVING));
+    bench.update_view(|view_spec| {
+        (view_spec.layout, view_spec.row) = (Some(Arc::clone(&after)), MOVING)
+    });
     for _ in 0..5 {
         bench.wait(ms(1000));
         bench.sync();
@@ -336,7 +342,7 @@ fn a_hint_is_kept_while_its_partition_has_no_replica() {
 #[test]
 fn a_down_replica_does_not_block_a_redirected_hint() {
     let mut bench = Bench::node(1);
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench.down(&[3]);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = written_to(&mut bench);
@@ -346,18 +352,18 @@ fn a_down_replica_does_not_block_a_redirected_hint() {
     bench.move_begins();
     bench.move_ends();
     bench.down(&[4]);
-    let mut told = BTreeSet::new();
+    let mut recipients = BTreeSet::new();
     for _ in 0..20 {
         bench.wait(ms(200));
         for (node, message) in bench.sent() {
             if let Message::Write { op, .. } = message {
-                told.insert(node);
+                recipients.insert(node);
                 acknowledge(&mut bench, node, op, &record);
             }
         }
         bench.sync();
     }
-    assert_eq!(told, [2].into());
+    assert_eq!(recipients, [2].into());
     let kept: Vec<u64> = bench.queues.iter().map(|queue| queue.target.0).collect();
     assert_eq!(kept, [4], "only the replica that is down still has a hint");
 }
@@ -365,7 +371,7 @@ fn a_down_replica_does_not_block_a_redirected_hint() {
 #[test]
 fn a_redirected_hint_is_kept_if_the_local_log_fails() {
     let mut bench = Bench::node(1);
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench.down(&[3]);
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = written_to(&mut bench);
@@ -378,7 +384,7 @@ fn a_redirected_hint_is_kept_if_the_local_log_fails() {
     bench.wait(ms(2000));
     bench.ask(put("k", "newer", Level::One));
     let hints: Vec<(u64, Message)> = bench.sent();
-    bench.tell(Input::LogFailed(crate::shard::StoreError::Io("no space left".into())));
+    bench.handle(Input::LogFailed(crate::shard::StoreError::Io("no space left".into())));
     let mut sent = hints;
     while !sent.is_empty() {
         for (node, message) in sent {
@@ -417,13 +423,13 @@ fn failure_of(reply: &Response) -> String {
 fn cleanup_waits_until_all_replicas_are_up() {
     for disk_is_low in [false, true] {
         let mut bench = Bench::node(3);
-        bench.tell(Input::Started);
+        bench.handle(Input::Started);
         bench.peer(1, their_write(1, key("a"), record(1, "v")));
         bench.sync();
         bench.down(&[2]);
         bench.move_begins();
         bench.move_ends();
-        bench.tell(Input::DiskLow(disk_is_low));
+        bench.handle(Input::DiskLow(disk_is_low));
         bench.wait(ms(8000));
         bench.sync();
         assert_eq!(bench.pairs().len(), 1, "it may be the last copy");
@@ -437,7 +443,7 @@ fn cleanup_waits_until_all_replicas_are_up() {
 #[test]
 fn a_returning_replica_uses_one_new_actor_for_all_its_writes() {
     let mut bench = Bench::node(1);
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     let mut dots = Vec::new();
     for row in [1, 4, 5] {
         for _ in 0..2 {
@@ -446,8 +452,12 @@ fn a_returning_replica_uses_one_new_actor_for_all_its_writes() {
             dots.push(written(&bench.reply()).0.actor);
         }
         let others = without_the_first();
-        bench.sees(|sight| (sight.layout, sight.row) = (Some(others), RowVersion(row + 10)));
-        bench.sees(|sight| (sight.layout, sight.row) = (Some(layout(3, false)), ROW));
+        bench.update_view(|view_spec| {
+            (view_spec.layout, view_spec.row) = (Some(others), RowVersion(row + 10))
+        });
+        bench.update_view(|view_spec| {
+            (view_spec.layout, view_spec.row) = (Some(layout(3, false)), ROW)
+        });
     }
     let [a, b, c, d, e, f] = dots[..] else { panic!("{dots:?}") };
     assert_eq!((a, c, e), (b, d, f));

@@ -17,7 +17,7 @@ fn fallbacks(me: u64, down: &[u64]) -> Setup {
     Setup { me, fallbacks: true, down: down.to_vec(), ..Setup::default() }
 }
 
-fn stand_in(slot: u32, name: &str, record: &Record, target: u64) -> Message {
+fn fallback_write(slot: u32, name: &str, record: &Record, target: u64) -> Message {
     let (minted, stand_in_for) = (Some(record.time()), Some(NodeId(target)));
     Message::Write {
         op: their_op(slot),
@@ -48,7 +48,7 @@ fn a_retryable_write_is_not_appended_if_the_log_fails_during_its_pre_read() {
     bench.ask(operation);
     let (_, op) = bench.asked();
     bench.peer(2, Message::ReadReply { op, record: None });
-    bench.tell(Input::LogFailed(no_space()));
+    bench.handle(Input::LogFailed(no_space()));
     let sent = bench.sent();
     let [(3, Message::Read { op, .. })] = sent[..] else { panic!("{sent:?}") };
     bench.peer(3, Message::ReadReply { op, record: None });
@@ -63,14 +63,14 @@ fn erasing_an_orphaned_order_row_keeps_a_new_hint_of_the_same_key() {
     value.extend_from_slice(key("k").as_bytes());
     let row = Record::lww(Dot { time: Timestamp::MIN, actor: ActorId(0) }, Some(&value), None);
     bench.store.insert(order_key(3, 1), row);
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench.hold_reads = true;
     bench.down(&[]);
     while let Some(Effect::Scan { .. }) = bench.held.front() {
         bench.release(); // The page of hints, and the cleanup scans.
     }
     bench.release(); // The order row; now the content is being read.
-    bench.peer(1, stand_in(1, "k", &record(0, "v"), 3));
+    bench.peer(1, fallback_write(1, "k", &record(0, "v"), 3));
     let is_load = |effect: &&Effect| matches!(effect, Effect::Load { .. });
     assert_eq!(bench.held.iter().filter(is_load).count(), 2);
     while !bench.held.is_empty() {
@@ -100,11 +100,11 @@ fn an_unparsable_hint_row_is_not_erased_after_a_log_failure() {
     bench.store.insert(order_key(3, (WALL + 10) << 20), record(0, "?"));
     bench.ask(put("k", "v", Level::One));
     bench.sync();
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench.hold_reads = true;
     bench.down(&[]);
     bench.release();
-    bench.tell(Input::LogFailed(no_space()));
+    bench.handle(Input::LogFailed(no_space()));
     while !bench.held.is_empty() {
         bench.release();
     }
@@ -114,15 +114,15 @@ fn an_unparsable_hint_row_is_not_erased_after_a_log_failure() {
 fn undurable_hints_are_not_awaited_after_a_log_failure() {
     let mut bench = started(fallbacks(4, &[]));
     for target in 1..=3 {
-        bench.peer(5, stand_in(target as u32, "k", &record(0, "v"), target));
+        bench.peer(5, fallback_write(target as u32, "k", &record(0, "v"), target));
     }
     bench.ask(get("k", Level::One));
     for _ in 0..3 {
         let (to, op) = bench.asked();
-        bench.tell(Input::Unsent { to: NodeId(to[0]), op });
+        bench.handle(Input::Unsent { to: NodeId(to[0]), op });
     }
     bench.asked();
-    bench.tell(Input::LogFailed(no_space()));
+    bench.handle(Input::LogFailed(no_space()));
     bench.sent();
     bench.down(&[1, 2, 3]);
     bench.wait(ms(1010));
@@ -153,7 +153,7 @@ fn a_replica_is_hinted_even_if_all_fallbacks_reject_the_write() {
     bench.sync();
     for node in [4, 5] {
         let op = bench.asked().1;
-        bench.refuse(node, op);
+        bench.reject(node, op);
     }
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Indeterminate);
     assert_eq!(appended(&bench), [(0, 2), (2, 2)], "node 3's hint is already durable");
@@ -172,7 +172,7 @@ fn a_hint_lost_to_corruption_is_reported_as_dropped() {
 #[test]
 fn a_fallback_returns_its_hints_for_any_replica_of_the_key() {
     let mut bench = started(fallbacks(4, &[1, 2, 3]));
-    bench.peer(5, stand_in(1, "k", &record(0, "v"), 2));
+    bench.peer(5, fallback_write(1, "k", &record(0, "v"), 2));
     bench.sync();
     bench.sent();
     bench.ask(get("k", Level::One));
@@ -196,9 +196,9 @@ fn a_late_read_rejection_does_not_fail_the_write_back() {
     bench.peer(3, Message::ReadReply { op, record: None });
     let (to, repair) = bench.asked();
     assert_eq!(to, [3], "node 3 is repaired");
-    bench.refuse(3, repair);
+    bench.reject(3, repair);
     assert_eq!(bench.asked(), (vec![2], repair), "node 2, whose read is still outstanding");
-    bench.refuse(2, op); // This rejects the read, not the repair in flight.
+    bench.reject(2, op); // This rejects the read, not the repair in flight.
     bench.peer(2, Message::WriteReply { op: repair, newest: new.dot() });
     assert!(matches!(bench.reply(), Response::Value { .. }));
 }

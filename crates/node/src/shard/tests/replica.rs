@@ -16,7 +16,7 @@ fn acked(slot: u32, record: &Record) -> (u64, Message) {
     (2, Message::WriteReply { op: their_op(slot), newest: record.dot() })
 }
 
-fn refusal(bench: &mut Bench) -> (Op, FailureKind) {
+fn rejection(bench: &mut Bench) -> (Op, FailureKind) {
     let sent = bench.sent();
     let [(_, Message::Refused { op, failure })] = &sent[..] else {
         panic!("expected a rejection, not {sent:?}")
@@ -146,7 +146,7 @@ fn requests_for_partitions_not_replicated_here_are_rejected() {
             Message::Scan { op: their_op(1), range, limit_bytes: 1, fetches: false },
         ] {
             bench.peer(2, message);
-            assert_eq!(refusal(&mut bench), (their_op(1), FailureKind::Rejected));
+            assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
         }
         bench.assert_idle();
     }
@@ -163,7 +163,7 @@ fn a_scan_with_an_invalid_range_is_rejected() {
     ] {
         let range = KeyRange { start, after_start, end };
         bench.peer(2, Message::Scan { op: their_op(1), range, limit_bytes: 1, fetches: false });
-        assert_eq!(refusal(&mut bench), (their_op(1), FailureKind::Rejected));
+        assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
     }
     bench.assert_idle();
 }
@@ -213,9 +213,9 @@ fn responses_to_unknown_operations_are_ignored() {
             bench.peer(2, message.clone());
             bench.peer(3, message);
         }
-        bench.refuse(2, op);
-        bench.tell(Input::Loaded { op, result: Ok(None) });
-        bench.tell(Input::Scanned { op, result: Ok(Default::default()) });
+        bench.reject(2, op);
+        bench.handle(Input::Loaded { op, result: Ok(None) });
+        bench.handle(Input::Scanned { op, result: Ok(Default::default()) });
     }
     // Live operations, but the wrong kind of response, or from a node that was not queried.
     bench.peer(2, Message::ScanReply { op: get_op, rows: vec![], more: true, digest: None });
@@ -229,7 +229,7 @@ fn responses_to_unknown_operations_are_ignored() {
 fn a_write_beyond_the_drift_limit_is_rejected_and_does_not_advance_the_clock() {
     let mut bench = Bench::node(1);
     bench.peer(3, write(1, &record(501, "far ahead")));
-    assert_eq!(refusal(&mut bench), (their_op(1), FailureKind::Rejected));
+    assert_eq!(rejection(&mut bench), (their_op(1), FailureKind::Rejected));
     assert_eq!(bench.reports(), [Report::ClockDrift { from: NodeId(3), ahead_ms: 501 }]);
     assert_eq!(bench.log.len(), 0);
     bench.ask(put("k", "v", Level::One));
@@ -246,7 +246,7 @@ fn suspects_are_still_sent_to() {
     let mut bench = Bench::node(1);
     let mut view = crate::View::clone(bench.shard.view());
     view.members.get_mut(&NodeId(2)).unwrap().state = gossip::State::Suspect;
-    bench.tell(Input::View(view.into()));
+    bench.handle(Input::View(view.into()));
     bench.ask(put("k", "v", Level::One));
     assert_eq!(bench.asked().0, [2, 3]);
 }

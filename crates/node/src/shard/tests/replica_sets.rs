@@ -14,12 +14,14 @@ const NEWER: RowVersion = RowVersion(2);
 impl Bench {
     /// Marks `nodes` as recovering, under a new replica set version.
     fn lost(&mut self, nodes: &[u64]) {
-        self.sees(|sight| (sight.in_doubt, sight.row) = (nodes.to_vec(), NEWER));
+        self.update_view(|view_spec| {
+            (view_spec.recovering, view_spec.row) = (nodes.to_vec(), NEWER)
+        });
     }
 
-    fn says(&mut self, node: u64, row: RowVersion, message: Message) {
+    fn peer_with_version(&mut self, node: u64, row: RowVersion, message: Message) {
         let from = PeerShard { node: NodeId(node), shard: ShardIndex(3) };
-        self.tell(Input::Peer { from, row, until: core::time::Duration::MAX, message });
+        self.handle(Input::Peer { from, row, until: core::time::Duration::MAX, message });
     }
 
     fn acknowledge(&mut self, node: u64, op: Op, record: &Record) {
@@ -36,7 +38,7 @@ fn a_request_with_an_older_version_is_ignored_and_its_sender_notified() {
     let mut bench = Bench::node(1);
     bench.lost(&[]);
     for message in [their_write(1, key("k"), record(0, "v")), read(1)] {
-        bench.says(2, ROW, message);
+        bench.peer_with_version(2, ROW, message);
         let changed = Message::RowChanged { op: their_op(1) };
         assert_eq!(bench.sent(), [(2, changed)]);
     }
@@ -47,8 +49,8 @@ fn a_request_with_an_older_version_is_ignored_and_its_sender_notified() {
 #[test]
 fn a_request_with_a_newer_version_is_parked_until_this_node_catches_up() {
     let mut bench = Bench::node(1);
-    bench.says(2, NEWER, their_write(1, key("k"), record(0, "v")));
-    bench.says(3, NEWER, read(2));
+    bench.peer_with_version(2, NEWER, their_write(1, key("k"), record(0, "v")));
+    bench.peer_with_version(3, NEWER, read(2));
     assert_eq!(bench.reports(), [Report::RowChanged { known_by: NodeId(2) }], "reported only once");
     assert_eq!((bench.sent(), bench.log.len()), (vec![], 0));
     bench.lost(&[]);
@@ -64,10 +66,10 @@ fn a_request_with_a_newer_version_is_parked_until_this_node_catches_up() {
 fn parked_requests_are_bounded() {
     let mut bench = Bench::node(1);
     for slot in 0..1024 {
-        bench.says(2, NEWER, read(slot));
+        bench.peer_with_version(2, NEWER, read(slot));
     }
     assert_eq!(bench.sent(), []);
-    bench.says(2, NEWER, read(2000));
+    bench.peer_with_version(2, NEWER, read(2000));
     let sent = bench.sent();
     let [(2, Message::Refused { op, failure })] = &sent[..] else { panic!("{sent:?}") };
     assert_eq!((*op, failure.kind), (their_op(2000), FailureKind::Overloaded));
@@ -76,7 +78,7 @@ fn parked_requests_are_bounded() {
 #[test]
 fn a_parked_request_is_rejected_after_a_timeout() {
     let mut bench = Bench::node(1);
-    bench.says(2, NEWER, their_write(1, key("k"), record(0, "v")));
+    bench.peer_with_version(2, NEWER, their_write(1, key("k"), record(0, "v")));
     bench.wait(ms(5010));
     let sent = bench.sent();
     let [(2, Message::Refused { failure, .. })] = &sent[..] else { panic!("{sent:?}") };
@@ -93,7 +95,7 @@ fn a_write_is_not_sent_again_where_the_log_has_failed() {
     let mut bench = Bench::node(1);
     bench.ask(put("k", "v", Level::Two));
     bench.asked();
-    bench.tell(Input::LogFailed(StoreError::Io("gone".into())));
+    bench.handle(Input::LogFailed(StoreError::Io("gone".into())));
     bench.lost(&[3]);
     let response = bench.reply();
     assert_eq!(failure(&response).kind, FailureKind::Indeterminate);
@@ -225,7 +227,7 @@ fn a_read_restarts_with_readable_replicas() {
 /// A write may exist only on nodes 1, 2 and 3.
 #[test]
 fn a_quorum_is_a_majority_of_all_replicas_not_of_the_readable_ones() {
-    let setup = || Setup { me: 4, replicas: 5, in_doubt: vec![1, 2], ..Setup::default() };
+    let setup = || Setup { me: 4, replicas: 5, recovering: vec![1, 2], ..Setup::default() };
     let mut bench = Bench::new(setup());
     bench.store.insert(key("k"), record(0, "v"));
     bench.ask(get("k", Level::Quorum));
@@ -251,7 +253,7 @@ fn a_log_failure_rejects_all_waiting_requests() {
     let range = KeyRange::of_partition(key("k").keyspace(), PARTITION, &[], None);
     let scan = Message::Scan { op: their_op(2), range, limit_bytes: 1000, fetches: true };
     bench.peer(3, scan);
-    bench.tell(Input::LogFailed(StoreError::Io("gone".into())));
+    bench.handle(Input::LogFailed(StoreError::Io("gone".into())));
     let sent = bench.sent();
     assert!(sent.iter().all(|(_, message)| matches!(message, Message::Refused { .. })), "{sent:?}");
     assert_eq!(sent.len(), 2);

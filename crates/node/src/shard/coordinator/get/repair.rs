@@ -13,20 +13,20 @@ use crate::{Failure, FailureKind, Message};
 impl Get {
     /// Starts the write-back, which makes the result durable on `requirement` before the read
     /// responds.
-    pub(super) fn make_last(&mut self, common: &mut Common, requirement: Requirement) {
-        let place = &self.reading.place;
+    pub(super) fn start_write_back(&mut self, common: &mut Common, requirement: Requirement) {
+        let preference = &self.reading.preference;
         self.repair = Some(Box::new(quorum::Repair::start(
             common.now.elapsed,
             requirement,
-            place.all(),
+            preference.all(),
             self.holders,
             self.behind,
-            place.down(),
+            preference.down(),
             self.reading.deadline,
             &mut self.decided,
         )));
         // Late responses to the read must not count towards the write-back.
-        common.begin_anew();
+        common.restart();
     }
 
     /// Repairs stale replicas in the background, unless a write-back has covered them.
@@ -39,7 +39,7 @@ impl Get {
     }
 
     pub(super) fn send_repair(&mut self, common: &mut Common, replica: usize) {
-        if !self.repair_replica(common, replica, Merged::Tell(self.op)) {
+        if !self.repair_replica(common, replica, Merged::Notify(self.op)) {
             self.repair_voted(common, quorum::Input::Error { replica });
         }
     }
@@ -48,15 +48,15 @@ impl Get {
     /// background repair, the operation has ended by the time of the response, which is ignored.
     fn repair_replica(&self, common: &mut Common, replica: usize, then: Merged) -> bool {
         let Some(record) = self.newest.clone() else { return true };
-        let place = &self.reading.place;
-        if place.is_me(replica) {
-            let has_room = common.log.failure().is_none() && common.no_room().is_none();
-            if has_room {
+        let preference = &self.reading.preference;
+        if preference.is_me(replica) {
+            let can_store = common.log.failure().is_none() && common.write_backpressure().is_none();
+            if can_store {
                 common.merge(&self.key, record, then);
             }
-            return has_room;
+            return can_store;
         }
-        let (node, row) = place.address(replica);
+        let (node, row) = preference.address(replica);
         let (op, key, minted, stand_in_for) = (self.op, self.key.clone(), None, None);
         let message = Message::Write { op, key, record, minted, stand_in_for, relay: Vec::new() };
         common.ask(node, row, Duration::MAX, message);
@@ -68,7 +68,7 @@ impl Get {
         let Some(repair) = &mut self.repair else { return };
         let mut decisions = common.decisions();
         repair.handle(common.now.elapsed, vote, &mut decisions);
-        self.carry_out(common, decisions);
+        self.execute(common, decisions);
     }
 
     /// The error of a strict read whose write-back failed.
@@ -76,13 +76,13 @@ impl Get {
         let is_late = outcome == Outcome::TimedOut;
         let kind = if is_late { FailureKind::TimedOut } else { FailureKind::Rejected };
         let (answered, failed, silent) = (repair.answered(), repair.failed(), repair.open());
-        let place = &self.reading.place;
-        let missing = place.missing(Standing { answered, failed, silent, outcome });
+        let preference = &self.reading.preference;
+        let missing = preference.missing(Standing { answered, failed, silent, outcome });
         let message = format!(
             "a strict read needs its result to be durable on {} of {} replicas, but it is on {}; \
              {missing}. Try again",
             repair.requirement().minimum(),
-            place.len(),
+            preference.len(),
             answered.len(),
         );
         Failure::new(kind, message)

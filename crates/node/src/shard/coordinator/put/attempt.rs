@@ -15,7 +15,7 @@ use core::time::Duration;
 
 use kvorum_quorum::{QuorumSet, ReplicaSet, Requirement};
 
-use super::{COVER_AFTER, Put};
+use super::{FALLBACK_AFTER, Put};
 use crate::shard::coordinator::get::Get;
 use crate::shard::coordinator::shortage::facts;
 use crate::shard::in_flight::Pending;
@@ -25,7 +25,7 @@ use crate::{Attempt, Consistency, Failure, FailureKind, Record, Replicas, Respon
 /// The read quorum that intersects every `write` quorum: N - W + 1 for W of N. Intersecting one of
 /// its sets is enough, so the cheapest is used. While the replica set changes, an earlier write may
 /// have used only the old or only the new set, so all sets must be intersected.
-fn meeting(write: &Requirement, is_changing: bool) -> Requirement {
+fn intersecting_quorum(write: &Requirement, is_changing: bool) -> Requirement {
     let meets = |set: &QuorumSet| {
         let need = set.members.len() + 1 - usize::from(set.need);
         QuorumSet { members: set.members, need: u8::try_from(need).unwrap_or(u8::MAX) }
@@ -40,7 +40,7 @@ fn meeting(write: &Requirement, is_changing: bool) -> Requirement {
 
 /// The quorum for the pre-read: as large as the write quorum, as for other writes. It shrinks if
 /// some replicas are unreadable, but always intersects every write at this level.
-fn knowing(write: &Requirement, unreadable: ReplicaSet) -> Requirement {
+fn pre_read_quorum(write: &Requirement, unreadable: ReplicaSet) -> Requirement {
     let knows = |set: &QuorumSet| {
         let (of, need) = (set.members.len(), usize::from(set.need));
         let readable = set.members.difference(unreadable).len();
@@ -56,17 +56,17 @@ impl Put {
     /// Reads the outcome of the earlier attempts.
     pub(super) fn find_earlier_attempts(&mut self, common: &mut Common) {
         let (write, deadline) = (self.requirement.clone(), self.deadline);
-        let meets = meeting(&write, self.place.is_changing());
-        self.read_first(common, meets, Some(write), deadline);
+        let meets = intersecting_quorum(&write, self.preference.is_changing());
+        self.pre_read(common, meets, Some(write), deadline);
     }
 
     /// Reads the timestamp that the new version must exceed.
-    pub(super) fn survey(&mut self, common: &mut Common) {
+    pub(super) fn pre_read_timestamp(&mut self, common: &mut Common) {
         // A sloppy write has weaker guarantees and proceeds if the pre-read is slow.
-        let soon = common.now.elapsed.saturating_add(COVER_AFTER);
+        let soon = common.now.elapsed.saturating_add(FALLBACK_AFTER);
         let until = if self.is_sloppy() { self.deadline.min(soon) } else { self.deadline };
-        let knows = knowing(&self.requirement, self.place.unreadable());
-        self.read_first(common, knows, None, until);
+        let knows = pre_read_quorum(&self.requirement, self.preference.unreadable());
+        self.pre_read(common, knows, None, until);
     }
 
     fn is_sloppy(&self) -> bool {
@@ -74,22 +74,22 @@ impl Put {
     }
 
     /// Starts a read with the quorum `read` and, if given, the write-back quorum `hold`.
-    fn read_first(
+    fn pre_read(
         &mut self,
         common: &mut Common,
         read: Requirement,
         hold: Option<Requirement>,
         until: Duration,
     ) {
-        let (place, key) = (self.place.clone(), self.intent.key.clone());
-        match Get::for_write(common, self.op, place, key, (read, hold), until) {
+        let (preference, key) = (self.preference.clone(), self.intent.key.clone());
+        match Get::for_write(common, self.op, preference, key, (read, hold), until) {
             Ok(get) => common.begin(Pending::Get(Box::new(get))),
-            Err(failure) => self.has_read_first(common, Err(failure)),
+            Err(failure) => self.on_pre_read(common, Err(failure)),
         }
     }
 
     /// Handles the result of the pre-read.
-    pub(super) fn has_read_first(
+    pub(super) fn on_pre_read(
         &mut self,
         common: &mut Common,
         found: Result<(Option<Record>, Replicas), Failure>,
@@ -100,7 +100,7 @@ impl Put {
                 self.end(common, response);
             }
             (_, Ok((record, _))) => {
-                (self.above, self.has_surveyed) = (record.as_ref().map(Record::time), true);
+                (self.above, self.pre_read_done) = (record.as_ref().map(Record::time), true);
                 self.load(common);
             }
             (_, Err(_)) if self.is_sloppy() => self.load(common),
@@ -144,7 +144,7 @@ impl Put {
 
     /// Responds and ends the operation without writing.
     pub(super) fn end(&mut self, common: &mut Common, response: Response) {
-        self.answer(common, response);
+        self.respond(common, response);
         common.end();
     }
 }
@@ -164,12 +164,12 @@ mod tests {
     #[test]
     fn earlier_writes_are_intersected_in_one_data_centre_or_in_both_joint_sets() {
         let centres = asked(&[(&[0, 1, 2], 2), (&[3, 4, 5, 6, 7], 3)]);
-        assert_eq!(meeting(&centres, false), asked(&[(&[0, 1, 2], 2)]));
+        assert_eq!(intersecting_quorum(&centres, false), asked(&[(&[0, 1, 2], 2)]));
         let shrinks = asked(&[(&[0, 1, 2], 2), (&[0, 1], 2)]);
-        assert_eq!(meeting(&shrinks, true), asked(&[(&[0, 1, 2], 2), (&[0, 1], 1)]));
+        assert_eq!(intersecting_quorum(&shrinks, true), asked(&[(&[0, 1, 2], 2), (&[0, 1], 1)]));
         // All replicas move to other nodes.
         let moves = asked(&[(&[0], 1), (&[1], 1)]);
-        assert_eq!(meeting(&moves, true), moves);
+        assert_eq!(intersecting_quorum(&moves, true), moves);
     }
 
     #[test]
@@ -184,7 +184,7 @@ mod tests {
             (2, &[1, 2], 2),
             (1, &[], 1),
         ] {
-            let knows = knowing(&of_three(write), without(silent));
+            let knows = pre_read_quorum(&of_three(write), without(silent));
             assert_eq!(knows, of_three(known), "a write to {write} without {silent:?}");
         }
     }

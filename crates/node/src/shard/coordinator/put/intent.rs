@@ -8,7 +8,7 @@ use super::copy;
 use crate::data::context;
 use crate::data::record::{Attempted, Pruned};
 use crate::shard::Common;
-use crate::shard::coordinator::preference::Terms;
+use crate::shard::coordinator::preference::RequestedLevel;
 use crate::{
     ActorId, Attempt, Consistency, Copied, Failure, FailureKind, Keyspace, Mode, Record, StoredKey,
     Unwritable,
@@ -16,8 +16,8 @@ use crate::{
 
 /// The local record may not contain the versions that the client means to delete, so a blind delete
 /// could be acknowledged and still leave the value in place.
-const BLIND_DELETE: &str = "a delete in a causal keyspace needs a context: read the key, and delete with the context of \
-     that read";
+const BLIND_DELETE: &str = "a delete in a causal keyspace needs a context: read the key, and \
+    delete with the context of that read";
 
 /// A write as the client requested it.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ pub(in crate::shard) struct NewValue {
     pub(in crate::shard) key: StoredKey,
     /// `None` deletes.
     pub(in crate::shard) value: Option<Bytes>,
-    pub(in crate::shard) lifetime: Lifetime,
+    pub(in crate::shard) expiry: Expiry,
     /// The causal context, in its encoded client form.
     pub(in crate::shard) context: Bytes,
     pub(in crate::shard) level: Option<Level>,
@@ -36,7 +36,7 @@ pub(in crate::shard) struct NewValue {
 
 /// When a value expires.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::shard) enum Lifetime {
+pub(in crate::shard) enum Expiry {
     /// Tombstones do not expire.
     None,
     /// A TTL in milliseconds. `None` uses the keyspace's default, and 0 means no expiry.
@@ -45,7 +45,7 @@ pub(in crate::shard) enum Lifetime {
     Until(u64),
 }
 
-impl Lifetime {
+impl Expiry {
     fn expires_at_ms(self, keyspace: &Keyspace, unix_ms: u64) -> Option<u64> {
         let asked = match self {
             Self::None => return None,
@@ -59,9 +59,9 @@ impl Lifetime {
 
 impl NewValue {
     /// The requested consistency level, with the keyspace's default and minimum.
-    pub(super) fn asked(&self, common: &Common) -> Terms {
+    pub(super) fn asked(&self, common: &Common) -> RequestedLevel {
         let settings = keyspace(common, &self.key).settings;
-        Terms { level: self.level, own: settings.write, least: settings.min_write }
+        RequestedLevel { level: self.level, own: settings.write, least: settings.min_write }
     }
 
     /// Verifies and decodes the client's causal context.
@@ -109,11 +109,11 @@ impl Intent {
         let context = wanted.open_context(common)?;
         let (keyspace, now) = (keyspace(common, &wanted.key), common.now);
         let mode = keyspace.mode;
-        let NewValue { key, value, lifetime, attempt, copy, .. } = wanted;
+        let NewValue { key, value, expiry, attempt, copy, .. } = wanted;
         if mode == Mode::Causal && value.is_none() && context.is_none() {
             return Err(Failure::new(FailureKind::Precondition, BLIND_DELETE));
         }
-        let expires_at_ms = lifetime.expires_at_ms(keyspace, now.unix_ms);
+        let expires_at_ms = expiry.expires_at_ms(keyspace, now.unix_ms);
         let copy = copy.filter(|_| mode == Mode::Causal).zip(value.as_deref());
         let name =
             copy.map(|(copy, value)| copy::name(now, value, expires_at_ms, copy)).transpose()?;

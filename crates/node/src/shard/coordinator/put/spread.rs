@@ -7,28 +7,28 @@ use core::time::Duration;
 use kvorum_hints::Kind;
 use kvorum_quorum::{self as quorum, ReplicaSet};
 
-use super::{Minting, Put, Stage, Writing};
+use super::{NewVersion, Put, Stage, Writing};
 use crate::Message;
 use crate::shard::Common;
-use crate::shard::common::{Asker, Next};
+use crate::shard::common::{Next, Requester};
 use crate::shard::hints::Missed;
 use crate::shard::store::log::AfterDurable;
 use crate::shard::store::overlay::Merged;
 
 /// How long to wait for a relay before sending to its data centre's replicas directly.
-const RELAY_PATIENCE: Duration = Duration::from_millis(250);
+const RELAY_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Put {
     /// Picks one replica in each remote data centre to relay the write to the others there.
     pub(super) fn choose_relays(&mut self, common: &Common, sent: ReplicaSet) {
-        for centre in self.place.remote_centres() {
+        for centre in self.preference.remote_centres() {
             let mut members = centre.intersection(sent);
             if members.len() > 1
                 && let Some(relay) = members.iter().next()
             {
                 members.remove(relay);
                 self.relays.push((relay, members));
-                self.relays_until = common.now.elapsed.saturating_add(RELAY_PATIENCE);
+                self.relays_until = common.now.elapsed.saturating_add(RELAY_TIMEOUT);
             }
         }
     }
@@ -43,9 +43,9 @@ impl Put {
 
     fn send(&self, common: &mut Common, replica: usize, others: ReplicaSet) {
         let Stage::Writing(Writing { version, .. }) = &self.stage else { return };
-        let Minting { minted, record, before, .. } = version.clone();
+        let NewVersion { minted, record, before, .. } = version.clone();
         let key = &self.intent.key;
-        if self.place.is_me(replica) {
+        if self.preference.is_me(replica) {
             // A repeated import may already be in the WAL, waiting to become durable.
             let is_copy = self.intent.name.is_some();
             let then = AfterDurable::Stored(self.op);
@@ -53,11 +53,11 @@ impl Put {
             match (held, before) {
                 (Some((_, seq)), Some(_)) if is_copy => common.log.wait(seq, then),
                 (_, Some(before)) => common.append(key, before, &record, then),
-                (_, None) => common.merge(key, record, Merged::Tell(self.op)),
+                (_, None) => common.merge(key, record, Merged::Notify(self.op)),
             }
         } else {
-            let (node, row) = self.place.address(replica);
-            let relay = others.iter().map(|other| self.place.replica(other).id).collect();
+            let (node, row) = self.preference.address(replica);
+            let relay = others.iter().map(|other| self.preference.replica(other).id).collect();
             let (op, key) = (self.op, key.clone());
             let message = Message::Write { op, key, record, minted, stand_in_for: None, relay };
             common.ask(node, row, Duration::MAX, message);
@@ -65,7 +65,7 @@ impl Put {
     }
 
     /// After the relay deadline, sends the record directly to replicas that have not responded.
-    pub(super) fn relays_are_due(&mut self, common: &mut Common) {
+    pub(super) fn on_relay_timeout(&mut self, common: &mut Common) {
         if common.now.elapsed >= self.relays_until {
             let relays: Vec<usize> = self.relays.iter().map(|(relay, _)| *relay).collect();
             relays.into_iter().for_each(|relay| self.relay_failed(common, relay));
@@ -86,22 +86,22 @@ impl Put {
     }
 
     /// Asks the next fallback, which may be this node, to store the write for `replica`.
-    pub(super) fn ask_stand_in(&mut self, common: &mut Common, replica: usize) {
+    pub(super) fn ask_fallback(&mut self, common: &mut Common, replica: usize) {
         let Stage::Writing(Writing { version, .. }) = &self.stage else { return };
-        let mut candidates = self.place.stand_ins(replica);
-        let Some(node) = candidates.find(|node| !self.stand_ins.was_asked(*node)) else {
+        let mut candidates = self.preference.fallbacks(replica);
+        let Some(node) = candidates.find(|node| !self.fallbacks.was_asked(*node)) else {
             drop(candidates);
             return self.vote(common, quorum::Input::NoStandIn { replica });
         };
-        let Minting { record, minted, .. } = version.clone();
+        let NewVersion { record, minted, .. } = version.clone();
         let (op, key) = (self.op, self.intent.key.clone());
-        let (target, row) = self.place.address(replica);
+        let (target, row) = self.preference.address(replica);
         drop(candidates);
-        self.stand_ins.ask(node, replica);
+        self.fallbacks.ask(node, replica);
         if node == common.me.node {
             // This node selected the replicas and minted the version, so the checks on peer writes
             // are unnecessary.
-            let then = Merged::Answer(Asker { shard: common.me, op, row });
+            let then = Merged::Answer(Requester { shard: common.me, op, row });
             let missed = Missed { target, key, record, kind: Kind::Owed, then };
             return common.then(Next::KeepHint(missed));
         }
@@ -112,13 +112,13 @@ impl Put {
 
     /// Stores a best-effort hint for a replica that missed the write.
     pub(super) fn keep_hint(&self, common: &mut Common, replica: usize) {
-        let Stage::Writing(Writing { version: Minting { record, .. }, .. }) = &self.stage else {
+        let Stage::Writing(Writing { version: NewVersion { record, .. }, .. }) = &self.stage else {
             return;
         };
-        if self.place.is_me(replica) {
+        if self.preference.is_me(replica) {
             return; // A failed local write cannot be hinted locally.
         }
-        let (target, key) = (self.place.replica(replica).id, self.intent.key.clone());
+        let (target, key) = (self.preference.replica(replica).id, self.intent.key.clone());
         let (record, kind, then) = (record.clone(), Kind::Spare, Merged::Quietly);
         common.then(Next::KeepHint(Missed { target, key, record, kind, then }));
     }

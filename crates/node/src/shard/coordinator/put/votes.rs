@@ -5,14 +5,14 @@ use core::time::Duration;
 use kvorum_quorum::{self as quorum, Outcome, ReplicaSet};
 use kvorum_vclock::Dot;
 
-use super::{Minting, Put, Stage, Writing};
+use super::{NewVersion, Put, Stage, Writing};
 use crate::shard::coordinator::shortage::{Standing, lower_level};
 use crate::shard::{Common, READ_FIRST};
 use crate::{ActorId, Failure, FailureKind, Mode, Replicas, Response};
 
 /// Settling writes may use one part in this many of the limits on operations and bytes. Beyond
 /// that, a write stores its hints immediately instead of waiting for unresponsive replicas.
-const SETTLING_PART: usize = 2;
+const SETTLING_DIVISOR: usize = 2;
 
 impl Put {
     /// Records the newest version reported by a replica or its fallback.
@@ -28,22 +28,22 @@ impl Put {
         let Stage::Writing(Writing { tally, .. }) = &mut self.stage else { return };
         let mut decisions = common.decisions();
         tally.handle(common.now.elapsed, vote, &mut decisions);
-        self.carry_out(common, decisions);
+        self.execute(common, decisions);
     }
 
-    pub(super) fn writing_is_due(&mut self, common: &mut Common) {
-        self.relays_are_due(common);
-        self.tally_is_due(common, common.now.elapsed);
+    pub(super) fn on_writing_timeout(&mut self, common: &mut Common) {
+        self.on_relay_timeout(common);
+        self.on_tally_timeout(common, common.now.elapsed);
     }
 
-    fn tally_is_due(&mut self, common: &mut Common, now: Duration) {
+    fn on_tally_timeout(&mut self, common: &mut Common, now: Duration) {
         let Stage::Writing(Writing { tally, .. }) = &mut self.stage else { return };
         let mut decisions = common.decisions();
         tally.handle_timeout(now, &mut decisions);
-        self.carry_out(common, decisions);
+        self.execute(common, decisions);
     }
 
-    pub(super) fn carry_out(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
+    pub(super) fn execute(&mut self, common: &mut Common, mut decisions: Vec<quorum::Effect>) {
         // `Done` goes last, because it may end or restart the write.
         decisions.sort_by_key(|decision| match decision {
             quorum::Effect::Send { .. } => 0,
@@ -62,7 +62,7 @@ impl Put {
         for decision in decisions.drain(..) {
             match decision {
                 quorum::Effect::Send { replica } => self.send_by_relay(common, replica),
-                quorum::Effect::StandIn { replica } => self.ask_stand_in(common, replica),
+                quorum::Effect::StandIn { replica } => self.ask_fallback(common, replica),
                 quorum::Effect::Hint { replica } => self.keep_hint(common, replica),
                 quorum::Effect::Done(outcome) => self.finish(common, outcome),
                 quorum::Effect::Repair { .. } => unreachable!("a write does no read repair"),
@@ -76,7 +76,7 @@ impl Put {
         let Stage::Writing(writing) = &self.stage else {
             unreachable!("a tally completes only once")
         };
-        let Writing { tally, newer, version: Minting { dot, record, .. }, ahead, .. } = writing;
+        let Writing { tally, newer, version: NewVersion { dot, record, .. }, ahead, .. } = writing;
         // An idempotent write has done a pre-read, so any newer version is concurrent.
         let may_have_lost = self.intent.attempt.is_none() && self.lost_to.is_none();
         if outcome == Outcome::Reached && newer.is_some() && may_have_lost {
@@ -85,17 +85,17 @@ impl Put {
             // (W + W > N), so the second attempt can only lose to a concurrent write.
             (self.lost_to, self.was_sent) = (*newer, true);
             self.stage = Stage::Loading;
-            return common.begin_anew();
+            return common.restart();
         }
         let wanted = tally.requirement().minimum();
         let answered = tally.answered().union(tally.stood_in());
         let (failed, silent) = (tally.failed(), tally.open());
         let standing = Standing { answered, failed, silent, outcome };
-        let too_few = || self.place.too_few_answered(wanted, standing);
+        let too_few = || self.preference.too_few_answered(wanted, standing);
         let is_unsent = tally.is_unsent() && !self.was_sent;
         let response = match outcome {
             Outcome::Reached
-                if newer.is_some() && self.intent.attempt.is_some() && !self.has_surveyed =>
+                if newer.is_some() && self.intent.attempt.is_some() && !self.pre_read_done =>
             {
                 let message = format!(
                     "indeterminate: a newer value is stored, which may predate this write. \
@@ -116,7 +116,7 @@ impl Put {
             }
             Outcome::Impossible | Outcome::TimedOut if is_unsent => {
                 // Nothing was sent, so a retry may start the write.
-                common.begun.undo(self.intent.attempt);
+                common.started_writes.undo(self.intent.attempt);
                 let least = common.settings(self.intent.key.keyspace()).min_write;
                 let level = lower_level(answered.len(), wanted, Some(least));
                 let message = format!("{}. Try again{level}", too_few());
@@ -130,20 +130,20 @@ impl Put {
         // From here on, the write only stores hints for replicas that do not respond.
         common.settling += 1;
         common.settling_bytes += record.as_bytes().len();
-        common.report_silent(&self.place, silent, outcome);
-        self.answer(common, response);
+        common.report_unresponsive(&self.preference, silent, outcome);
+        self.respond(common, response);
     }
 
     /// Keeps a completed write alive until every replica has responded or has a hint.
     fn settle(&mut self, common: &mut Common) {
         let Stage::Writing(Writing { tally, version, .. }) = &self.stage else { return };
-        if !common.goes_on() {
+        if !common.continues() {
             return;
         }
         let (now, is_answered) = (common.now.elapsed, self.origin.is_none());
         let are_many = || {
-            common.settling > common.limits.operations / SETTLING_PART
-                || common.settling_bytes > common.limits.operation_bytes / SETTLING_PART
+            common.settling > common.limits.operations / SETTLING_DIVISOR
+                || common.settling_bytes > common.limits.operation_bytes / SETTLING_DIVISOR
         };
         if tally.is_settled() {
             if is_answered {
@@ -154,7 +154,7 @@ impl Put {
         } else if is_answered && are_many() {
             // Expire the wait for unresponsive replicas early.
             let over = tally.next_timeout().unwrap_or(now);
-            self.tally_is_due(common, over);
+            self.on_tally_timeout(common, over);
         } else {
             let relays = (!self.relays.is_empty()).then_some(self.relays_until);
             let next = tally.next_timeout().into_iter().chain(relays).min();

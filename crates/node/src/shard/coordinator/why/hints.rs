@@ -2,7 +2,8 @@
 //! coordinator of a write that a replica missed or as a fallback.
 //!
 //! This is a separate operation from the replica query, so that a rejection or send failure
-//! identifies which of the two failed. Each member gets one request, up to [`MOST_ASKED`] in total.
+//! identifies which of the two failed. Each member gets one request, up to [`MAX_QUERIED`] in
+//! total.
 
 use core::iter;
 use core::time::Duration;
@@ -11,13 +12,13 @@ use std::collections::BTreeSet;
 use kvorum_gossip::State;
 
 use crate::shard::Preference;
-use crate::shard::common::{Common, Next, NoAnswer};
-use crate::shard::in_flight::{InFlight, Told};
+use crate::shard::common::{Common, Next, NoResponse};
+use crate::shard::in_flight::{ChildResult, InFlight};
 use crate::{KeptHint, Message, NodeId, Op, StoredKey};
 
 /// Maximum number of members queried. In larger clusters, those least likely to have a hint are
 /// skipped.
-const MOST_ASKED: usize = 64;
+const MAX_QUERIED: usize = 64;
 
 /// The hint query. It passes its result to the `Why` operation.
 #[derive(Debug)]
@@ -33,19 +34,19 @@ pub(in crate::shard) struct WhyHints {
 #[derive(Debug, Default)]
 pub(in crate::shard) struct HintsOfKey {
     /// Ordered by how likely each is to have a hint.
-    members: Vec<(NodeId, Word)>,
+    members: Vec<(NodeId, HintReply)>,
     /// Number of members skipped because of the limit.
     unasked: usize,
 }
 
 /// The state of the query to one member.
 #[derive(Debug)]
-enum Word {
+enum HintReply {
     /// The response is outstanding.
     Awaited,
-    Told(Vec<KeptHint>),
+    Received(Vec<KeptHint>),
     /// The request failed, or the member is down and was not queried.
-    Silent,
+    Unresponsive,
 }
 
 impl HintsOfKey {
@@ -55,18 +56,20 @@ impl HintsOfKey {
 
     /// The hints for `target`, each with the node that stores it.
     pub(super) fn kept_for(&self, target: NodeId) -> Vec<(NodeId, KeptHint)> {
-        let told = self.members.iter().filter_map(|(holder, word)| match word {
-            Word::Told(hints) => Some((*holder, hints)),
-            Word::Awaited | Word::Silent => None,
+        let responses = self.members.iter().filter_map(|(holder, reply)| match reply {
+            HintReply::Received(hints) => Some((*holder, hints)),
+            HintReply::Awaited | HintReply::Unresponsive => None,
         });
-        let each = told.flat_map(|(holder, hints)| hints.iter().map(move |hint| (holder, hint)));
+        let each =
+            responses.flat_map(|(holder, hints)| hints.iter().map(move |hint| (holder, hint)));
         let for_target = each.filter(|(_, hint)| hint.target == target);
         for_target.map(|(holder, hint)| (holder, hint.clone())).collect()
     }
 
     /// The members that did not respond.
     pub(super) fn silent(&self) -> Vec<NodeId> {
-        let silent = self.members.iter().filter(|(_, word)| !matches!(word, Word::Told(_)));
+        let silent =
+            self.members.iter().filter(|(_, reply)| !matches!(reply, HintReply::Received(_)));
         silent.map(|(id, _)| *id).collect()
     }
 }
@@ -76,17 +79,17 @@ impl WhyHints {
     pub(super) fn new(
         common: &Common,
         why: Op,
-        place: &Preference,
+        preference: &Preference,
         key: StoredKey,
         until: Duration,
     ) -> Self {
         let (mut hints, mut asked) = (HintsOfKey::default(), 0);
-        for node in likely_holders(common, place) {
+        for node in likely_hint_nodes(common, preference) {
             let is_me = node == common.me.node;
-            if !is_me && !common.view.is_up(node) && place.position_of(node).is_none() {
-                hints.members.push((node, Word::Silent));
-            } else if is_me || asked < MOST_ASKED {
-                hints.members.push((node, Word::Awaited));
+            if !is_me && !common.view.is_up(node) && preference.position_of(node).is_none() {
+                hints.members.push((node, HintReply::Unresponsive));
+            } else if is_me || asked < MAX_QUERIED {
+                hints.members.push((node, HintReply::Awaited));
                 asked += usize::from(!is_me);
             } else {
                 hints.unasked += 1;
@@ -96,12 +99,13 @@ impl WhyHints {
     }
 
     /// Records a member's response, ignoring duplicates.
-    fn heard(&mut self, common: &mut Common, node: NodeId, said: Word) {
+    fn on_reply(&mut self, common: &mut Common, node: NodeId, received: HintReply) {
         let mut members = self.hints.members.iter_mut();
-        let awaited = members.find(|(id, word)| *id == node && matches!(word, Word::Awaited));
-        if let Some((_, word)) = awaited {
-            *word = said;
-            if !self.hints.members.iter().any(|(_, word)| matches!(word, Word::Awaited)) {
+        let awaited =
+            members.find(|(id, reply)| *id == node && matches!(reply, HintReply::Awaited));
+        if let Some((_, reply)) = awaited {
+            *reply = received;
+            if !self.hints.members.iter().any(|(_, reply)| matches!(reply, HintReply::Awaited)) {
                 self.finish(common);
             }
         }
@@ -109,7 +113,7 @@ impl WhyHints {
 
     fn finish(&mut self, common: &mut Common) {
         let hints = core::mem::take(&mut self.hints);
-        common.then(Next::Tell(self.why, Told::Hints(hints)));
+        common.then(Next::Notify(self.why, ChildResult::Hints(hints)));
         common.end();
     }
 }
@@ -119,7 +123,8 @@ impl InFlight for WhyHints {
         self.op = op;
         common.deadlines.add(common.now.elapsed, self.until, op);
         let row = common.view.row_version(self.key.partition());
-        for (node, _) in self.hints.members.iter().filter(|(_, word)| matches!(word, Word::Awaited))
+        for (node, _) in
+            self.hints.members.iter().filter(|(_, reply)| matches!(reply, HintReply::Awaited))
         {
             common.ask(*node, row, self.until, Message::ReadHints { op, key: self.key.clone() });
         }
@@ -127,20 +132,20 @@ impl InFlight for WhyHints {
 
     fn waits_for(&self, node: NodeId) -> bool {
         let mut members = self.hints.members.iter();
-        members.any(|(id, word)| *id == node && matches!(word, Word::Awaited))
+        members.any(|(id, reply)| *id == node && matches!(reply, HintReply::Awaited))
     }
 
-    fn answered(&mut self, common: &mut Common, from: NodeId, answer: Message) {
+    fn on_response(&mut self, common: &mut Common, from: NodeId, answer: Message) {
         if let Message::HintsReply { hints, .. } = answer {
-            self.heard(common, from, Word::Told(hints));
+            self.on_reply(common, from, HintReply::Received(hints));
         }
     }
 
-    fn unanswered(&mut self, common: &mut Common, from: NodeId, _: NoAnswer) {
-        self.heard(common, from, Word::Silent);
+    fn on_no_response(&mut self, common: &mut Common, from: NodeId, _: NoResponse) {
+        self.on_reply(common, from, HintReply::Unresponsive);
     }
 
-    fn is_due(&mut self, common: &mut Common) {
+    fn on_timeout(&mut self, common: &mut Common) {
         let now = common.now.elapsed;
         if now < self.until {
             common.deadlines.add(now, self.until, self.op);
@@ -152,17 +157,17 @@ impl InFlight for WhyHints {
 
 /// All members, by likelihood of having a hint: this node, the replicas, their fallbacks (each
 /// replica's first choice first), then the rest.
-fn likely_holders(common: &Common, place: &Preference) -> Vec<NodeId> {
-    let positions = 0..place.len();
-    let stand_ins = positions.clone().map(|at| place.stand_ins(at).collect());
-    let stand_ins: Vec<Vec<NodeId>> = stand_ins.collect();
-    let turns = 0..stand_ins.iter().map(Vec::len).max().unwrap_or(0);
-    let stand_ins =
-        turns.flat_map(|turn| stand_ins.iter().filter_map(move |nodes| nodes.get(turn).copied()));
-    let replicas = positions.map(|at| place.replica(at).id);
+fn likely_hint_nodes(common: &Common, preference: &Preference) -> Vec<NodeId> {
+    let positions = 0..preference.len();
+    let fallbacks = positions.clone().map(|at| preference.fallbacks(at).collect());
+    let fallbacks: Vec<Vec<NodeId>> = fallbacks.collect();
+    let turns = 0..fallbacks.iter().map(Vec::len).max().unwrap_or(0);
+    let fallbacks =
+        turns.flat_map(|turn| fallbacks.iter().filter_map(move |nodes| nodes.get(turn).copied()));
+    let replicas = positions.map(|at| preference.replica(at).id);
     let remaining = common.view.members.iter().filter(|(_, member)| member.state != State::Left);
     let members = remaining.map(|(id, _)| *id);
-    let all = iter::once(common.me.node).chain(replicas).chain(stand_ins).chain(members);
+    let all = iter::once(common.me.node).chain(replicas).chain(fallbacks).chain(members);
     let mut seen = BTreeSet::new();
     all.filter(|node| seen.insert(*node)).collect()
 }

@@ -17,73 +17,73 @@ pub(super) struct Slots {
 #[derive(Debug)]
 pub(super) enum Slot {
     Unfinished(Box<Unfinished>),
-    Whole(Tree),
+    Complete(Tree),
 }
 
 /// Overhead of a tree besides its buckets, including its map entry.
-const PLACE_BYTES: usize = 2 * size_of::<(usize, Slot)>();
+const SLOT_BYTES: usize = 2 * size_of::<(usize, Slot)>();
 
 impl Slots {
-    pub(super) fn is_empty(&self, place: usize) -> bool {
-        self.empty.get(place / 64).is_some_and(|bits| bits >> (place % 64) & 1 == 1)
+    pub(super) fn is_empty(&self, index: usize) -> bool {
+        self.empty.get(index / 64).is_some_and(|bits| bits >> (index % 64) & 1 == 1)
     }
 
     /// Marks a partition as empty.
-    pub(super) fn set_empty(&mut self, place: usize) {
-        self.forget(place);
-        if self.empty.len() <= place / 64 {
-            self.empty.resize(place / 64 + 1, 0);
+    pub(super) fn set_empty(&mut self, index: usize) {
+        self.forget(index);
+        if self.empty.len() <= index / 64 {
+            self.empty.resize(index / 64 + 1, 0);
         }
-        self.empty[place / 64] |= 1 << (place % 64);
+        self.empty[index / 64] |= 1 << (index % 64);
     }
 
     /// Resets a partition's state to unknown.
-    pub(super) fn forget(&mut self, place: usize) {
-        self.held.remove(&place);
-        if let Some(bits) = self.empty.get_mut(place / 64) {
-            *bits &= !(1 << (place % 64));
+    pub(super) fn forget(&mut self, index: usize) {
+        self.held.remove(&index);
+        if let Some(bits) = self.empty.get_mut(index / 64) {
+            *bits &= !(1 << (index % 64));
         }
     }
 
     /// The slot of a partition that has data or is being scanned.
-    pub(super) fn get(&self, place: usize) -> Option<&Slot> {
-        self.held.get(&place)
+    pub(super) fn get(&self, index: usize) -> Option<&Slot> {
+        self.held.get(&index)
     }
 
     /// Like `get`, but creates an empty tree for an empty partition.
-    pub(super) fn get_mut(&mut self, place: usize) -> Option<&mut Slot> {
-        if self.is_empty(place) {
-            self.set(place, Slot::Whole(Tree::default()));
+    pub(super) fn get_mut(&mut self, index: usize) -> Option<&mut Slot> {
+        if self.is_empty(index) {
+            self.set(index, Slot::Complete(Tree::default()));
         }
-        self.held.get_mut(&place)
+        self.held.get_mut(&index)
     }
 
-    pub(super) fn set(&mut self, place: usize, slot: Slot) {
-        self.forget(place);
-        self.held.insert(place, slot);
+    pub(super) fn set(&mut self, index: usize, slot: Slot) {
+        self.forget(index);
+        self.held.insert(index, slot);
     }
 
-    pub(super) fn is_known(&self, place: usize) -> bool {
-        self.is_empty(place) || matches!(self.held.get(&place), Some(Slot::Whole(_)))
+    pub(super) fn is_known(&self, index: usize) -> bool {
+        self.is_empty(index) || matches!(self.held.get(&index), Some(Slot::Complete(_)))
     }
 
-    pub(super) fn whole(&mut self) -> impl Iterator<Item = &mut Tree> {
+    pub(super) fn complete(&mut self) -> impl Iterator<Item = &mut Tree> {
         self.held.values_mut().filter_map(|slot| match slot {
-            Slot::Whole(tree) => Some(tree),
+            Slot::Complete(tree) => Some(tree),
             Slot::Unfinished(_) => None,
         })
     }
 
     /// Number of complete trees.
     pub(super) fn count(&self) -> u64 {
-        let whole = self.held.values().filter(|slot| matches!(slot, Slot::Whole(_))).count();
+        let complete = self.held.values().filter(|slot| matches!(slot, Slot::Complete(_))).count();
         let empty: u32 = self.empty.iter().map(|bits| bits.count_ones()).sum();
-        whole as u64 + u64::from(empty)
+        complete as u64 + u64::from(empty)
     }
 
     /// Memory used besides the trees' buckets.
-    pub(super) fn place_bytes(&self) -> usize {
-        self.empty.capacity() * size_of::<u64>() + self.held.len() * PLACE_BYTES
+    pub(super) fn overhead_bytes(&self) -> usize {
+        self.empty.capacity() * size_of::<u64>() + self.held.len() * SLOT_BYTES
     }
 }
 
@@ -95,10 +95,10 @@ mod tests {
     fn empty_keyspaces_use_little_memory() {
         let mut all: Vec<Slots> = (0..1000).map(|_| Slots::default()).collect();
         for slots in &mut all {
-            (0..4096).for_each(|place| slots.set_empty(place));
+            (0..4096).for_each(|index| slots.set_empty(index));
             assert!(slots.is_known(4095) && !slots.is_known(4096));
         }
-        assert!(all.iter().map(Slots::place_bytes).sum::<usize>() < 1 << 20);
+        assert!(all.iter().map(Slots::overhead_bytes).sum::<usize>() < 1 << 20);
         assert_eq!(all.iter().map(Slots::count).sum::<u64>(), 4_096_000);
     }
 
@@ -109,7 +109,7 @@ mod tests {
         slots.set_empty(70);
         assert!(slots.is_empty(70) && slots.get(70).is_none());
         let tree =
-            slots.get_mut(70).map(|slot| matches!(slot, Slot::Whole(tree) if tree.is_empty()));
+            slots.get_mut(70).map(|slot| matches!(slot, Slot::Complete(tree) if tree.is_empty()));
         assert_eq!((tree, slots.is_empty(70), slots.count()), (Some(true), false, 1));
         slots.forget(70);
         assert!(!slots.is_known(70) && slots.count() == 0);

@@ -63,13 +63,13 @@ pub(in super::super) fn incomplete_centre() -> Arc<Layout> {
 }
 
 /// Two nodes in `dc`, which hold the one partition, and a third one in `far`.
-pub(in super::super) fn one_centre_beside_a_node() -> Arc<Layout> {
+pub(in super::super) fn one_data_centre_and_a_remote_node() -> Arc<Layout> {
     layout_of(&["dc", "dc", "far"], vec![vec![0, 1]], vec![vec![]])
 }
 
 /// Two data centres with three replicas and two fallbacks each. The higher-numbered fallback comes
 /// first.
-pub(in super::super) fn two_centres_that_stand_in() -> Arc<Layout> {
+pub(in super::super) fn two_data_centres_with_fallbacks() -> Arc<Layout> {
     let centres = ["dc", "dc", "dc", "far", "far", "far", "dc", "far", "dc", "far"];
     layout_of(&centres, vec![(0..6).collect()], vec![vec![8, 6, 9, 7]])
 }
@@ -93,7 +93,7 @@ pub(in super::super) const CODES: KeyspaceId = KeyspaceId(4);
 /// A dropped keyspace.
 pub(in super::super) const DROPPED: KeyspaceId = KeyspaceId(2);
 /// A keyspace that is not in the catalog yet.
-pub(in super::super) const UNHEARD: KeyspaceId = KeyspaceId(5);
+pub(in super::super) const UNKNOWN_KEYSPACE: KeyspaceId = KeyspaceId(5);
 pub(in super::super) const SECRET: Secret = Secret([7; 32]);
 
 /// The default keyspace and those above.
@@ -113,7 +113,7 @@ pub(in super::super) fn catalog() -> Arc<Catalog> {
 
 /// The inputs of a node's cluster view.
 #[derive(Clone)]
-pub(in super::super) struct Sight {
+pub(in super::super) struct ViewSpec {
     pub(in super::super) me: u64,
     pub(in super::super) layout: Option<Arc<Layout>>,
     pub(in super::super) catalog: Arc<Catalog>,
@@ -121,12 +121,12 @@ pub(in super::super) struct Sight {
     pub(in super::super) newest_catalog: u64,
     pub(in super::super) down: Vec<u64>,
     /// The recovering nodes, which may include this one.
-    pub(in super::super) in_doubt: Vec<u64>,
+    pub(in super::super) recovering: Vec<u64>,
     /// The version of every replica set.
     pub(in super::super) row: RowVersion,
 }
 
-impl Sight {
+impl ViewSpec {
     pub(in super::super) fn view(&self) -> Arc<View> {
         let placed = self.layout.as_deref().map(Layout::members).unwrap_or_default();
         let dc_of = |n: u64| {
@@ -146,8 +146,9 @@ impl Sight {
         };
         let members = (1..=placed.len().max(5) as u64).map(|n| (NodeId(n), member(n))).collect();
         let layout = self.layout.as_ref().map(|layout| {
-            let doubtful = self.in_doubt.iter().map(|n| NodeId(*n));
-            doubtful.fold(layout.renewed(self.row), |layout, id| layout.with_lost(id, self.row))
+            let recovering_node = self.recovering.iter().map(|n| NodeId(*n));
+            recovering_node
+                .fold(layout.renewed(self.row), |layout, id| layout.with_lost(id, self.row))
         });
         let (layout, catalog) = (layout.map(Arc::new), self.catalog.clone());
         View::new(NodeId(self.me), None, layout, catalog, members, &dc_of(self.me), None).into()
@@ -156,13 +157,13 @@ impl Sight {
 
 /// The view of a node that considers the nodes in `down` to be down.
 pub(in super::super) fn view(me: u64, layout: Option<Arc<Layout>>, down: &[u64]) -> Arc<View> {
-    Sight {
+    ViewSpec {
         me,
         layout,
         catalog: catalog(),
         newest_catalog: 0,
         down: down.to_vec(),
-        in_doubt: Vec::new(),
+        recovering: Vec::new(),
         row: ROW,
     }
     .view()

@@ -19,7 +19,7 @@ pub(in super::super) struct Setup {
     pub(in super::super) layout: Option<Arc<Layout>>,
     pub(in super::super) catalog: Arc<Catalog>,
     pub(in super::super) down: Vec<u64>,
-    pub(in super::super) in_doubt: Vec<u64>,
+    pub(in super::super) recovering: Vec<u64>,
     pub(in super::super) limits: Limits,
     /// Whether anti-entropy is enabled.
     pub(in super::super) repairs: bool,
@@ -38,7 +38,7 @@ impl Default for Setup {
             layout: None,
             catalog: catalog(),
             down: Vec::new(),
-            in_doubt: Vec::new(),
+            recovering: Vec::new(),
             limits: Limits::default(),
             repairs: false,
             hedge_after: Duration::from_secs(60),

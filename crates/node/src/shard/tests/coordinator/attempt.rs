@@ -131,9 +131,9 @@ fn a_retry_whose_write_back_fails_is_indeterminate() {
     bench.peer(2, holds(op, None));
     let (to, op) = bench.asked();
     assert_eq!(to, [2]);
-    bench.refuse(2, op);
+    bench.reject(2, op);
     assert_eq!(bench.asked().0, [3]);
-    bench.refuse(3, op);
+    bench.reject(3, op);
     assert_indeterminate(&mut bench, "cannot determine the outcome");
     bench.assert_idle();
 }
@@ -173,9 +173,9 @@ fn a_failed_pre_read_rejects_only_strict_writes() {
     let mut bench = Bench::node(1);
     bench.ask(attempted(strict(put("k", "v", Level::Quorum)), None));
     let (_, op) = bench.asked();
-    bench.refuse(2, op);
+    bench.reject(2, op);
     assert_eq!(bench.asked().0, [3]);
-    bench.refuse(3, op);
+    bench.reject(3, op);
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::Rejected);
     assert!(
@@ -259,8 +259,8 @@ fn a_retry_without_a_read_quorum_is_indeterminate() {
     assert_indeterminate(&mut bench, "n3 are down");
 
     let (mut bench, _, op) = retried(None, again(put("k", "v", Level::Quorum)));
-    bench.refuse(2, op);
-    bench.tell(Input::Unsent { to: NodeId(3), op });
+    bench.reject(2, op);
+    bench.handle(Input::Unsent { to: NodeId(3), op });
     assert_indeterminate(&mut bench, "n2 and n3 failed");
     let (mut bench, ..) = retried(None, again(put("k", "v", Level::Quorum)));
     bench.wait(ms(1010));

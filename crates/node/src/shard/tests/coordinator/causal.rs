@@ -187,8 +187,9 @@ fn a_repeated_import_is_stored_once_through_any_node() {
 fn a_replica_prunes_its_context_like_the_coordinator() {
     let mut bench = Bench::node(1);
     let mut theirs: Option<Record> = None;
-    for tenure in 0..200 {
-        let dot = Dot { actor: ActorId(1000 + tenure), ..dot(i64::try_from(tenure).unwrap()) };
+    for incarnation in 0..200 {
+        let dot =
+            Dot { actor: ActorId(1000 + incarnation), ..dot(i64::try_from(incarnation).unwrap()) };
         let seen = theirs.as_ref().map(Record::context).unwrap_or_default();
         let (record, _) =
             Record::causal(theirs.as_ref(), &seen, dot, Some(b"v"), None, usize::MAX).unwrap();
@@ -403,8 +404,9 @@ fn a_read_merges_the_siblings_of_all_responses() {
 fn a_context_stays_bounded_as_writers_change() {
     let mut stored: Option<Record> = None;
     let mut pruned = 0;
-    for tenure in 0..1000 {
-        let dot = Dot { actor: ActorId(1000 + tenure), ..dot(i64::try_from(tenure).unwrap()) };
+    for incarnation in 0..1000 {
+        let dot =
+            Dot { actor: ActorId(1000 + incarnation), ..dot(i64::try_from(incarnation).unwrap()) };
         let seen = stored.as_ref().map(Record::context).unwrap_or_default();
         let (record, gone) =
             Record::causal(stored.as_ref(), &seen, dot, Some(b"v"), None, usize::MAX).unwrap();
@@ -419,8 +421,9 @@ fn a_context_stays_bounded_as_writers_change() {
 fn pruning_is_reported() {
     let mut bench = Bench::node(1);
     let mut stored: Option<Record> = None;
-    for tenure in 0..40 {
-        let dot = Dot { actor: ActorId(1000 + tenure), ..dot(i64::try_from(tenure).unwrap()) };
+    for incarnation in 0..40 {
+        let dot =
+            Dot { actor: ActorId(1000 + incarnation), ..dot(i64::try_from(incarnation).unwrap()) };
         let seen = stored.as_ref().map(Record::context).unwrap_or_default();
         stored = Some(
             Record::causal(stored.as_ref(), &seen, dot, Some(b"v"), None, usize::MAX).unwrap().0,

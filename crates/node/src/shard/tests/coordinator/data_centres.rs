@@ -92,7 +92,7 @@ fn relayed_writes_are_acknowledged_to_the_coordinator() {
     bench.peer(4, relayed.clone());
     assert!(matches!(bench.sent()[..], [(1, Message::Refused { .. })]));
     let mut bench = node(5, &[]);
-    bench.tell(Input::LogFailed(crate::StoreError::Io("no space".into())));
+    bench.handle(Input::LogFailed(crate::StoreError::Io("no space".into())));
     bench.peer(4, relayed);
     assert!(matches!(bench.sent()[..], [(1, Message::Refused { .. })]));
 }
@@ -101,9 +101,9 @@ fn relayed_writes_are_acknowledged_to_the_coordinator() {
 fn when_the_relay_fails_the_others_get_the_write_from_the_coordinator() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 4] = [
-        |bench, op| bench.refuse(4, op),
-        |bench, op| bench.tell(Input::Unsent { to: NodeId(4), op }),
-        |bench, _| bench.tell(Input::PeerLost(NodeId(4))),
+        |bench, op| bench.reject(4, op),
+        |bench, op| bench.handle(Input::Unsent { to: NodeId(4), op }),
+        |bench, _| bench.handle(Input::PeerLost(NodeId(4))),
         |bench, _| bench.down(&[4]),
     ];
     for fail in ways {
@@ -128,14 +128,14 @@ fn a_relay_failure_does_not_resend_to_replicas_that_acknowledged() {
     let (_, op) = writes(&mut bench);
     let (op, record) = (op.unwrap(), bench.log[0].2.clone());
     acked(&mut bench, &[5], op, &record);
-    bench.refuse(4, op);
+    bench.reject(4, op);
     assert_eq!(writes(&mut bench).0, [(6, vec![])]);
 }
 
 #[test]
 fn local_quorum_does_not_wait_for_remote_replicas_and_hints_them_later() {
     let mut bench = node(1, &[]);
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench.ask(put("k", "v", Level::LocalQuorum));
     let (_, op) = writes(&mut bench);
     let record = bench.log[0].2.clone();
@@ -264,8 +264,11 @@ fn local_quorum_refers_to_the_data_centre_that_received_the_request() {
 
 #[test]
 fn local_quorum_without_local_replicas_becomes_quorum() {
-    let mut bench =
-        Bench::new(Setup { me: 3, layout: Some(one_centre_beside_a_node()), ..Setup::default() });
+    let mut bench = Bench::new(Setup {
+        me: 3,
+        layout: Some(one_data_centre_and_a_remote_node()),
+        ..Setup::default()
+    });
     bench.ask(put("k", "v", Level::LocalQuorum));
     let sent = bench.sent();
     let [(_, Message::Forward { request, .. })] = &sent[..] else { panic!("{sent:?}") };

@@ -60,14 +60,14 @@ fn an_unsent_request_tries_each_replica_in_turn() {
         let (mut bench, first, op) = forwarded(strict(operation));
         let mut asked = vec![first];
         for _ in 0..2 {
-            bench.tell(Input::Unsent { to: NodeId(*asked.last().unwrap()), op });
+            bench.handle(Input::Unsent { to: NodeId(*asked.last().unwrap()), op });
             asked.extend(bench.asked().0);
         }
         asked.sort_unstable();
         assert_eq!(asked, [1, 2, 3]);
-        bench.tell(Input::Unsent { to: NodeId(1), op });
-        bench.tell(Input::Unsent { to: NodeId(2), op });
-        bench.tell(Input::Unsent { to: NodeId(3), op });
+        bench.handle(Input::Unsent { to: NodeId(1), op });
+        bench.handle(Input::Unsent { to: NodeId(2), op });
+        bench.handle(Input::Unsent { to: NodeId(3), op });
         assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
         assert_eq!(bench.reports().len(), 3);
         bench.assert_idle();
@@ -78,7 +78,7 @@ fn an_unsent_request_tries_each_replica_in_turn() {
 fn a_lost_write_is_indeterminate_and_a_lost_read_is_retried_elsewhere() {
     type Lose = fn(&mut Bench, u64);
     let ways: [Lose; 2] = [
-        |bench, node| bench.tell(Input::PeerLost(NodeId(node))),
+        |bench, node| bench.handle(Input::PeerLost(NodeId(node))),
         |bench, node| bench.down(&[node]),
     ];
     for lose in ways {
@@ -140,7 +140,7 @@ fn a_rejected_request_tries_the_next_replica_and_returns_the_last_error() {
 #[test]
 fn an_overload_error_is_passed_to_the_client() {
     let (mut bench, node, op) = forwarded(put("k", "v", Level::Quorum));
-    bench.refuse(node, op);
+    bench.reject(node, op);
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Overloaded);
     bench.assert_idle();
 }
@@ -194,7 +194,7 @@ fn a_write_rejected_for_overload_can_be_retried() {
         *attempt = Some(Attempt { id: 7, retried_after_ms: None, first_asked: None });
     }
     let (mut bench, node, op) = forwarded(operation.clone());
-    bench.refuse(node, op);
+    bench.reject(node, op);
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Overloaded);
     bench.ask(operation);
     assert_eq!(bench.asked().0.len(), 1, "the write had certainly not started");

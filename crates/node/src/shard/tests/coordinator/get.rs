@@ -157,9 +157,9 @@ fn a_read_waits_for_a_pending_local_write() {
 fn a_failed_or_slow_replica_is_replaced_by_the_next() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 5] = [
-        |bench, op| bench.refuse(2, op),
-        |bench, op| bench.tell(Input::Unsent { to: NodeId(2), op }),
-        |bench, _| bench.tell(Input::PeerLost(NodeId(2))),
+        |bench, op| bench.reject(2, op),
+        |bench, op| bench.handle(Input::Unsent { to: NodeId(2), op }),
+        |bench, _| bench.handle(Input::PeerLost(NodeId(2))),
         |bench, _| bench.down(&[2]),
         |bench, _| bench.wait(ms(60)),
     ];
@@ -183,8 +183,8 @@ fn a_broken_connection_does_not_exclude_a_replica_not_yet_queried() {
     let mut bench = Bench::node(1);
     bench.ask(get("k", Level::Quorum));
     let (_, op) = bench.asked();
-    bench.tell(Input::PeerLost(NodeId(3)));
-    bench.refuse(2, op);
+    bench.handle(Input::PeerLost(NodeId(3)));
+    bench.reject(2, op);
     assert_eq!(bench.asked(), (vec![3], op));
     bench.peer(3, lacks(op));
     assert_eq!(value(&bench.reply()).1, replicas(2, 2, 2));
@@ -207,8 +207,8 @@ fn a_hedge_that_becomes_possible_late_is_made() {
     bench.wait(ms(60));
     assert_eq!(bench.asked().0, [3]);
     bench.release();
-    bench.refuse(2, op);
-    bench.refuse(3, op);
+    bench.reject(2, op);
+    bench.reject(3, op);
     assert_eq!(bench.asked().0, [4]);
     bench.wait(ms(60));
     assert_eq!(bench.asked().0, [5]);
@@ -222,8 +222,8 @@ fn with_too_few_replicas_up_a_read_is_rejected_immediately() {
     bench.ask(get("k", Level::Quorum));
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::Rejected);
-    let told = "needs 2 of 3 replicas; n2 and n3 are down. Start one, or use level `one`";
-    assert_eq!(failure(&reply).message, told);
+    let expected = "needs 2 of 3 replicas; n2 and n3 are down. Start one, or use level `one`";
+    assert_eq!(failure(&reply).message, expected);
     bench.assert_idle();
 }
 
@@ -232,9 +232,9 @@ fn a_read_is_rejected_when_all_peers_reject_it() {
     let mut bench = Bench::node(1);
     bench.ask(get("k", Level::Quorum));
     let (_, op) = bench.asked();
-    bench.refuse(2, op);
+    bench.reject(2, op);
     bench.sent();
-    bench.refuse(3, op);
+    bench.reject(3, op);
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Rejected);
     bench.assert_idle();
 }
@@ -247,8 +247,9 @@ fn a_read_timeout_names_the_unresponsive_replicas() {
     bench.wait(ms(1010));
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::TimedOut);
-    let told = "needs 2 of 3 replicas; n2 did not respond in time. Try again, or use level `one`";
-    assert_eq!(failure(&reply).message, told);
+    let expected =
+        "needs 2 of 3 replicas; n2 did not respond in time. Try again, or use level `one`";
+    assert_eq!(failure(&reply).message, expected);
     assert_eq!(
         bench.reports(),
         [Report::PeerFailed(NodeId(2))],
@@ -276,7 +277,7 @@ fn peer_failure_reports_are_rate_limited() {
     for _ in 0..100 {
         bench.ask(get("k", Level::Quorum));
         let (_, op) = bench.asked();
-        bench.tell(Input::Unsent { to: NodeId(2), op });
+        bench.handle(Input::Unsent { to: NodeId(2), op });
         let (_, op) = bench.asked();
         bench.peer(3, lacks(op));
     }
@@ -284,6 +285,6 @@ fn peer_failure_reports_are_rate_limited() {
     bench.wait(ms(100));
     bench.ask(get("k", Level::Quorum));
     let (_, op) = bench.asked();
-    bench.tell(Input::Unsent { to: NodeId(2), op });
+    bench.handle(Input::Unsent { to: NodeId(2), op });
     assert_eq!(bench.reports(), [Report::PeerFailed(NodeId(2))]);
 }

@@ -114,8 +114,8 @@ fn with_too_few_replicas_up_a_write_is_rejected_and_not_sent() {
     bench.ask(put("k", "v", Level::Quorum));
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::Rejected);
-    let told = "needs 2 of 3 replicas; n2 and n3 are down. Start one, or use level `one`";
-    assert_eq!(failure(&reply).message, told);
+    let expected = "needs 2 of 3 replicas; n2 and n3 are down. Start one, or use level `one`";
+    assert_eq!(failure(&reply).message, expected);
     assert_eq!((bench.log.len(), bench.shard.overlaid_keys()), (0, 0));
     bench.assert_idle();
     bench.ask(put("k", "v", Level::One));
@@ -150,9 +150,9 @@ fn a_write_that_times_out_after_minting_is_indeterminate() {
     bench.wait(ms(20));
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::Indeterminate);
-    let told = "indeterminate: needs 3 of 3 replicas; n2 did not respond in time. Read the key before you \
-         write it again";
-    assert_eq!(failure(&reply).message, told);
+    let expected = "indeterminate: needs 3 of 3 replicas; n2 did not respond in time. \
+                    Read the key before you write it again";
+    assert_eq!(failure(&reply).message, expected);
     assert_eq!(bench.reports(), [Report::PeerFailed(NodeId(2))]);
     bench.peer(2, ack(op, &record));
     bench.assert_idle();
@@ -186,9 +186,9 @@ fn a_stored_record_that_is_read_at_the_deadline_comes_too_late_to_mint() {
 fn a_write_fails_as_soon_as_its_quorum_is_impossible() {
     type Fail = fn(&mut Bench, u64, crate::Op);
     let ways: [Fail; 4] = [
-        |bench, node, op| bench.refuse(node, op),
-        |bench, node, op| bench.tell(Input::Unsent { to: NodeId(node), op }),
-        |bench, node, _| bench.tell(Input::PeerLost(NodeId(node))),
+        |bench, node, op| bench.reject(node, op),
+        |bench, node, op| bench.handle(Input::Unsent { to: NodeId(node), op }),
+        |bench, node, _| bench.handle(Input::PeerLost(NodeId(node))),
         |bench, node, _| bench.down(if node == 2 { &[2] } else { &[2, 3] }),
     ];
     for fail in ways {
@@ -212,8 +212,8 @@ fn an_acknowledgement_still_counts_after_its_peer_is_lost() {
     let (_, op) = bench.asked();
     let record = minted(&bench);
     bench.peer(2, ack(op, &record));
-    bench.tell(Input::PeerLost(NodeId(2)));
-    bench.tell(Input::PeerLost(NodeId(3)));
+    bench.handle(Input::PeerLost(NodeId(2)));
+    bench.handle(Input::PeerLost(NodeId(3)));
     bench.sync();
     assert_eq!(written(&bench.reply()).1.answered, 2);
     bench.assert_idle();

@@ -64,7 +64,7 @@ fn stale_replicas_are_repaired_after_the_response() {
     {
         bench.peer(node, message);
     }
-    bench.tell(Input::Unsent { to: NodeId(3), op });
+    bench.handle(Input::Unsent { to: NodeId(3), op });
     assert_eq!(bench.reports(), [Report::PeerFailed(NodeId(3))]);
     bench.assert_idle();
 }
@@ -106,7 +106,7 @@ fn a_long_record_is_compared_and_a_short_one_sent() {
         let known = is_compared.then(|| held.digest());
         for (_, message) in &sent {
             assert!(
-                matches!(message, Message::Read { known: told, .. } if *told == known),
+                matches!(message, Message::Read { known: digest, .. } if *digest == known),
                 "{message:?}"
             );
         }
@@ -201,9 +201,9 @@ fn a_strict_read_waits_until_this_nodes_own_copy_is_durable() {
 fn a_write_back_uses_another_replica_when_one_fails() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 3] = [
-        |bench, op| bench.refuse(2, op),
-        |bench, op| bench.tell(Input::Unsent { to: NodeId(2), op }),
-        |bench, _| bench.tell(Input::PeerLost(NodeId(2))),
+        |bench, op| bench.reject(2, op),
+        |bench, op| bench.handle(Input::Unsent { to: NodeId(2), op }),
+        |bench, _| bench.handle(Input::PeerLost(NodeId(2))),
     ];
     for fail in ways {
         let new = record(0, "new");
@@ -221,7 +221,7 @@ fn a_write_back_uses_another_replica_when_one_fails() {
         bench.peer(2, holds(op, None));
         let op = repairs_as(&mut bench).1.unwrap();
         fail(&mut bench, op);
-        bench.refuse(3, op);
+        bench.reject(3, op);
         let reply = bench.reply();
         assert_eq!(failure(&reply).kind, FailureKind::Rejected);
         assert!(

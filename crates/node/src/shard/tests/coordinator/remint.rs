@@ -118,7 +118,7 @@ fn the_second_attempt_includes_replicas_that_failed_the_first() {
     bench.ask(put("k", "v", Level::Quorum));
     let (_, first) = bench.asked();
     bench.sync();
-    bench.refuse(3, first);
+    bench.reject(3, first);
     bench.peer(2, newest(first, dot(100)));
     assert_eq!(bench.asked().0, [2, 3]);
 }
@@ -175,7 +175,7 @@ fn nothing_is_appended_again_after_the_log_failed() {
     bench.ask(put("k", "v", Level::Quorum));
     let (_, first) = bench.asked();
     bench.sync();
-    bench.tell(Input::LogFailed(StoreError::Io("no space".to_owned())));
+    bench.handle(Input::LogFailed(StoreError::Io("no space".to_owned())));
     bench.peer(2, newest(first, dot(100)));
     assert_eq!(failure(&bench.reply()).kind, FailureKind::Indeterminate);
     assert_eq!(bench.log.len(), 0);

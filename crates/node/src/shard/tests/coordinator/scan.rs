@@ -60,7 +60,7 @@ fn any_node_coordinates_a_scan_and_replaces_a_failed_replica() {
     let (to, op) = bench.asked();
     assert_eq!(to, [1, 2]);
     bench.peer(1, page(op, &[], false));
-    bench.refuse(2, op);
+    bench.reject(2, op);
     assert_eq!(bench.asked(), (vec![3], op));
     bench.peer(3, page(op, &[row("a", &record(0, "v"))], false));
     assert_eq!(found(&bench.reply()), (vec!["a=v".into()], None));
@@ -81,7 +81,7 @@ fn paging_returns_every_key_once() {
             peer.store.insert(key(name), record(-1, "v"));
         }
     }
-    let (mut told, mut after, mut pages) = (Vec::new(), None, 0);
+    let (mut returned, mut after, mut pages) = (Vec::new(), None, 0);
     loop {
         let Operation::Scan(mut request) = scan("k", None, 200) else { unreachable!() };
         request.after = after;
@@ -100,14 +100,14 @@ fn paging_returns_every_key_once() {
             })
             .sum();
         assert!(bytes < 200 + 64, "a page of {bytes} bytes");
-        told.extend(rows.iter().map(|(key, _)| String::from_utf8_lossy(key).into_owned()));
+        returned.extend(rows.iter().map(|(key, _)| String::from_utf8_lossy(key).into_owned()));
         pages += 1;
         after = next;
         if after.is_none() {
             break;
         }
     }
-    assert_eq!(told, names);
+    assert_eq!(returned, names);
     assert!(pages > 5, "{pages} pages");
 }
 

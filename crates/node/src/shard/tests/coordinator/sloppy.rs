@@ -3,22 +3,22 @@
 use kvorum_quorum::Level;
 
 use crate::shard::tests::bench::*;
-use crate::shard::tests::hints::{appended, started, told};
+use crate::shard::tests::hints::{appended, reported_queues, started};
 use crate::shard::{HintQueue, Input, Report};
 use crate::{ActorId, FailureKind, Message, NodeId, Op, Record, Replicas};
 
 /// Takes the requests sent to fallbacks, each with the replica that it substitutes for.
-fn asked_to_stand_in(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
-    let stand_in = |(node, message)| match message {
+fn fallback_requests(bench: &mut Bench) -> Vec<(u64, u64, Op)> {
+    let fallback_write = |(node, message)| match message {
         Message::Write { op, stand_in_for: Some(target), minted: Some(_), .. }
         | Message::Read { op, stand_in_for: Some(target), .. } => Some((node, target.0, op)),
         _ => None,
     };
-    bench.sent().into_iter().filter_map(stand_in).collect()
+    bench.sent().into_iter().filter_map(fallback_write).collect()
 }
 
 /// Another coordinator's write that uses this node as a fallback for `target`.
-fn stand_in(slot: u32, record: &Record, target: u64) -> Message {
+fn fallback_write(slot: u32, record: &Record, target: u64) -> Message {
     let (minted, stand_in_for) = (Some(record.time()), Some(NodeId(target)));
     Message::Write {
         op: their_op(slot),
@@ -46,7 +46,7 @@ fn sloppy(wanted: u8, answered: u8, agreed: u8) -> Replicas {
 fn a_fallback_replaces_a_down_replica_and_counts_towards_the_quorum() {
     let mut bench = started(fallbacks(&[2, 3]));
     bench.ask(put("k", "v", Level::Quorum));
-    let asked = asked_to_stand_in(&mut bench);
+    let asked = fallback_requests(&mut bench);
     let [(4, 2, op)] = asked[..] else { panic!("{asked:?}") };
     assert_eq!(
         appended(&bench),
@@ -58,7 +58,7 @@ fn a_fallback_replaces_a_down_replica_and_counts_towards_the_quorum() {
     assert_eq!(bench.replies(), []);
     bench.peer(4, Message::WriteReply { op, newest: record.dot() });
     assert_eq!(written(&bench.reply()), (record.dot(), sloppy(2, 2, 2)));
-    assert!(matches!(told(&mut bench)[..], [HintQueue { target: NodeId(3), .. }]));
+    assert!(matches!(reported_queues(&mut bench)[..], [HintQueue { target: NodeId(3), .. }]));
     bench.assert_idle();
 }
 
@@ -66,19 +66,19 @@ fn a_fallback_replaces_a_down_replica_and_counts_towards_the_quorum() {
 fn a_failed_fallback_is_replaced_until_none_is_left() {
     type Fail = fn(&mut Bench, u64, Op);
     let ways: [Fail; 4] = [
-        |bench, node, op| bench.refuse(node, op),
-        |bench, node, op| bench.tell(Input::Unsent { to: NodeId(node), op }),
-        |bench, node, _| bench.tell(Input::PeerLost(NodeId(node))),
+        |bench, node, op| bench.reject(node, op),
+        |bench, node, op| bench.handle(Input::Unsent { to: NodeId(node), op }),
+        |bench, node, _| bench.handle(Input::PeerLost(NodeId(node))),
         |bench, node, _| bench.down(if node == 4 { &[2, 3, 4] } else { &[2, 3, 4, 5] }),
     ];
     for fail in ways {
         let mut bench = started(fallbacks(&[2, 3]));
         bench.ask(put("k", "v", Level::Quorum));
         bench.sync();
-        let asked = asked_to_stand_in(&mut bench);
+        let asked = fallback_requests(&mut bench);
         let [(4, 2, op)] = asked[..] else { panic!("{asked:?}") };
         fail(&mut bench, 4, op);
-        let asked = asked_to_stand_in(&mut bench);
+        let asked = fallback_requests(&mut bench);
         assert_eq!(asked, [(5, 2, op)]);
         assert_eq!(bench.replies(), []);
         fail(&mut bench, 5, op);
@@ -114,7 +114,7 @@ fn unresponsive_replicas_get_fallbacks_unless_the_write_is_strict() {
         bench.wait(ms(249));
         assert_eq!(bench.sent(), []);
         bench.wait(ms(10));
-        let asked: Vec<_> = asked_to_stand_in(&mut bench)
+        let asked: Vec<_> = fallback_requests(&mut bench)
             .into_iter()
             .map(|(node, target, _)| (node, target))
             .collect();
@@ -129,7 +129,7 @@ fn a_late_replica_response_makes_the_write_non_sloppy() {
     let record = bench.log[0].2.clone();
     bench.sync();
     bench.wait(ms(260));
-    let (_, _, op) = asked_to_stand_in(&mut bench)[0];
+    let (_, _, op) = fallback_requests(&mut bench)[0];
     bench.peer(3, Message::WriteReply { op, newest: record.dot() });
     assert_eq!(written(&bench.reply()).1, Replicas { sloppy: false, ..sloppy(2, 2, 2) });
     bench.peer(4, Message::WriteReply { op, newest: record.dot() });
@@ -152,7 +152,7 @@ fn a_non_replica_forwards_while_a_replica_is_up_and_otherwise_acts_as_fallback()
     let mut actors = Vec::new();
     for value in ["a", "b"] {
         bench.ask(put("k", value, Level::Quorum));
-        let asked = asked_to_stand_in(&mut bench);
+        let asked = fallback_requests(&mut bench);
         let [(5, other, op)] = asked[..] else { panic!("{asked:?}") };
         let owed: Vec<u64> =
             appended(&bench).into_iter().filter(|row| row.0 == 1).map(|row| row.1).collect();
@@ -178,11 +178,11 @@ fn a_node_without_a_replica_whose_forwards_are_not_sent_coordinates_itself() {
     bench.ask(put("k", "v", Level::One));
     for _ in 0..3 {
         let (to, op) = bench.asked();
-        bench.tell(Input::Unsent { to: NodeId(to[0]), op });
+        bench.handle(Input::Unsent { to: NodeId(to[0]), op });
     }
     let (to, op) = bench.asked();
     assert_eq!(to.len(), 3, "as coordinator, the node tries all replicas again");
-    to.iter().for_each(|node| bench.tell(Input::Unsent { to: NodeId(*node), op }));
+    to.iter().for_each(|node| bench.handle(Input::Unsent { to: NodeId(*node), op }));
     bench.sync();
     assert_eq!(written(&bench.reply()).1, sloppy(1, 1, 1));
 }
@@ -192,7 +192,7 @@ fn a_fallback_stores_the_write_as_a_hint_and_reports_its_newest_version() {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[3]) });
     let (old, new) = (record(-20, "old"), record(0, "new"));
     for (slot, record) in [(1, &new), (2, &old)] {
-        bench.peer(1, stand_in(slot, record, 3));
+        bench.peer(1, fallback_write(slot, record, 3));
         if slot == 1 {
             assert_eq!(bench.sent(), [], "not before it is durable");
             bench.sync();
@@ -204,10 +204,10 @@ fn a_fallback_stores_the_write_as_a_hint_and_reports_its_newest_version() {
     }
     assert_eq!((bench.pairs(), bench.hint_rows()), (vec![], 2));
     assert!(matches!(
-        told(&mut bench)[..],
+        reported_queues(&mut bench)[..],
         [HintQueue { target: NodeId(3), count: 1, owed: 1, .. }]
     ));
-    bench.peer(1, stand_in(3, &new, 5));
+    bench.peer(1, fallback_write(3, &new, 5));
     assert!(
         matches!(bench.sent()[..], [(1, Message::Refused { .. })]),
         "node 5 holds no replica of it"
@@ -234,11 +234,11 @@ fn a_fallback_with_full_hint_storage_rejects_writes() {
     let hints = kvorum_hints::Config { bytes: 40, ..kvorum_hints::Config::default() };
     let limits = crate::Limits { hints, ..crate::Limits::default() };
     let mut bench = started(Setup { me: 4, limits, ..fallbacks(&[1, 2, 3]) });
-    bench.peer(1, stand_in(1, &record(0, "v"), 3));
+    bench.peer(1, fallback_write(1, &record(0, "v"), 3));
     assert!(matches!(bench.sent()[..], [(1, Message::Refused { .. })]));
     // Nor can it be a fallback for its own writes.
     bench.ask(put("k", "v", Level::One));
-    let asked = asked_to_stand_in(&mut bench);
+    let asked = fallback_requests(&mut bench);
     assert!(matches!(asked[..], [(5, _, _)]), "{asked:?}");
     assert_eq!(appended(&bench), []);
 }
@@ -248,11 +248,11 @@ fn a_read_counts_a_fallback_only_if_it_has_the_key() {
     let mut bench = started(fallbacks(&[2, 3]));
     bench.store.insert(key("k"), record(-50, "old"));
     bench.ask(get("k", Level::Quorum));
-    let asked = asked_to_stand_in(&mut bench);
+    let asked = fallback_requests(&mut bench);
     let [(4, target, op)] = asked[..] else { panic!("{asked:?}") };
     bench.peer(4, holds(op, None));
     assert_eq!(bench.replies(), [], "a fallback without a hint does not count");
-    assert_eq!(asked_to_stand_in(&mut bench), [(5, target, op)]);
+    assert_eq!(fallback_requests(&mut bench), [(5, target, op)]);
     let new = record(0, "new");
     bench.peer(5, holds(op, Some(new.clone())));
     let (found, replicas) = value(&bench.reply());
@@ -268,7 +268,7 @@ fn only_a_replica_can_confirm_that_a_key_is_absent() {
     for (kept, expected) in [(Record::lww(dot(0), None, None), None), (record(0, "v"), Some("v"))] {
         let mut bench = started(Setup { me: 4, ..fallbacks(&[1, 2, 3]) });
         bench.ask(get("k", Level::One));
-        let asked = asked_to_stand_in(&mut bench);
+        let asked = fallback_requests(&mut bench);
         let [(5, _, op)] = asked[..] else {
             panic!("this node has no hint, so node 5 is queried: {asked:?}")
         };
@@ -297,7 +297,7 @@ fn only_a_replica_can_confirm_that_a_key_is_absent() {
 #[test]
 fn a_non_replica_reads_its_own_hints() {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[1, 2, 3]) });
-    bench.peer(5, stand_in(1, &record(0, "v"), 1));
+    bench.peer(5, fallback_write(1, &record(0, "v"), 1));
     bench.ask(get("k", Level::One));
     assert_eq!((bench.replies(), bench.sent()), (vec![], vec![]), "it is not durable");
     bench.sync();
@@ -305,24 +305,24 @@ fn a_non_replica_reads_its_own_hints() {
 }
 
 /// A non-replica that coordinates a request itself after every forward has failed.
-fn nobody_takes_it(operation: crate::Operation) -> Bench {
+fn after_failed_forwards(operation: crate::Operation) -> Bench {
     let mut bench = started(Setup { me: 4, ..fallbacks(&[]) });
     bench.ask(operation);
     for _ in 0..3 {
         let (nodes, op) = bench.asked();
-        bench.tell(Input::Unsent { to: NodeId(nodes[0]), op });
+        bench.handle(Input::Unsent { to: NodeId(nodes[0]), op });
     }
     bench
 }
 
 #[test]
 fn a_coordinator_accepts_its_own_fallback_write_after_its_clock_steps_back() {
-    let mut bench = nobody_takes_it(put("k", "v", Level::One));
+    let mut bench = after_failed_forwards(put("k", "v", Level::One));
     let (replicas, op) = bench.asked();
     assert_eq!(replicas.len(), 3, "all replicas are tried again");
     bench.now.unix_ms -= 60_000;
     for node in replicas {
-        bench.tell(Input::Unsent { to: NodeId(node), op });
+        bench.handle(Input::Unsent { to: NodeId(node), op });
     }
     bench.sync();
     let replicas = written(&bench.reply()).1;

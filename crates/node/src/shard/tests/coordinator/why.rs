@@ -36,15 +36,15 @@ pub(in crate::shard::tests) fn keep_nothing(bench: &mut Bench, nodes: &[u64], op
 }
 
 /// Takes the only reply.
-pub(in crate::shard::tests) fn told(bench: &mut Bench) -> Explanation {
+pub(in crate::shard::tests) fn explanation(bench: &mut Bench) -> Explanation {
     match bench.reply() {
-        Response::Why(told) => told,
+        Response::Why(explanation) => explanation,
         other => panic!("expected an explanation, not {other:?}"),
     }
 }
 
-fn held(told: &Explanation) -> Vec<(u64, Result<Option<Record>, String>)> {
-    told.replicas.iter().map(|replica| (replica.node.0, replica.held.clone())).collect()
+fn held(explanation: &Explanation) -> Vec<(u64, Result<Option<Record>, String>)> {
+    explanation.replicas.iter().map(|replica| (replica.node.0, replica.held.clone())).collect()
 }
 
 #[test]
@@ -57,12 +57,16 @@ fn every_replica_is_queried_and_listed() {
     keep_nothing(&mut bench, &members, hints);
     bench.peer(2, Message::ReadReply { op, record: None });
     assert_eq!(bench.replies(), [], "one replica has not responded");
-    bench.refuse(3, op);
+    bench.reject(3, op);
     let expected =
         vec![(1, Ok(Some(record(0, "mine")))), (2, Ok(None)), (3, Err("busy".to_owned()))];
-    let told = told(&mut bench);
-    assert_eq!(held(&told), expected);
-    assert_eq!((told.silent, told.unasked), (vec![], 0), "node 3 rejected only the replica query");
+    let explanation = explanation(&mut bench);
+    assert_eq!(held(&explanation), expected);
+    assert_eq!(
+        (explanation.silent, explanation.unasked),
+        (vec![], 0),
+        "node 3 rejected only the replica query"
+    );
     bench.assert_idle();
 }
 
@@ -81,10 +85,10 @@ fn an_unresponsive_replica_does_not_block_the_other_results() {
     bench.wait(ms(2900));
     assert_eq!(bench.replies(), []);
     bench.wait(ms(200));
-    let told = held(&told(&mut bench));
-    assert!(told[0].1.as_ref().unwrap_err().contains("gone"), "{told:?}");
-    assert_eq!(told[1].1, Ok(Some(record(0, "theirs"))));
-    assert!(told[2].1.as_ref().unwrap_err().contains("in time"), "{told:?}");
+    let explanation = held(&explanation(&mut bench));
+    assert!(explanation[0].1.as_ref().unwrap_err().contains("gone"), "{explanation:?}");
+    assert_eq!(explanation[1].1, Ok(Some(record(0, "theirs"))));
+    assert!(explanation[2].1.as_ref().unwrap_err().contains("in time"), "{explanation:?}");
     bench.assert_idle();
 }
 
@@ -110,8 +114,11 @@ fn pending_writes_are_awaited_and_a_non_replica_can_coordinate() {
     for node in nodes {
         outsider.peer(node, Message::ReadReply { op, record: None });
     }
-    let told = told(&mut outsider);
-    assert!(told.replicas.iter().all(|replica| replica.node != NodeId(5)), "{told:?}");
-    assert_eq!(told.silent, []);
+    let explanation = explanation(&mut outsider);
+    assert!(
+        explanation.replicas.iter().all(|replica| replica.node != NodeId(5)),
+        "{explanation:?}"
+    );
+    assert_eq!(explanation.silent, []);
     outsider.assert_idle();
 }

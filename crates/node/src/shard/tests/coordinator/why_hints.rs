@@ -2,7 +2,7 @@
 
 use kvorum_quorum::Level;
 
-use super::why::{keep_nothing, questions, told, why};
+use super::why::{explanation, keep_nothing, questions, why};
 use crate::shard::tests::bench::*;
 use crate::shard::tests::hints::started;
 use crate::shard::{Input, StoreError};
@@ -17,13 +17,13 @@ fn hint(target: u64, owed: bool, record: &Record) -> KeptHint {
     }
 }
 
-fn tells(bench: &mut Bench, node: u64, op: Op, hints: &[KeptHint]) {
+fn respond_with_hints(bench: &mut Bench, node: u64, op: Op, hints: &[KeptHint]) {
     bench.peer(node, Message::HintsReply { op, hints: hints.to_vec() });
 }
 
 /// The listed hints, each with the node that stores it.
-fn kept(told: &Explanation) -> Vec<(u64, KeptHint)> {
-    let each = told
+fn kept(explanation: &Explanation) -> Vec<(u64, KeptHint)> {
+    let each = explanation
         .replicas
         .iter()
         .flat_map(|replica| replica.hints.iter().map(|hint| (replica.node, hint)));
@@ -34,8 +34,8 @@ fn kept(told: &Explanation) -> Vec<(u64, KeptHint)> {
     .collect()
 }
 
-fn silent(told: &Explanation) -> Vec<u64> {
-    told.silent.iter().map(|node| node.0).collect()
+fn silent(explanation: &Explanation) -> Vec<u64> {
+    explanation.silent.iter().map(|node| node.0).collect()
 }
 
 /// Responds from `nodes` that they have no record.
@@ -46,7 +46,7 @@ fn hold_nothing(bench: &mut Bench, nodes: &[u64], op: Op) {
 }
 
 /// Stores a durable write on this node as a fallback for `target`.
-fn stand_in(bench: &mut Bench, target: u64, record: &Record) {
+fn fallback_write(bench: &mut Bench, target: u64, record: &Record) {
     let (minted, stand_in_for) = (Some(record.time()), Some(NodeId(target)));
     let write = Message::Write {
         op: their_op(1),
@@ -74,20 +74,20 @@ fn a_hint_is_listed_under_its_target_with_the_node_that_stores_it() {
     hold_nothing(&mut bench, &nodes, op);
     let (a, b) = (record(1, "a"), record(2, "longer"));
     let for_two = [hint(2, true, &a), hint(3, false, &b)];
-    tells(&mut bench, 5, hints, &for_two);
-    tells(&mut bench, 4, hints, &[hint(3, true, &a), hint(9, true, &a)]);
+    respond_with_hints(&mut bench, 5, hints, &for_two);
+    respond_with_hints(&mut bench, 4, hints, &[hint(3, true, &a), hint(9, true, &a)]);
     keep_nothing(&mut bench, &[3], hints);
     assert_eq!(bench.replies(), [], "one member has not responded");
     keep_nothing(&mut bench, &[2], hints);
-    let told = told(&mut bench);
+    let explanation = explanation(&mut bench);
     let expected = [(5, hint(2, true, &a)), (4, hint(3, true, &a)), (5, hint(3, false, &b))];
     assert_eq!(
-        kept(&told),
+        kept(&explanation),
         expected,
         "members without hints and hints for non-replicas are omitted"
     );
-    assert_eq!(told.replicas[2].hints[1].1.versions[0].bytes, Some(6));
-    assert_eq!((silent(&told), told.unasked), (vec![], 0));
+    assert_eq!(explanation.replicas[2].hints[1].1.versions[0].bytes, Some(6));
+    assert_eq!((silent(&explanation), explanation.unasked), (vec![], 0));
     bench.assert_idle();
 }
 
@@ -103,22 +103,26 @@ fn local_hints_are_listed_for_replicas_and_fallbacks() {
     let ((nodes, op), (members, hints)) = questions(&mut bench);
     hold_nothing(&mut bench, &nodes, op);
     keep_nothing(&mut bench, &members, hints);
-    assert_eq!(kept(&told(&mut bench)), [(1, hint(3, false, &written))], "the hint is best-effort");
+    assert_eq!(
+        kept(&explanation(&mut bench)),
+        [(1, hint(3, false, &written))],
+        "the hint is best-effort"
+    );
 
     let mut bench = started(Setup { me: 4, fallbacks: true, ..Setup::default() });
-    stand_in(&mut bench, 2, &record(0, "v"));
+    fallback_write(&mut bench, 2, &record(0, "v"));
     bench.ask(why());
     let ((nodes, op), (members, hints)) = questions(&mut bench);
     assert_eq!((nodes.len(), members.len()), (3, 4));
     hold_nothing(&mut bench, &nodes, op);
     keep_nothing(&mut bench, &members, hints);
-    assert_eq!(kept(&told(&mut bench)), [(4, hint(2, true, &record(0, "v")))]);
+    assert_eq!(kept(&explanation(&mut bench)), [(4, hint(2, true, &record(0, "v")))]);
 }
 
 #[test]
 fn a_member_lists_its_durable_hints_even_while_recovering() {
-    for in_doubt in [vec![], vec![1]] {
-        let mut bench = started(Setup { down: vec![2, 3], in_doubt, ..Setup::default() });
+    for recovering in [vec![], vec![1]] {
+        let mut bench = started(Setup { down: vec![2, 3], recovering, ..Setup::default() });
         bench.peer(4, Message::ReadHints { op: their_op(1), key: key("k") });
         assert_eq!(bench.sent(), [(4, Message::HintsReply { op: their_op(1), hints: vec![] })]);
         bench.ask(put("k", "v", Level::One));
@@ -137,7 +141,7 @@ fn a_member_lists_its_durable_hints_even_while_recovering() {
 #[test]
 fn counted_and_best_effort_hints_are_listed_separately_and_per_key() {
     let mut bench = started(Setup { fallbacks: true, down: vec![3], ..Setup::default() });
-    stand_in(&mut bench, 3, &record(0, "owed"));
+    fallback_write(&mut bench, 3, &record(0, "owed"));
     bench.ask(put("k", "spare", Level::One));
     let spare = bench.log[0].2.clone();
     bench.sync();
@@ -164,7 +168,7 @@ fn a_store_error_fails_the_hint_query() {
     bench.fail_load(StoreError::Io("gone".to_owned()));
     hold_nothing(&mut bench, &nodes, op);
     keep_nothing(&mut bench, &members, hints);
-    assert_eq!(silent(&told(&mut bench)), [1], "the local lookup failed");
+    assert_eq!(silent(&explanation(&mut bench)), [1], "the local lookup failed");
     bench.assert_idle();
 }
 
@@ -172,9 +176,9 @@ fn a_store_error_fails_the_hint_query() {
 fn an_unresponsive_member_is_named_without_affecting_other_results() {
     type Fail = fn(&mut Bench, Op);
     let ways: [Fail; 5] = [
-        |bench, op| bench.refuse(4, op),
-        |bench, op| bench.tell(Input::Unsent { to: NodeId(4), op }),
-        |bench, _| bench.tell(Input::PeerLost(NodeId(4))),
+        |bench, op| bench.reject(4, op),
+        |bench, op| bench.handle(Input::Unsent { to: NodeId(4), op }),
+        |bench, _| bench.handle(Input::PeerLost(NodeId(4))),
         |bench, _| bench.down(&[4]),
         |bench, _| bench.wait(ms(510)),
     ];
@@ -183,16 +187,19 @@ fn an_unresponsive_member_is_named_without_affecting_other_results() {
         bench.ask(why());
         let ((nodes, op), (_, hints)) = questions(&mut bench);
         hold_nothing(&mut bench, &nodes, op);
-        tells(&mut bench, 2, hints, &[hint(3, false, &record(0, "v"))]);
+        respond_with_hints(&mut bench, 2, hints, &[hint(3, false, &record(0, "v"))]);
         keep_nothing(&mut bench, &[3, 5], hints);
         assert_eq!(bench.replies(), []);
         fail(&mut bench, hints);
-        let told = told(&mut bench);
+        let explanation = explanation(&mut bench);
         assert_eq!(
-            (silent(&told), kept(&told)),
+            (silent(&explanation), kept(&explanation)),
             (vec![4], vec![(2, hint(3, false, &record(0, "v")))])
         );
-        assert!(told.replicas.iter().all(|replica| replica.held == Ok(None)), "{told:?}");
+        assert!(
+            explanation.replicas.iter().all(|replica| replica.held == Ok(None)),
+            "{explanation:?}"
+        );
         bench.reports();
         bench.assert_idle();
     }
@@ -205,10 +212,13 @@ fn a_lost_replica_fails_both_queries() {
     let ((_, op), (_, hints)) = questions(&mut bench);
     hold_nothing(&mut bench, &[2], op);
     keep_nothing(&mut bench, &[2, 4, 5], hints);
-    bench.tell(Input::PeerLost(NodeId(3)));
-    let told = told(&mut bench);
-    assert!(told.replicas[2].held.as_ref().unwrap_err().contains("disconnected"), "{told:?}");
-    assert_eq!(silent(&told), [3]);
+    bench.handle(Input::PeerLost(NodeId(3)));
+    let explanation = explanation(&mut bench);
+    assert!(
+        explanation.replicas[2].held.as_ref().unwrap_err().contains("disconnected"),
+        "{explanation:?}"
+    );
+    assert_eq!(silent(&explanation), [3]);
     bench.assert_idle();
 }
 
@@ -217,13 +227,16 @@ fn a_rejection_of_one_query_does_not_affect_the_other() {
     let mut bench = Bench::node(1);
     bench.ask(why());
     let ((_, op), (_, hints)) = questions(&mut bench);
-    bench.refuse(2, hints);
-    bench.refuse(3, op);
+    bench.reject(2, hints);
+    bench.reject(3, op);
     hold_nothing(&mut bench, &[2], op);
     keep_nothing(&mut bench, &[3, 4, 5], hints);
-    let told = told(&mut bench);
-    assert_eq!((&told.replicas[1].held, told.replicas[2].held.is_err()), (&Ok(None), true));
-    assert_eq!(silent(&told), [2]);
+    let explanation = explanation(&mut bench);
+    assert_eq!(
+        (&explanation.replicas[1].held, explanation.replicas[2].held.is_err()),
+        (&Ok(None), true)
+    );
+    assert_eq!(silent(&explanation), [2]);
 }
 
 #[test]
@@ -231,19 +244,19 @@ fn the_first_response_counts_and_late_ones_are_ignored() {
     let mut bench = Bench::node(1);
     bench.ask(why());
     let ((nodes, op), (members, hints)) = questions(&mut bench);
-    tells(&mut bench, 4, hints, &[hint(2, true, &record(0, "first"))]);
-    tells(&mut bench, 4, hints, &[hint(2, true, &record(1, "second"))]);
-    bench.refuse(4, hints);
-    bench.tell(Input::PeerLost(NodeId(4)));
+    respond_with_hints(&mut bench, 4, hints, &[hint(2, true, &record(0, "first"))]);
+    respond_with_hints(&mut bench, 4, hints, &[hint(2, true, &record(1, "second"))]);
+    bench.reject(4, hints);
+    bench.handle(Input::PeerLost(NodeId(4)));
     // Responses to the other query, or from a node that was not queried.
-    tells(&mut bench, 5, op, &[hint(2, true, &record(0, "astray"))]);
-    tells(&mut bench, 77, hints, &[hint(2, true, &record(0, "stranger"))]);
+    respond_with_hints(&mut bench, 5, op, &[hint(2, true, &record(0, "astray"))]);
+    respond_with_hints(&mut bench, 77, hints, &[hint(2, true, &record(0, "stranger"))]);
     bench.peer(5, Message::ReadReply { op: hints, record: Some(record(0, "astray")) });
     keep_nothing(&mut bench, &[2, 3], hints);
     hold_nothing(&mut bench, &nodes, op);
     assert_eq!(bench.replies(), [], "node 5 has not responded yet");
     keep_nothing(&mut bench, &[5], hints);
-    let first = told(&mut bench);
+    let first = explanation(&mut bench);
     assert_eq!(
         (kept(&first), silent(&first)),
         (vec![(4, hint(2, true, &record(0, "first")))], vec![])
@@ -255,13 +268,13 @@ fn the_first_response_counts_and_late_ones_are_ignored() {
         |ops: [Op; 2]| ops.map(|op| op.slot).into_iter().collect::<std::collections::BTreeSet<_>>();
     assert_eq!(slots([again, again_hints]), slots([op, hints]));
     for node in &members {
-        tells(&mut bench, *node, hints, &[hint(3, true, &record(0, "late"))]);
-        bench.refuse(*node, hints);
+        respond_with_hints(&mut bench, *node, hints, &[hint(3, true, &record(0, "late"))]);
+        bench.reject(*node, hints);
     }
     assert_eq!(bench.replies(), []);
     hold_nothing(&mut bench, &nodes, again);
     keep_nothing(&mut bench, &members, again_hints);
-    let second = told(&mut bench);
+    let second = explanation(&mut bench);
     assert_eq!((kept(&second), silent(&second)), (vec![], vec![]));
     bench.assert_idle();
 }
@@ -274,8 +287,8 @@ fn down_members_are_named_but_queried_only_if_they_are_replicas() {
     assert_eq!(members, [2, 3, 4]);
     hold_nothing(&mut bench, &nodes, op);
     keep_nothing(&mut bench, &[2, 4], hints);
-    bench.tell(Input::Unsent { to: NodeId(3), op: hints });
-    assert_eq!(silent(&told(&mut bench)), [3, 5]);
+    bench.handle(Input::Unsent { to: NodeId(3), op: hints });
+    assert_eq!(silent(&explanation(&mut bench)), [3, 5]);
     bench.reports();
     bench.assert_idle();
 }
@@ -284,7 +297,7 @@ fn down_members_are_named_but_queried_only_if_they_are_replicas() {
 fn the_likeliest_members_are_queried_first_up_to_a_limit() {
     // 9 and 7 are the local fallbacks, 10 and 8 the remote ones. First choices come first.
     let mut bench =
-        Bench::new(Setup { layout: Some(two_centres_that_stand_in()), ..Setup::default() });
+        Bench::new(Setup { layout: Some(two_data_centres_with_fallbacks()), ..Setup::default() });
     bench.ask(why());
     let (_, (members, _)) = questions(&mut bench);
     assert_eq!(members, [2, 3, 4, 5, 6, 9, 10, 7, 8]);
@@ -293,17 +306,17 @@ fn the_likeliest_members_are_queried_first_up_to_a_limit() {
         let mut bench = Bench::new(Setup { layout: Some(large(cluster)), ..Setup::default() });
         bench.ask(why());
         let ((nodes, op), (members, hints)) = questions(&mut bench);
-        let stand_in = u64::from(cluster);
+        let fallback = u64::from(cluster);
         assert_eq!((nodes.len(), members.len()), (2, 64));
         assert_eq!(
             members[..4],
-            [2, 3, stand_in, 4],
+            [2, 3, fallback, 4],
             "replicas, then their fallbacks, then the others"
         );
         hold_nothing(&mut bench, &nodes, op);
         keep_nothing(&mut bench, &members, hints);
-        let told = told(&mut bench);
-        assert_eq!((told.unasked, silent(&told)), (expected, vec![]));
+        let explanation = explanation(&mut bench);
+        assert_eq!((explanation.unasked, silent(&explanation)), (expected, vec![]));
         bench.assert_idle();
     }
 }

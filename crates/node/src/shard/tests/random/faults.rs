@@ -39,12 +39,12 @@ pub(super) struct Faults {
 
 impl World {
     /// Makes a random node unreachable, or brings it back.
-    pub(super) fn come_or_go(&mut self) {
+    pub(super) fn toggle_outage(&mut self) {
         let node = self.random.below(self.nodes.len());
-        if self.nodes[node].is_away {
-            self.nodes[node].is_away = false;
-        } else if self.nodes.iter().filter(|node| node.is_away).count() < 2 {
-            self.nodes[node].is_away = true;
+        if self.nodes[node].is_down {
+            self.nodes[node].is_down = false;
+        } else if self.nodes.iter().filter(|node| node.is_down).count() < 2 {
+            self.nodes[node].is_down = true;
             if self.faults.crashes && self.random.one_in(2) {
                 self.crash(node);
             }
@@ -56,25 +56,25 @@ impl World {
         let some = self.random.below(self.nodes[node].log.len() + 1);
         self.store(node, some);
         let floor = Timestamp::from_parts(self.now(node).unix_ms + 1000, 0);
-        let sight = self.nodes[node].sight.clone();
-        self.nodes[node].shard = self.process(&sight, floor);
+        let view_spec = self.nodes[node].view_spec.clone();
+        self.nodes[node].shard = self.process(&view_spec, floor);
         self.nodes[node].log.clear();
         self.nodes[node].loads.clear();
         self.nodes[node].scans.clear();
         let lost = |call: &&mut Call| call.node == node && call.completed.is_none();
         self.calls.iter_mut().filter(lost).for_each(|call| call.is_lost = true);
-        self.tell(node, Input::Started);
+        self.handle(node, Input::Started);
     }
 
     /// Updates a node's view of which nodes are reachable.
     pub(super) fn look(&mut self, node: usize) {
-        let away = (1..).zip(&self.nodes).filter(|(_, node)| node.is_away).map(|(id, _)| id);
+        let away = (1..).zip(&self.nodes).filter(|(_, node)| node.is_down).map(|(id, _)| id);
         let down: Vec<u64> = away.filter(|id| *id != node as u64 + 1).collect();
-        let sight = &mut self.nodes[node].sight;
-        if sight.down != down {
-            sight.down = down;
-            let view = sight.view();
-            self.tell(node, Input::View(view));
+        let view_spec = &mut self.nodes[node].view_spec;
+        if view_spec.down != down {
+            view_spec.down = down;
+            let view = view_spec.view();
+            self.handle(node, Input::View(view));
         }
     }
 }

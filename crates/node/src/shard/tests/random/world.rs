@@ -7,15 +7,15 @@ use kvorum_quorum::Level;
 use kvorum_vclock::Timestamp;
 
 use super::super::super::*;
-use super::super::bench::{ROW, Sight, catalog, get, layout, ms, put, request, strict};
+use super::super::bench::{ROW, ViewSpec, catalog, get, layout, ms, put, request, strict};
 use super::faults::{Faults, Random};
 use crate::{ActorId, KeyRange, Record, ShardIndex};
 
 pub(super) struct Node {
     pub(super) shard: Shard,
     skew_ms: u64,
-    pub(super) sight: Sight,
-    pub(super) is_away: bool,
+    pub(super) view_spec: ViewSpec,
+    pub(super) is_down: bool,
     pub(super) store: BTreeMap<StoredKey, Record>,
     pub(super) log: VecDeque<(LogSeq, StoredKey, Option<Record>)>,
     pub(super) loads: Vec<(Op, StoredKey)>,
@@ -69,24 +69,24 @@ impl World {
         for me in 1..=count {
             let layout = Some(layout(3, faults.absence));
             let down = if faults.absence { Vec::new() } else { vec![5] };
-            let sight = Sight {
+            let view_spec = ViewSpec {
                 me,
                 layout,
                 catalog: catalog(),
                 newest_catalog: 0,
                 down,
-                in_doubt: Vec::new(),
+                recovering: Vec::new(),
                 row: ROW,
             };
             let (shard, skew_ms) =
-                (world.process(&sight, Timestamp::MIN), world.random.next() % 400);
+                (world.process(&view_spec, Timestamp::MIN), world.random.next() % 400);
             let (store, log, loads, scans) =
                 (BTreeMap::new(), VecDeque::new(), Vec::new(), Vec::new());
             world.nodes.push(Node {
                 shard,
                 skew_ms,
-                sight,
-                is_away: false,
+                view_spec,
+                is_down: false,
                 store,
                 log,
                 loads,
@@ -94,13 +94,13 @@ impl World {
             });
         }
         if faults.absence {
-            (0..world.nodes.len()).for_each(|node| world.tell(node, Input::Started));
+            (0..world.nodes.len()).for_each(|node| world.handle(node, Input::Started));
         }
         world
     }
 
     /// Starts a new process of a node, with its own actor id.
-    pub(super) fn process(&mut self, sight: &Sight, clock_floor: Timestamp) -> Shard {
+    pub(super) fn process(&mut self, view_spec: &ViewSpec, clock_floor: Timestamp) -> Shard {
         self.processes += 1;
         let config = ShardConfig {
             index: ShardIndex(0),
@@ -112,7 +112,7 @@ impl World {
             limits: Limits { repair_every: None, ..Limits::default() },
             seed: self.random.next(),
         };
-        Shard::new(config, sight.view())
+        Shard::new(config, view_spec.view())
     }
 
     pub(super) fn now(&self, node: usize) -> Now {
@@ -121,7 +121,7 @@ impl World {
         Now { elapsed: self.elapsed, unix_ms }
     }
 
-    pub(super) fn tell(&mut self, node: usize, input: Input) {
+    pub(super) fn handle(&mut self, node: usize, input: Input) {
         let (now, mut effects) = (self.now(node), Vec::new());
         self.nodes[node].shard.handle(now, input, &mut effects);
         self.perform(node, effects);
@@ -143,7 +143,7 @@ impl World {
                 Effect::Erase { seq, key } => self.nodes[node].log.push_back((seq, key, None)),
                 Effect::Load { op, key, .. } => {
                     self.nodes[node].loads.push((op, key));
-                    self.tell(node, Input::Loading { op });
+                    self.handle(node, Input::Loading { op });
                 }
                 Effect::Scan { op, range, limit_bytes, .. } => {
                     self.nodes[node].scans.push((op, range, limit_bytes));
@@ -186,7 +186,7 @@ impl World {
             completed: None,
             is_lost: false,
         });
-        self.tell(node, Input::Client { from, request: request(operation, ms(500)) });
+        self.handle(node, Input::Client { from, request: request(operation, ms(500)) });
     }
 
     /// Delivers, drops or duplicates a message in flight.
@@ -202,20 +202,20 @@ impl World {
         if self.faults.repetition && may_repeat && self.random.one_in(8) {
             self.bag.push((from, to, message.clone()));
         }
-        let is_cut = self.nodes[sender].is_away || self.nodes[receiver].is_away;
+        let is_cut = self.nodes[sender].is_down || self.nodes[receiver].is_down;
         if is_cut || self.faults.loss && self.random.one_in(12) {
             if message.is_request() && self.random.one_in(2) {
-                self.tell(sender, Input::Unsent { to, op: message.op() });
+                self.handle(sender, Input::Unsent { to, op: message.op() });
             }
             return;
         }
-        self.tell(receiver, Input::Peer { from, row: ROW, until: Duration::MAX, message });
+        self.handle(receiver, Input::Peer { from, row: ROW, until: Duration::MAX, message });
     }
 
     fn sync(&mut self, node: usize) {
         let some = self.random.below(self.nodes[node].log.len() + 1);
         if let Some(seq) = self.store(node, some) {
-            self.tell(node, Input::Durable(seq));
+            self.handle(node, Input::Durable(seq));
         }
     }
 
@@ -244,7 +244,7 @@ impl World {
         } else {
             return;
         };
-        self.tell(node, input);
+        self.handle(node, input);
     }
 
     fn pass_time(&mut self, span: Duration) {
@@ -271,11 +271,11 @@ impl World {
             _ if self.faults.loss && self.random.one_in(40) => {
                 let lost = NodeId(self.random.next() % 3 + 1);
                 if lost.0 as usize != node + 1 {
-                    self.tell(node, Input::PeerLost(lost));
+                    self.handle(node, Input::PeerLost(lost));
                 }
             }
             _ if calls && self.faults.absence => match self.random.below(12) {
-                0 => self.come_or_go(),
+                0 => self.toggle_outage(),
                 1..=3 => self.look(node),
                 _ => {}
             },
@@ -286,7 +286,7 @@ impl World {
     pub(super) fn run(&mut self, steps: usize) {
         (0..steps).for_each(|_| self.step(true));
         if self.faults.absence {
-            self.nodes.iter_mut().for_each(|node| node.is_away = false);
+            self.nodes.iter_mut().for_each(|node| node.is_down = false);
             (0..self.nodes.len()).for_each(|node| self.look(node));
         }
         // Let messages arrive or time out, and let hints be delivered.
@@ -335,7 +335,7 @@ impl World {
                 is_lost: false,
             });
             let operation = get(&format!("k{key}"), Level::All);
-            self.tell(0, Input::Client { from: client, request: request(operation, ms(60_000)) });
+            self.handle(0, Input::Client { from: client, request: request(operation, ms(60_000)) });
         }
         self.settle();
         let is_read = |call: &Call| matches!(call.completed, Some((_, Response::Value { .. })));

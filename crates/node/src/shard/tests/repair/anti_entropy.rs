@@ -23,10 +23,10 @@ struct Trio {
 
 impl Trio {
     /// `holds` has each node's initial data.
-    fn new(holds: [Vec<(StoredKey, Record)>; 3], in_doubt: &[u64]) -> Self {
+    fn new(holds: [Vec<(StoredKey, Record)>; 3], recovering: &[u64]) -> Self {
         let node = |(me, rows): (u64, Vec<(StoredKey, Record)>)| {
             let setup =
-                Setup { me, repairs: true, in_doubt: in_doubt.to_vec(), ..Setup::default() };
+                Setup { me, repairs: true, recovering: recovering.to_vec(), ..Setup::default() };
             let mut bench = Bench::new(setup);
             bench.store.extend(rows);
             bench
@@ -34,7 +34,7 @@ impl Trio {
         let nodes: Vec<Bench> = (1..).zip(holds).map(node).collect();
         let mut trio = Self { nodes, repairs: 0, rows: vec![], asked: vec![], reports: vec![] };
         for node in &mut trio.nodes {
-            node.tell(Input::Started);
+            node.handle(Input::Started);
         }
         trio.talk();
         trio
@@ -151,8 +151,8 @@ fn known_differences_are_compared_first() {
     let hints = kvorum_hints::Config { bytes: 0, ..kvorum_hints::Config::default() };
     let limits = Limits { hints, ..Limits::default() };
     let mut bench = Bench::new(Setup { limits, down: vec![2], ..setup });
-    bench.tell(Input::Started);
-    let view = bench.sight.view();
+    bench.handle(Input::Started);
+    let view = bench.view_spec.view();
     let is_last = |name: &String| view.partition_of(name.as_bytes()) == Some(PartitionId(2));
     let last = (0..).map(|n| format!("k{n}")).find(is_last);
     bench.ask(put(&last.unwrap(), "v", Level::One));
@@ -184,14 +184,14 @@ fn replicas_in_sync_exchange_only_a_few_hashes() {
 #[test]
 fn a_new_repair_rate_applies_immediately() {
     let mut trio = Trio::new([rows(500), rows(500), rows(500)], &[]);
-    let tell = |trio: &mut Trio, rate| {
-        trio.nodes.iter_mut().for_each(|node| node.tell(Input::RepairRate(rate)));
+    let handle = |trio: &mut Trio, rate| {
+        trio.nodes.iter_mut().for_each(|node| node.handle(Input::RepairRate(rate)));
     };
-    tell(&mut trio, Some(16));
+    handle(&mut trio, Some(16));
     trio.wait(2);
     let before = trio.repairs;
     assert!(before < 12, "each node has read and sent more than 16 bytes: {before}");
-    tell(&mut trio, None);
+    handle(&mut trio, None);
     trio.wait(2);
     assert_eq!(trio.repairs, 12, "the usual count for replicas in sync");
 }
@@ -204,8 +204,8 @@ fn a_write_in_flight_is_not_fetched() {
     trio.nodes[0].ask(put("new", "v", Level::One));
     let late: Vec<_> = trio.nodes[0].sent();
     trio.nodes[0].sync();
-    trio.nodes[1].sees(|sight| sight.down = vec![1]);
-    trio.nodes[1].sees(|sight| sight.down = vec![]);
+    trio.nodes[1].update_view(|view_spec| view_spec.down = vec![1]);
+    trio.nodes[1].update_view(|view_spec| view_spec.down = vec![]);
     trio.wait(1);
     assert!(trio.repairs > 12, "node 2 has compared itself with node 1");
     for (to, message) in late {
@@ -226,7 +226,7 @@ fn trees_track_writes_while_they_are_built() {
     let mut late = Bench::new(Setup { me: 3, repairs: true, ..Setup::default() });
     late.store.extend(all.clone());
     late.hold_reads = true;
-    late.tell(Input::Started);
+    late.handle(Input::Started);
     let mut changed = all.clone();
     // Write before, within and after the page being read, including new keys. Some writes become
     // durable late.
@@ -261,7 +261,7 @@ fn trees_track_writes_while_they_are_built() {
     for node in 0..2 {
         let mut equal = Bench::new(Setup { me: node + 1, repairs: true, ..Setup::default() });
         equal.store.extend(changed.clone());
-        equal.tell(Input::Started);
+        equal.handle(Input::Started);
         trio.nodes[node as usize] = equal;
     }
     trio.nodes[2] = late;
@@ -303,7 +303,9 @@ fn peers_compare_with_a_recovering_node_only_after_its_resync() {
     trio.assert_equal();
     let asked = core::mem::take(&mut trio.asked);
     assert!(asked.contains(&(1, 2)) && !asked.contains(&(2, 1)), "{asked:?}");
-    trio.nodes.iter_mut().for_each(|node| node.sees(|sight| sight.in_doubt.clear()));
+    trio.nodes
+        .iter_mut()
+        .for_each(|node| node.update_view(|view_spec| view_spec.recovering.clear()));
     trio.wait(1);
     assert!(trio.asked.contains(&(2, 1)) && trio.asked.contains(&(3, 1)), "{:?}", trio.asked);
 }
@@ -336,7 +338,9 @@ fn a_keyspace_that_is_created_later_is_compared_too() {
     let create =
         crate::CatalogChange::Create { name: "new".into(), mode: crate::Mode::Lww, settings };
     for node in &mut trio.nodes {
-        node.sees(|sight| sight.catalog = sight.catalog.changed(&create).unwrap().0.into());
+        node.update_view(|view_spec| {
+            view_spec.catalog = view_spec.catalog.changed(&create).unwrap().0.into()
+        });
     }
     trio.wait(1);
     let lost = StoredKey::new(KeyspaceId(5), PARTITION, b"k");
@@ -352,11 +356,11 @@ fn a_failing_peer_does_not_block_comparisons_with_others() {
     let mut trio = Trio::new([rows(50), rows(50), rows(50)], &[]);
     trio.wait(2);
     // Node 3 has lost its disk, but gossip still shows it as up.
-    trio.nodes[2].tell(Input::LogFailed(crate::shard::StoreError::Io("gone".into())));
+    trio.nodes[2].handle(Input::LogFailed(crate::shard::StoreError::Io("gone".into())));
     trio.nodes[0].store.remove(&key("k0007"));
     let mut lacking = Bench::new(Setup { me: 1, repairs: true, ..Setup::default() });
     lacking.store = core::mem::take(&mut trio.nodes[0].store);
-    lacking.tell(Input::Started);
+    lacking.handle(Input::Started);
     trio.nodes[0] = lacking;
     trio.wait(10);
     assert_eq!(trio.nodes[0].pairs(), trio.nodes[1].pairs());
@@ -368,7 +372,7 @@ fn a_failing_peer_does_not_block_comparisons_with_others() {
 #[test]
 fn an_empty_response_ends_a_comparison() {
     let mut bench = Bench::new(Setup { repairs: true, ..Setup::default() });
-    bench.tell(Input::Started);
+    bench.handle(Input::Started);
     bench.wait(ms(10));
     let mut asked = 0;
     for _ in 0..100 {
@@ -386,13 +390,13 @@ fn an_empty_response_ends_a_comparison() {
 fn a_node_whose_store_has_failed_has_nothing_to_compare() {
     let mut trio = Trio::new([rows(9), rows(9), rows(9)], &[]);
     trio.wait(5);
-    trio.nodes[0].tell(Input::LogFailed(StoreError::Io("no space left".to_owned())));
+    trio.nodes[0].handle(Input::LogFailed(StoreError::Io("no space left".to_owned())));
     trio.reports.clear();
-    trio.nodes[0].tell(Input::Repair { run: 1 });
+    trio.nodes[0].handle(Input::Repair { run: 1 });
     trio.wait(5);
-    let told = trio.reports.iter().filter_map(|report| match report {
+    let reported = trio.reports.iter().filter_map(|report| match report {
         Report::Repair { progress, .. } if progress.run == 1 => Some(progress.waiting),
         _ => None,
     });
-    assert_eq!(told.last(), Some(0));
+    assert_eq!(reported.last(), Some(0));
 }

@@ -27,9 +27,9 @@ fn only_default(min_write: u8) -> std::sync::Arc<Catalog> {
 }
 
 /// A harness in which node 1 is recovering.
-pub(in crate::shard::tests) fn doubtful(setup: Setup) -> Bench {
-    let mut bench = Bench::new(Setup { in_doubt: [vec![1], setup.in_doubt].concat(), ..setup });
-    bench.tell(Input::Started);
+pub(in crate::shard::tests) fn recovering_node(setup: Setup) -> Bench {
+    let mut bench = Bench::new(Setup { recovering: [vec![1], setup.recovering].concat(), ..setup });
+    bench.handle(Input::Started);
     bench
 }
 
@@ -64,16 +64,16 @@ pub(in crate::shard::tests) fn answer_all(bench: &mut Bench) -> BTreeSet<(u64, u
 }
 
 pub(in crate::shard::tests) fn progress(bench: &mut Bench) -> Vec<(u32, u32)> {
-    let told = |report| match report {
+    let reported = |report| match report {
         Report::Pull { progress: PullProgress { pulled, of, .. }, .. } => Some((pulled, of)),
         _ => None,
     };
-    bench.reports().into_iter().filter_map(told).collect()
+    bench.reports().into_iter().filter_map(reported).collect()
 }
 
 #[test]
 fn the_next_page_is_requested_once_the_previous_one_is_durable() {
-    let mut bench = doubtful(with_default(3));
+    let mut bench = recovering_node(with_default(3));
     let (node, op, _) = page(&mut bench);
     bench.store.insert(key("b"), record(5, "newer here"));
     let theirs = |name: &str, offset| (key(name), record(offset, "theirs"));
@@ -116,7 +116,7 @@ fn a_corrupt_foreign_or_unsorted_page_is_discarded() {
         Box::new(|op| page_of(op, vec![], true)),
     ];
     for spoilt in &pages {
-        let mut bench = doubtful(with_default(3));
+        let mut bench = recovering_node(with_default(3));
         let (node, op, range) = page(&mut bench);
         bench.peer(node, spoilt(op));
         assert_eq!((bench.log.len(), bench.sent()), (0, vec![]));
@@ -131,7 +131,7 @@ fn a_corrupt_foreign_or_unsorted_page_is_discarded() {
 
 #[test]
 fn a_duplicate_or_misdirected_response_is_ignored() {
-    let mut bench = doubtful(with_default(3));
+    let mut bench = recovering_node(with_default(3));
     let (node, op, _) = page(&mut bench);
     assert_eq!(node, 2);
     let rows = vec![(key("a"), record(0, "v"))];
@@ -147,13 +147,13 @@ fn a_duplicate_or_misdirected_response_is_ignored() {
 fn a_lost_page_is_requested_again() {
     type Fail = fn(&mut Bench, u64, Op);
     let ways: [Fail; 4] = [
-        |bench, node, op| bench.refuse(node, op),
-        |bench, node, op| bench.tell(Input::Unsent { to: NodeId(node), op }),
-        |bench, node, _| bench.tell(Input::PeerLost(NodeId(node))),
+        |bench, node, op| bench.reject(node, op),
+        |bench, node, op| bench.handle(Input::Unsent { to: NodeId(node), op }),
+        |bench, node, _| bench.handle(Input::PeerLost(NodeId(node))),
         |bench, _, _| bench.wait(ms(10_000)),
     ];
     for fail in ways {
-        let mut bench = doubtful(with_default(3));
+        let mut bench = recovering_node(with_default(3));
         let (node, op, range) = page(&mut bench);
         fail(&mut bench, node, op);
         assert_eq!(bench.sent(), []);
@@ -165,30 +165,32 @@ fn a_lost_page_is_requested_again() {
 
 #[test]
 fn completion_is_reported_until_the_cluster_records_it() {
-    let mut bench = doubtful(with_default(3));
+    let mut bench = recovering_node(with_default(3));
     answer_all(&mut bench);
     bench.reports();
     bench.wait(ms(2100));
-    let told = bench.reports();
-    assert!(told.len() > 1, "reports may be lost");
-    for report in told {
+    let reported = bench.reports();
+    assert!(reported.len() > 1, "reports may be lost");
+    for report in reported {
         let Report::Pull { progress, filled, .. } = report else { panic!("{report:?}") };
         assert_eq!((progress.pulled, progress.of, filled), (1, 1, vec![(PARTITION, ROW)]));
     }
-    bench.sees(|sight| sight.in_doubt.clear());
+    bench.update_view(|view_spec| view_spec.recovering.clear());
     bench.wait(ms(5000));
     assert_eq!((bench.reports(), bench.sent()), (vec![], vec![]));
 }
 
 #[test]
 fn streaming_restarts_when_a_source_loses_data() {
-    let mut bench = doubtful(with_default(3));
+    let mut bench = recovering_node(with_default(3));
     let (node, op, _) = page(&mut bench);
     assert_eq!(node, 2);
     bench.peer(2, page_of(op, vec![], false));
     let (node, op, _) = page(&mut bench);
     assert_eq!(node, 3);
-    bench.sees(|sight| (sight.in_doubt, sight.row) = (vec![1, 3], crate::RowVersion(2)));
+    bench.update_view(|view_spec| {
+        (view_spec.recovering, view_spec.row) = (vec![1, 3], crate::RowVersion(2))
+    });
     assert_eq!(page(&mut bench).0, 2, "node 2 may have since received writes that node 3 lost");
     bench.peer(3, page_of(op, vec![(key("a"), record(0, "v"))], false));
     assert_eq!(bench.log.len(), 0, "the response belongs to the old session");
@@ -196,15 +198,15 @@ fn streaming_restarts_when_a_source_loses_data() {
 
 #[test]
 fn a_partition_is_not_complete_until_its_appends_are_durable() {
-    let mut bench = doubtful(with_default(3));
+    let mut bench = recovering_node(with_default(3));
     bench.peer(2, their_write(1, key("k"), record(0, "v")));
     let filled = |bench: &mut Bench| {
         bench.wait(ms(50));
-        let mut told = bench.reports().into_iter().filter_map(|report| match report {
+        let mut reported = bench.reports().into_iter().filter_map(|report| match report {
             Report::Pull { filled, .. } => Some(filled.len()),
             _ => None,
         });
-        told.next_back()
+        reported.next_back()
     };
     while let Some((node, Message::Scan { op, .. })) = bench.sent().first() {
         bench.peer(*node, page_of(*op, vec![], false));
@@ -217,7 +219,7 @@ fn a_partition_is_not_complete_until_its_appends_are_durable() {
 #[test]
 fn streaming_respects_the_rate_limit() {
     let limits = crate::Limits { pull_bytes_per_second: 1000, ..crate::Limits::default() };
-    let mut bench = doubtful(Setup { limits, ..with_default(3) });
+    let mut bench = recovering_node(Setup { limits, ..with_default(3) });
     let (node, op, _) = page(&mut bench);
     let row = (key("a"), record(0, &"x".repeat(1000)));
     bench.peer(node, page_of(op, vec![row], true));
@@ -230,7 +232,7 @@ fn streaming_respects_the_rate_limit() {
 
 #[test]
 fn steps_stay_small_until_requests_stop() {
-    let mut bench = doubtful(with_default(3));
+    let mut bench = recovering_node(with_default(3));
     let step = |bench: &mut Bench| {
         let asked = bench.sent().into_iter().find_map(|(node, message)| match message {
             Message::Scan { op, limit_bytes, fetches: true, .. } => Some((node, op, limit_bytes)),
@@ -255,7 +257,7 @@ fn steps_stay_small_until_requests_stop() {
 
 #[test]
 fn an_entry_that_fails_to_merge_is_fetched_again() {
-    let mut bench = doubtful(with_default(3));
+    let mut bench = recovering_node(with_default(3));
     let (node, op, range) = page(&mut bench);
     bench.hold_reads = true;
     let rows = vec![(key("a"), record(0, "v")), (key("b"), record(0, "v"))];
@@ -282,7 +284,7 @@ fn an_entry_that_fails_to_merge_is_fetched_again() {
 #[test]
 fn a_recovering_node_serves_resync_scans() {
     let range = KeyRange::of_partition(DEFAULT_KEYSPACE, PartitionId(0), &[], None);
-    let mut bench = doubtful(with_default(3));
+    let mut bench = recovering_node(with_default(3));
     bench.sent();
     bench.store.insert(key("a"), record(0, "v"));
     let scan = |fetches| Message::Scan {

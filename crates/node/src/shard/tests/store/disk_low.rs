@@ -7,15 +7,15 @@ use crate::shard::tests::bench::*;
 use crate::{FailureKind, Message, NodeId, Response};
 
 /// The recipient and kind of each rejection sent. Other messages are ignored.
-fn refusals(bench: &mut Bench) -> Vec<(u64, FailureKind)> {
-    let refusal = |(node, message)| match message {
+fn rejections(bench: &mut Bench) -> Vec<(u64, FailureKind)> {
+    let rejection = |(node, message)| match message {
         Message::Refused { failure, .. } => {
             assert!(failure.message.contains("disk is almost full"), "{}", failure.message);
             Some((node, failure.kind))
         }
         _ => None,
     };
-    bench.sent().into_iter().filter_map(refusal).collect()
+    bench.sent().into_iter().filter_map(rejection).collect()
 }
 
 #[test]
@@ -23,7 +23,7 @@ fn low_disk_space_rejects_writes_but_not_reads_until_space_is_freed() {
     let mut bench = Bench::node(1);
     let stored = record(-50, "v");
     bench.store.insert(key("k"), stored.clone());
-    bench.tell(Input::DiskLow(true));
+    bench.handle(Input::DiskLow(true));
 
     for write in [put("k", "w", Level::One), delete("k", Level::One)] {
         bench.ask(write);
@@ -55,7 +55,7 @@ fn low_disk_space_rejects_writes_but_not_reads_until_space_is_freed() {
     };
     bench.peer(2, relayed);
     assert_eq!(
-        refusals(&mut bench),
+        rejections(&mut bench),
         [(2, FailureKind::Rejected), (3, FailureKind::Rejected)],
         "rejections go to the coordinators"
     );
@@ -67,7 +67,7 @@ fn low_disk_space_rejects_writes_but_not_reads_until_space_is_freed() {
     ));
     assert_eq!(bench.log.len(), 0, "nothing is appended");
 
-    bench.tell(Input::DiskLow(false));
+    bench.handle(Input::DiskLow(false));
     bench.peer(2, write);
     bench.ask(put("other", "w", Level::One));
     assert_eq!(bench.log.len(), 2);
@@ -80,7 +80,7 @@ fn low_disk_space_skips_local_read_repair_but_serves_the_newest_value() {
     let new = record(0, "new");
     let mut bench = Bench::node(1);
     bench.store.insert(key("k"), record(-50, "old"));
-    bench.tell(Input::DiskLow(true));
+    bench.handle(Input::DiskLow(true));
     let is_new = |reply: Response| {
         matches!(
             reply,

@@ -10,7 +10,7 @@ fn no_space() -> StoreError {
     StoreError::Io("no space left".to_owned())
 }
 
-fn damage() -> StoreError {
+fn corruption() -> StoreError {
     StoreError::Corruption("bad block".to_owned())
 }
 
@@ -18,12 +18,12 @@ fn write(slot: u32, name: &str) -> Message {
     their_write(slot, key(name), record(0, "v"))
 }
 
-fn refusals(bench: &mut Bench) -> Vec<(u32, FailureKind)> {
-    let refusal = |(_, message)| match message {
+fn rejections(bench: &mut Bench) -> Vec<(u32, FailureKind)> {
+    let rejection = |(_, message)| match message {
         Message::Refused { op, failure } => Some((op.slot, failure.kind)),
         _ => None,
     };
-    bench.sent().into_iter().filter_map(refusal).collect()
+    bench.sent().into_iter().filter_map(rejection).collect()
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn a_read_waiting_for_the_log_uses_another_replica_if_it_fails() {
     bench.ask(put("k", "v", Level::All));
     bench.sent();
     bench.ask(get("k", Level::One));
-    bench.tell(Input::LogFailed(no_space()));
+    bench.handle(Input::LogFailed(no_space()));
     let (to, op) = bench.asked();
     assert_eq!(to, [2]);
     bench.replies();
@@ -53,7 +53,7 @@ fn a_log_failure_fails_all_waiters_and_rejects_new_requests() {
     bench.ask(put("loading", "v", Level::One));
     bench.peer(2, write(3, "loading"));
     bench.sent();
-    bench.tell(Input::LogFailed(no_space()));
+    bench.handle(Input::LogFailed(no_space()));
     let replies = bench.replies();
     let kinds: Vec<_> = replies.iter().map(|(_, response)| failure(response).kind).collect();
     assert_eq!(
@@ -62,13 +62,13 @@ fn a_log_failure_fails_all_waiters_and_rejects_new_requests() {
         "minted, and not minted"
     );
     let rejected = FailureKind::Rejected;
-    assert_eq!(refusals(&mut bench), [(1, rejected), (2, rejected), (3, rejected)]);
+    assert_eq!(rejections(&mut bench), [(1, rejected), (2, rejected), (3, rejected)]);
     assert_eq!(bench.reports(), [Report::StoreFailed(no_space())]);
 
     // From now on, nothing is accepted, appended or reported.
     let appended = bench.log.len();
     bench.release();
-    bench.tell(Input::LogFailed(no_space()));
+    bench.handle(Input::LogFailed(no_space()));
     for operation in [get("k", Level::One), put("k", "v", Level::One)] {
         bench.ask(operation);
         assert_eq!(failure(&bench.reply()).kind, rejected);
@@ -76,7 +76,7 @@ fn a_log_failure_fails_all_waiters_and_rejects_new_requests() {
     bench.peer(2, write(4, "k"));
     bench
         .peer(2, Message::Read { op: their_op(5), key: key("k"), known: None, stand_in_for: None });
-    assert_eq!(refusals(&mut bench), [(4, rejected), (5, rejected)]);
+    assert_eq!(rejections(&mut bench), [(4, rejected), (5, rejected)]);
     assert_eq!(bench.log.len(), appended);
     bench.assert_idle();
 }
@@ -87,7 +87,7 @@ fn a_write_that_others_hold_is_acknowledged_even_if_the_log_here_failed() {
     bench.ask(put("k", "v", Level::Quorum));
     let (_, op) = bench.asked();
     let newest = bench.log[0].2.dot();
-    bench.tell(Input::LogFailed(no_space()));
+    bench.handle(Input::LogFailed(no_space()));
     bench.reports();
     for node in [2, 3] {
         bench.peer(node, Message::WriteReply { op, newest });
@@ -102,16 +102,16 @@ fn a_corrupt_record_is_not_overwritten() {
     bench.hold_reads = true;
     bench.ask(put("k", "v", Level::Quorum));
     bench.peer(2, write(1, "k"));
-    bench.fail_load(damage());
+    bench.fail_load(corruption());
     let reply = bench.reply();
     assert_eq!(failure(&reply).kind, FailureKind::Rejected);
     assert!(failure(&reply).message.contains("bad block"), "{}", failure(&reply).message);
-    assert_eq!(refusals(&mut bench), [(1, FailureKind::DataLoss)]);
+    assert_eq!(rejections(&mut bench), [(1, FailureKind::DataLoss)]);
     assert_eq!((bench.log.len(), bench.shard.overlaid_keys()), (0, 0));
     bench
         .peer(3, Message::Read { op: their_op(2), key: key("k"), known: None, stand_in_for: None });
-    bench.fail_load(damage());
-    assert_eq!(refusals(&mut bench), [(2, FailureKind::DataLoss)]);
+    bench.fail_load(corruption());
+    assert_eq!(rejections(&mut bench), [(2, FailureKind::DataLoss)]);
     bench.assert_idle();
 
     // The error may be transient, so the next write tries again.

@@ -10,7 +10,7 @@ use crate::shard::{Input, StoreError};
 use crate::{Message, NodeId, Record};
 
 /// A harness with its outstanding requests from clients and other coordinators.
-struct Life {
+struct Scenario {
     bench: Bench,
     requests: BTreeSet<u64>,
     theirs: BTreeSet<u32>,
@@ -19,11 +19,11 @@ struct Life {
     has_failed: bool,
 }
 
-impl Life {
+impl Scenario {
     fn new(setup: Setup, hold_reads: bool) -> Self {
         let mut bench = Bench::new(setup);
         bench.store.insert(key("old"), record(-50, "old"));
-        bench.tell(Input::Started);
+        bench.handle(Input::Started);
         bench.hold_reads = hold_reads;
         let (requests, theirs) = (BTreeSet::new(), BTreeSet::new());
         Self { bench, requests, theirs, outbox: Vec::new(), has_failed: false }
@@ -35,7 +35,7 @@ impl Life {
     }
 
     /// Uses this node as a fallback for node 3: writes `record`, or reads if it is `None`.
-    fn stand_in(&mut self, slot: u32, record: Option<Record>) {
+    fn fallback_write(&mut self, slot: u32, record: Option<Record>) {
         self.theirs.insert(slot);
         let (op, key, stand_in_for) = (their_op(slot), key("b"), Some(NodeId(3)));
         let message = match record {
@@ -82,7 +82,7 @@ impl Life {
                         self.bench.peer(node, Message::ReadReply { op, record: None });
                     }
                     message => {
-                        self.bench.tell(Input::Unsent { to: NodeId(node), op: message.op() });
+                        self.bench.handle(Input::Unsent { to: NodeId(node), op: message.op() });
                     }
                 }
             }
@@ -97,23 +97,23 @@ impl Life {
             0 => self.ask(put("a", "v", Level::Quorum)),
             1 => self.release_all(),
             2 => self.ask(put("a", "w", Level::Quorum)),
-            3 => self.stand_in(1, Some(record(0, "theirs"))),
+            3 => self.fallback_write(1, Some(record(0, "theirs"))),
             4 => self.release_all(),
-            5 => self.stand_in(2, Some(record(1, "theirs, newer"))),
-            6 => self.stand_in(3, None),
+            5 => self.fallback_write(2, Some(record(1, "theirs, newer"))),
+            6 => self.fallback_write(3, None),
             7 => self.ask(get("a", Level::Quorum)),
             8 => self.release_all(),
             9 => self.sync(),
             10 => self.bench.down(&[]),
             11..=13 => self.release_all(),
             14 => self.hear(false),
-            15 => self.stand_in(4, Some(record(2, "theirs, still newer"))),
+            15 => self.fallback_write(4, Some(record(2, "theirs, still newer"))),
             16 => self.hear(true),
             17 => self.release_all(),
             18 => self.ask(strict(get("old", Level::Quorum))),
             19 => self.release_all(),
             20 => self.hear(true),
-            21 => self.stand_in(5, None),
+            21 => self.fallback_write(5, None),
             22 => self.sync(),
             23 => self.ask(put("c", "silent", Level::One)),
             24 => self.bench.wait(ms(300)),
@@ -126,7 +126,7 @@ impl Life {
 
     fn fail(&mut self) {
         self.has_failed = true;
-        self.bench.tell(Input::LogFailed(StoreError::Io("no space left".into())));
+        self.bench.handle(Input::LogFailed(StoreError::Io("no space left".into())));
     }
 
     /// Runs all operations to completion.
@@ -167,14 +167,14 @@ fn every_request_completes_wherever_the_log_fails() {
                     "setup {setup}, reads are held: {hold_reads}, the log fails before step \
                      {failing}"
                 );
-                let mut life = Life::new(setups().remove(setup), hold_reads);
+                let mut scenario = Scenario::new(setups().remove(setup), hold_reads);
                 for step in 0..STEPS {
                     if step == failing {
-                        life.fail();
+                        scenario.fail();
                     }
-                    life.step(step);
+                    scenario.step(step);
                 }
-                life.end();
+                scenario.end();
             }
         }
     }
@@ -182,13 +182,13 @@ fn every_request_completes_wherever_the_log_fails() {
 
 #[test]
 fn the_scenario_stores_and_delivers_hints_without_a_failure() {
-    let mut life = Life::new(setups().remove(0), false);
+    let mut scenario = Scenario::new(setups().remove(0), false);
     let mut most = 0;
     for step in 0..STEPS {
-        life.step(step);
-        most = most.max(life.bench.hint_rows());
+        scenario.step(step);
+        most = most.max(scenario.bench.hint_rows());
     }
-    life.end();
+    scenario.end();
     assert!(most >= 4, "{most} rows");
-    assert_eq!(life.bench.hint_rows(), 0);
+    assert_eq!(scenario.bench.hint_rows(), 0);
 }
