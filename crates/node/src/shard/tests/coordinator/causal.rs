@@ -257,7 +257,7 @@ fn a_thousand_blind_writes_end_in_a_typed_error_and_a_context_helps() {
         bench.sync();
         if let Response::Failed(failure) = bench.reply() {
             assert_eq!(failure.kind, FailureKind::Precondition);
-            assert!(failure.message.contains("100 concurrent versions"), "{}", failure.message);
+            assert!(failure.message.contains("100 siblings"), "{}", failure.message);
             refused += 1;
         }
     }
