@@ -31,8 +31,8 @@ fn main() {
     let mut args = std::env::args().skip(1);
     let verb = args.next().unwrap_or_else(|| "put".into());
     let count = args.next().map_or(10_000, |count| count.parse().expect("a number of requests"));
-    let compares = args.next().is_none_or(|word| word != "alone");
-    let mut cluster = Cluster::new(compares);
+    let anti_entropy = args.next().is_none_or(|argument| argument != "alone");
+    let mut cluster = Cluster::new(anti_entropy);
     for number in 0..count {
         let key = format!("key{:02}", number % 64).into();
         let operation = match &verb[..] {
@@ -61,8 +61,8 @@ fn put(key: bytes::Bytes) -> Operation {
 }
 
 impl Cluster {
-    fn new(compares: bool) -> Cluster {
-        let nodes = (1..=3).map(|number| Node::new(number, compares)).collect();
+    fn new(anti_entropy: bool) -> Cluster {
+        let nodes = (1..=3).map(|number| Node::new(number, anti_entropy)).collect();
         let now = Now { elapsed: Duration::from_secs(1), unix_ms: 1_700_000_000_000 };
         let inputs = (0..3).map(|at| (at, Input::Started)).collect();
         Cluster { nodes, now, inputs, replies: Vec::new() }
@@ -127,7 +127,7 @@ impl Cluster {
 }
 
 impl Node {
-    fn new(number: usize, compares: bool) -> Node {
+    fn new(number: usize, anti_entropy: bool) -> Node {
         let members = (0..3).map(|at| {
             let name = format!("n{}", at + 1).into();
             LayoutMember { id: id(at), name, dc: "dc1".into(), rack: "r".into(), weight: 1 }
@@ -164,7 +164,7 @@ impl Node {
             clock_floor: Timestamp::MIN,
             max_drift_ms: 500,
             hedge_after: Duration::from_secs(1),
-            limits: Limits { repair_every: limits.repair_every.filter(|_| compares), ..limits },
+            limits: Limits { repair_every: limits.repair_every.filter(|_| anti_entropy), ..limits },
             seed: number as u64,
         };
         Node { shard: Shard::new(config, Arc::new(view)), store: BTreeMap::new() }

@@ -23,13 +23,13 @@ use crate::{
 };
 
 /// Number of recent change ids kept for deduplication.
-const REMEMBERED: usize = 256;
+const RECENT_CHANGES: usize = 256;
 /// Minimum jump of the version number on recovery, to skip any versions that were decided but are
 /// unknown to the surviving nodes.
-const LEAP: u64 = 1_000_000;
+const VERSION_JUMP: u64 = 1_000_000;
 /// Minimum jump of keyspace ids on recovery. The actual jump is random, up to twice this, so that
 /// two independent recoveries do not assign the same ids.
-const KEYSPACE_LEAP: u32 = 1 << 13;
+const KEYSPACE_ID_JUMP: u32 = 1 << 13;
 
 /// Identifies one cluster state. Versions are ordered, and the higher one wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -114,26 +114,26 @@ impl Cluster {
         secret: Secret,
         protocol: u32,
         plan: Plan,
-        founders: &[Candidate],
+        members: &[Candidate],
     ) -> Result<Self, LayoutError> {
         let cluster = Self {
             id,
             version: ClusterVersion::FIRST,
             protocol,
-            voters: voters::chosen(&[], founders, founders.len()),
+            voters: voters::chosen(&[], members, members.len()),
             catalog: Arc::new(Catalog::found(secret)),
             layout: None,
             changes: Vec::new(),
             plan,
         };
         let mut names = BTreeSet::new();
-        let willing = founders.iter().filter(|founder| founder.member.weight > 0);
-        let willing: Vec<Candidate> =
-            willing.filter(|founder| names.insert(&founder.member.name)).cloned().collect();
-        if willing.len() < cluster.plan.nodes as usize {
+        let weighted = members.iter().filter(|member| member.member.weight > 0);
+        let weighted: Vec<Candidate> =
+            weighted.filter(|member| names.insert(&member.member.name)).cloned().collect();
+        if weighted.len() < cluster.plan.nodes as usize {
             return Ok(cluster);
         }
-        let layout = Some(cluster.first_layout(&willing)?);
+        let layout = Some(cluster.first_layout(&weighted)?);
         Ok(Self { layout, ..cluster })
     }
 
@@ -160,7 +160,7 @@ impl Cluster {
     /// Fails if the planned layout cannot be built from these nodes.
     pub fn laid_out(&self, present: &[Candidate]) -> Result<Self, LayoutError> {
         let layout = Some(self.first_layout(present)?);
-        Ok(Self { layout, voters: self.better_voters(present, present.len()), ..self.next() })
+        Ok(Self { layout, voters: self.next_voters(present, present.len()), ..self.next() })
     }
 
     /// The next version, with missing voters replaced and more added if there are too few; `None`
@@ -168,11 +168,11 @@ impl Cluster {
     #[must_use]
     pub fn with_present_voters(&self, present: &[Candidate]) -> Option<Self> {
         let members = self.members().iter().filter(|member| member.weight > 0).count().max(1);
-        let voters = self.better_voters(present, members);
+        let voters = self.next_voters(present, members);
         (voters != self.voters).then(|| Self { voters, ..self.next() })
     }
 
-    fn better_voters(&self, present: &[Candidate], members: usize) -> Vec<Voter> {
+    fn next_voters(&self, present: &[Candidate], members: usize) -> Vec<Voter> {
         voters::chosen(&self.voters, present, members)
     }
 
@@ -202,11 +202,11 @@ impl Cluster {
             keyspace.settings.check(layout)?;
         }
         let next = Self { catalog: Arc::new(catalog), ..self.clone() }.next();
-        Ok((next.remembering(id), keyspace))
+        Ok((next.with_change_id(id), keyspace))
     }
 
-    fn remembering(mut self, id: ChangeId) -> Self {
-        if self.changes.len() >= REMEMBERED {
+    fn with_change_id(mut self, id: ChangeId) -> Self {
+        if self.changes.len() >= RECENT_CHANGES {
             self.changes.remove(0);
         }
         self.changes.push(id);
@@ -217,7 +217,7 @@ impl Cluster {
     /// `id.ticket` identifies that node's process.
     #[must_use]
     pub fn with_lost(&self, id: ChangeId) -> Self {
-        let next = self.next().remembering(id);
+        let next = self.next().with_change_id(id);
         let since = RowVersion(next.version.number);
         let layout = next.layout.map(|layout| Arc::new(layout.with_lost(id.node, since)));
         Self { layout, ..next }
@@ -263,7 +263,7 @@ impl Cluster {
                 why: why.to_string(),
             })?;
         }
-        Ok(Self { layout: Some(Arc::new(layout)), ..next }.remembering(id))
+        Ok(Self { layout: Some(Arc::new(layout)), ..next }.with_change_id(id))
     }
 
     /// Recovers from the permanent loss of a majority of voters: `survivor` becomes the only voter
@@ -271,8 +271,8 @@ impl Cluster {
     /// used if the state has none.
     #[must_use]
     pub fn recovered(&self, line: u64, secret: Secret, survivor: Voter) -> Self {
-        let leap = KEYSPACE_LEAP + (line % u64::from(KEYSPACE_LEAP)) as u32;
-        let catalog = Arc::new(self.catalog.recovered(leap, secret));
+        let jump = KEYSPACE_ID_JUMP + (line % u64::from(KEYSPACE_ID_JUMP)) as u32;
+        let catalog = Arc::new(self.catalog.recovered(jump, secret));
         Self { catalog, ..self.clone() }.renewed(line, survivor)
     }
 
@@ -281,7 +281,7 @@ impl Cluster {
     #[must_use]
     pub fn renewed(&self, line: u64, survivor: Voter) -> Self {
         let ClusterVersion { recoveries, number, .. } = self.version;
-        let number = number + LEAP + line % LEAP;
+        let number = number + VERSION_JUMP + line % VERSION_JUMP;
         let version = ClusterVersion { recoveries: recoveries.saturating_add(1), line, number };
         // A lost decision that no surviving node knows of may have changed replica sets.
         let renewed = |layout: &Arc<Layout>| Arc::new(layout.renewed(RowVersion(number)));
@@ -291,9 +291,9 @@ impl Cluster {
 
     /// Converts a state that the initial member decided alone into the first state with voters.
     #[must_use]
-    pub fn agreed(&self, founder: Voter) -> Self {
+    pub fn agreed(&self, member: Voter) -> Self {
         let version = ClusterVersion { line: 1, ..self.version.next() };
-        Self { voters: vec![founder], ..self.clone() }.at(version)
+        Self { voters: vec![member], ..self.clone() }.at(version)
     }
 
     /// The members that hold data.

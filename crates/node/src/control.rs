@@ -91,7 +91,7 @@ impl Control {
         (meta.pulled, meta.to_pull) = (0, 0);
         (meta.directory, meta.protocol) = (config.directory, *config.protocols.end());
         meta.version = consensus.state().newest();
-        let cluster = saved.cluster.map(|held| held.id);
+        let cluster = saved.cluster.map(|current| current.id);
         let mut cx = Context::new(me, Address::clone(&peer), cluster, config.seed, now);
         let setup = Setup {
             id: me,
@@ -300,7 +300,7 @@ impl Control {
                 split_brain.foreign_message(topo, theirs, reply_to.clone(), body, has_seeds, cx);
                 false
             }
-            (None, None) => body.is_about_founding(),
+            (None, None) => body.is_bootstrap_message(),
             (Some(theirs), None) => {
                 // The message may be meant for an earlier node at this address.
                 let joins = bootstrap.is_from_seed(reply_to, body)
@@ -325,14 +325,14 @@ impl Control {
         let ControlMessage { cluster, from, reply_to, clock_ms, body } = message;
         let topo = Topology::new(members, consensus.state(), cx);
         if from != topo.me {
-            self.clock.hear(from, clock_ms, cx.now());
+            self.clock.record(from, clock_ms, cx.now());
             identity.duplicate_name_mut().heard_directly(topo, from);
         }
         match body {
             ControlBody::Gossip(message) => self.gossip(Input::Message(message)),
             ControlBody::Greet { at } => consensus.greeted(from, at, reply_to, members, cx),
             ControlBody::Greeted { at, founder, seeds } => {
-                consensus.bootstrap_mut().met_founder(at, founder, reply_to, seeds);
+                consensus.bootstrap_mut().on_greeted(at, founder, reply_to, seeds);
             }
             ControlBody::AskVote { directory, .. } if directory != topo.own().directory => {}
             ControlBody::AskVote { version, request, .. } => {

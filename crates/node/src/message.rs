@@ -462,7 +462,7 @@ pub type VoteAnswer = kvorum_paxos::Answer<Ballot<ActorId>, Arc<Cluster>>;
 
 impl ControlBody {
     /// Whether this message is exchanged between nodes that have no cluster yet.
-    pub(crate) fn is_about_founding(&self) -> bool {
+    pub(crate) fn is_bootstrap_message(&self) -> bool {
         matches!(
             self,
             Self::Greet { .. } | Self::Greeted { .. } | Self::AskVote { .. } | Self::Vote { .. }

@@ -62,43 +62,43 @@ impl<T> Slab<T> {
             self.slots.push(Slot { generation: self.first_generation(), content: None });
             slot
         });
-        let place = &mut self.slots[slot as usize];
-        assert!(place.content.is_none(), "a free slot is empty");
-        place.content = Some(content);
-        Op { slot, generation: place.generation }
+        let entry = &mut self.slots[slot as usize];
+        assert!(entry.content.is_none(), "a free slot is empty");
+        entry.content = Some(content);
+        Op { slot, generation: entry.generation }
     }
 
     pub(crate) fn get_mut(&mut self, op: Op) -> Option<&mut T> {
-        let place = self.slots.get_mut(op.slot as usize)?;
-        if place.generation == op.generation { place.content.as_mut() } else { None }
+        let entry = self.slots.get_mut(op.slot as usize)?;
+        if entry.generation == op.generation { entry.content.as_mut() } else { None }
     }
 
     pub(crate) fn remove(&mut self, op: Op) -> Option<T> {
-        let place = self.slots.get_mut(op.slot as usize)?;
-        if place.generation != op.generation {
+        let entry = self.slots.get_mut(op.slot as usize)?;
+        if entry.generation != op.generation {
             return None;
         }
-        let content = place.content.take()?;
-        place.generation = place.generation.wrapping_add(1);
+        let content = entry.content.take()?;
+        entry.generation = entry.generation.wrapping_add(1);
         self.free.push(op.slot);
         Some(content)
     }
 
     /// Gives an operation a new id, so that late responses to the old one are ignored.
     pub(crate) fn rename(&mut self, op: Op) -> Op {
-        let place = &mut self.slots[op.slot as usize];
+        let entry = &mut self.slots[op.slot as usize];
         assert!(
-            place.generation == op.generation && place.content.is_some(),
+            entry.generation == op.generation && entry.content.is_some(),
             "only a live operation is renamed"
         );
-        place.generation = place.generation.wrapping_add(1);
-        Op { slot: op.slot, generation: place.generation }
+        entry.generation = entry.generation.wrapping_add(1);
+        Op { slot: op.slot, generation: entry.generation }
     }
 
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (Op, &mut T)> {
-        (0..).zip(&mut self.slots).filter_map(|(slot, place)| {
-            let op = Op { slot, generation: place.generation };
-            place.content.as_mut().map(|content| (op, content))
+        (0..).zip(&mut self.slots).filter_map(|(slot, entry)| {
+            let op = Op { slot, generation: entry.generation };
+            entry.content.as_mut().map(|content| (op, content))
         })
     }
 }
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stale_name_finds_nothing() {
+    fn a_stale_id_finds_nothing() {
         let mut slab = Slab::new(7);
         let a = slab.insert("a");
         assert_eq!(slab.remove(a), Some("a"));

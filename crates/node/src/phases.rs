@@ -68,7 +68,7 @@ impl RequestPhase {
 /// Number of histogram buckets. Each upper bound is twice the previous one.
 const BUCKETS: usize = 24;
 /// Upper bound of the first bucket.
-const FIRST: Duration = Duration::from_micros(4);
+const FIRST_BOUND: Duration = Duration::from_micros(4);
 
 /// A latency histogram with exponential buckets.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -81,7 +81,7 @@ pub struct Spread {
 impl Spread {
     /// Records one sample.
     pub fn add(&mut self, took: Duration) {
-        let reached = took.as_nanos().div_ceil(FIRST.as_nanos()).max(1);
+        let reached = took.as_nanos().div_ceil(FIRST_BOUND.as_nanos()).max(1);
         let bucket = reached.next_power_of_two().trailing_zeros() as usize;
         self.counts[bucket.min(BUCKETS - 1)] += 1;
         self.total = self.total.saturating_add(took);
@@ -109,10 +109,10 @@ impl Spread {
 
     /// The upper bound and sample count of each bucket. The last bound is [`Duration::MAX`].
     pub fn buckets(&self) -> impl Iterator<Item = (Duration, u64)> + '_ {
-        let reach = |bucket: usize| {
-            if bucket + 1 == BUCKETS { Duration::MAX } else { FIRST * (1 << bucket) }
+        let upper_bound = |bucket: usize| {
+            if bucket + 1 == BUCKETS { Duration::MAX } else { FIRST_BOUND * (1 << bucket) }
         };
-        self.counts.iter().enumerate().map(move |(bucket, count)| (reach(bucket), *count))
+        self.counts.iter().enumerate().map(move |(bucket, count)| (upper_bound(bucket), *count))
     }
 
     /// The upper bound of the bucket that contains the quantile `part`, from 0 to 1; zero if there
@@ -125,7 +125,9 @@ impl Spread {
             seen += count;
             seen >= wanted
         });
-        found.map_or(Duration::ZERO, |(reach, _)| reach.min(FIRST * (1 << (BUCKETS - 1))))
+        found.map_or(Duration::ZERO, |(upper_bound, _)| {
+            upper_bound.min(FIRST_BOUND * (1 << (BUCKETS - 1)))
+        })
     }
 }
 
@@ -158,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_lie_in_the_bucket_that_just_reaches_them() {
+    fn a_sample_falls_into_the_smallest_bucket_that_fits() {
         let us = Duration::from_micros;
         let mut spread = Spread::default();
         for took in [us(0), us(4), us(5), us(8), us(9), Duration::from_secs(3600)] {
@@ -173,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn every_phase_has_a_place_and_a_name_of_its_own() {
+    fn every_phase_has_its_own_histogram_and_name() {
         let mut phases = Phases::default();
         for (times, phase) in (1..).zip(RequestPhase::ALL) {
             (0..times).for_each(|_| phases.add(phase, Duration::from_millis(1)));

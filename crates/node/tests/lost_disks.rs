@@ -16,19 +16,19 @@ const LOSSES: u8 = 3;
 enum Without {
     Nothing,
     /// A coordinator restarts its count when it learns that the replica set has changed.
-    CountingAnew,
+    RestartCount,
     /// A replica accepts a write only under the replica set version that it knows.
-    TheSameRow,
+    VersionCheck,
     /// A recovering replica serves no reads.
-    Silence,
+    NoReadsWhileRecovering,
     /// A recovering replica also streams from other recovering replicas.
-    SilentSources,
+    RecoveringSources,
     /// A recovering replica streams from all other replicas.
     AllSources,
     /// A source responds only once all writes that it has received are durable.
     Durability,
     /// A resync restarts when another replica loses data.
-    BeginningAnew,
+    RestartResync,
 }
 
 /// A set of replicas, one bit each.
@@ -50,7 +50,7 @@ struct State {
     votes: Set,
     is_acknowledged: bool,
     /// The replicas that have lost their disk, before the cluster has recorded it.
-    untold: Set,
+    unrecorded: Set,
     /// The sources that each replica has streamed from.
     sources: [Set; 3],
     losses: u8,
@@ -85,47 +85,47 @@ impl Model {
     fn changed(&mut self, state: &State, change: impl Fn(&Layout) -> Layout) -> (u8, Set) {
         let layout = change(&self.layouts[&(state.since, state.silent)]);
         let row = layout.row(ONLY);
-        let silent = row.silent.iter().fold(0, |all, place| all | 1 << place);
+        let silent = row.silent.iter().fold(0, |all, slot| all | 1 << slot);
         let key = (row.since.0 as u8, silent);
         self.layouts.entry(key).or_insert(layout);
         key
     }
 
     /// The node at a position in the replica set.
-    fn node(&self, place: usize) -> NodeId {
+    fn node(&self, slot: usize) -> NodeId {
         let layout = &self.layouts[&(0, 0)];
-        layout.members()[usize::from(layout.table().replicas(ONLY)[place])].id
+        layout.members()[usize::from(layout.table().replicas(ONLY)[slot])].id
     }
 
     /// All successor states.
     fn next(&mut self, state: &State) -> Vec<State> {
         let mut next = Vec::new();
-        self.write_goes_on(state, &mut next);
-        for place in 0..self.replicas {
-            self.fetches(state, place, &mut next);
-            self.is_agreed_on(state, place, &mut next);
-            let me = 1 << place;
-            if state.known[place] < state.since && state.untold & me == 0 {
+        self.write_steps(state, &mut next);
+        for slot in 0..self.replicas {
+            self.resync_steps(state, slot, &mut next);
+            self.consensus_steps(state, slot, &mut next);
+            let me = 1 << slot;
+            if state.known[slot] < state.since && state.unrecorded & me == 0 {
                 let mut after = *state;
-                after.known[place] += 1;
+                after.known[slot] += 1;
                 next.push(after);
             }
             // One copy must survive: at most W - 1 replicas may be lost at a time.
-            let lacking = state.silent | state.untold | me;
+            let incomplete = state.silent | state.unrecorded | me;
             let is_left = match state.is_acknowledged {
                 true => state.holds & !me != 0,
-                false => lacking.count_ones() < self.write,
+                false => incomplete.count_ones() < self.write,
             };
-            if state.losses < LOSSES && state.untold & me == 0 && is_left {
+            if state.losses < LOSSES && state.unrecorded & me == 0 && is_left {
                 let mut after = State {
                     holds: state.holds & !me,
                     storing: state.storing & !me,
                     awaited: state.awaited & !me,
-                    untold: state.untold | me,
+                    unrecorded: state.unrecorded | me,
                     losses: state.losses + 1,
                     ..*state
                 };
-                after.sources[place] = 0;
+                after.sources[slot] = 0;
                 next.push(after);
             }
         }
@@ -133,7 +133,7 @@ impl Model {
     }
 
     /// The write's transitions: sent, stored, confirmed and acknowledged.
-    fn write_goes_on(&self, state: &State, next: &mut Vec<State>) {
+    fn write_steps(&self, state: &State, next: &mut Vec<State>) {
         let State { votes, awaited, storing, holds, .. } = *state;
         if votes.count_ones() >= self.write {
             next.push(State { is_acknowledged: true, votes: 0, awaited: 0, ..*state });
@@ -141,14 +141,14 @@ impl Model {
         if state.coordinator < state.since && !state.is_acknowledged {
             let coordinator = state.coordinator + 1;
             next.push(match self.without {
-                Without::CountingAnew => State { coordinator, ..*state },
+                Without::RestartCount => State { coordinator, ..*state },
                 _ => State { coordinator, votes: 0, awaited: 0, ..*state },
             });
         }
-        for (place, known) in state.known.iter().enumerate().take(self.replicas) {
-            let me = 1 << place;
-            let takes_it = *known == state.coordinator || self.without == Without::TheSameRow;
-            let is_open = !state.is_acknowledged && (votes | awaited | state.untold) & me == 0;
+        for (slot, known) in state.known.iter().enumerate().take(self.replicas) {
+            let me = 1 << slot;
+            let takes_it = *known == state.coordinator || self.without == Without::VersionCheck;
+            let is_open = !state.is_acknowledged && (votes | awaited | state.unrecorded) & me == 0;
             if takes_it && is_open {
                 next.push(match holds & me {
                     0 => State { storing: storing | me, awaited: awaited | me, ..*state },
@@ -168,19 +168,19 @@ impl Model {
     }
 
     /// A recovering replica streams from another replica.
-    fn fetches(&self, state: &State, place: usize, next: &mut Vec<State>) {
-        let me = 1 << place;
+    fn resync_steps(&self, state: &State, slot: usize, next: &mut Vec<State>) {
+        let me = 1 << slot;
         let is_current =
-            |place: usize| state.untold & 1 << place == 0 && state.known[place] == state.since;
-        if state.silent & me == 0 || !is_current(place) {
+            |slot: usize| state.unrecorded & 1 << slot == 0 && state.known[slot] == state.since;
+        if state.silent & me == 0 || !is_current(slot) {
             return;
         }
-        for other in (0..self.replicas).filter(|other| *other != place && is_current(*other)) {
+        for other in (0..self.replicas).filter(|other| *other != slot && is_current(*other)) {
             let source = 1 << other;
             let is_durable = state.storing & source == 0 || self.without == Without::Durability;
-            if is_durable && state.sources[place] & source == 0 {
+            if is_durable && state.sources[slot] & source == 0 {
                 let mut after = *state;
-                after.sources[place] |= source;
+                after.sources[slot] |= source;
                 if state.holds & source != 0 {
                     after.holds |= me;
                 }
@@ -190,25 +190,25 @@ impl Model {
     }
 
     /// The cluster records that a replica has lost data, or that it has resynced.
-    fn is_agreed_on(&mut self, state: &State, place: usize, next: &mut Vec<State>) {
-        let (me, node, all) = (1 << place, self.node(place), (1 << self.replicas) - 1);
-        if state.untold & me != 0 {
+    fn consensus_steps(&mut self, state: &State, slot: usize, next: &mut Vec<State>) {
+        let (me, node, all) = (1 << slot, self.node(slot), (1 << self.replicas) - 1);
+        if state.unrecorded & me != 0 {
             let version = RowVersion(u64::from(state.since) + 1);
             let (since, silent) = self.changed(state, |layout| layout.with_lost(node, version));
-            let mut after = State { since, silent, untold: state.untold & !me, ..*state };
-            after.known[place] = since;
-            if self.without != Without::BeginningAnew {
+            let mut after = State { since, silent, unrecorded: state.unrecorded & !me, ..*state };
+            after.known[slot] = since;
+            if self.without != Without::RestartResync {
                 after.sources = [0; 3];
             }
             return next.push(after);
         }
         let others: Set = all & !me;
         let sources = match self.without {
-            Without::SilentSources => others & !state.silent,
+            Without::RecoveringSources => others & !state.silent,
             Without::AllSources => others & others.wrapping_neg(),
             _ => others,
         };
-        if state.silent & me != 0 && state.sources[place] & sources == sources {
+        if state.silent & me != 0 && state.sources[slot] & sources == sources {
             let filled = BTreeSet::from([(ONLY, RowVersion(state.since.into()))]);
             let now = RowVersion(u64::from(state.since) + 1);
             let fill = |layout: &Layout| layout.with_filled(node, &filled, now);
@@ -219,8 +219,8 @@ impl Model {
 
     /// Whether a read quorum exists in which no replica holds the write.
     fn is_stale(&self, state: &State) -> bool {
-        let silent = if self.without == Without::Silence { 0 } else { state.silent };
-        let answers: Set = ((1 << self.replicas) - 1) & !silent & !state.untold;
+        let silent = if self.without == Without::NoReadsWhileRecovering { 0 } else { state.silent };
+        let answers: Set = ((1 << self.replicas) - 1) & !silent & !state.unrecorded;
         state.is_acknowledged && (answers & !state.holds).count_ones() >= self.read
     }
 
@@ -252,15 +252,15 @@ fn no_read_misses_an_acknowledged_write() {
 }
 
 #[test]
-fn without_any_of_the_rules_some_read_does() {
+fn each_rule_is_needed() {
     for without in [
-        Without::CountingAnew,
-        Without::TheSameRow,
-        Without::Silence,
-        Without::SilentSources,
+        Without::RestartCount,
+        Without::VersionCheck,
+        Without::NoReadsWhileRecovering,
+        Without::RecoveringSources,
         Without::AllSources,
         Without::Durability,
-        Without::BeginningAnew,
+        Without::RestartResync,
     ] {
         let is_needed =
             |(replicas, levels)| Model::new(replicas, levels, without).stale_read().is_some();

@@ -19,7 +19,7 @@ type Nodes = u8;
 enum Without {
     Nothing,
     /// A replica responds only under the replica set version that it knows.
-    TheSameRow,
+    VersionCheck,
     /// During the move, reads need a quorum of both the old and the new replica set.
     ReadsOfBoth,
     /// During the move, writes need a quorum of both the old and the new replica set.
@@ -64,8 +64,8 @@ struct Model {
 fn sets(layout: &Layout) -> Vec<Nodes> {
     let (replicas, row) = (layout.table().replicas(ONLY), layout.row(ONLY));
     let of = |is_left_out: kvorum_quorum::ReplicaSet| {
-        let places = (0..replicas.len()).filter(|place| !is_left_out.contains(*place));
-        let ids = places.map(|place| layout.members()[usize::from(replicas[place])].id.0);
+        let slots = (0..replicas.len()).filter(|slot| !is_left_out.contains(*slot));
+        let ids = slots.map(|slot| layout.members()[usize::from(replicas[slot])].id.0);
         ids.fold(0, |nodes, id| nodes | 1 << id)
     };
     BTreeSet::from([of(row.joining), of(row.leaving)]).into_iter().collect()
@@ -104,8 +104,8 @@ impl Model {
         let mut next = Vec::new();
         let before = self.rows[0][0];
         let sources = if self.without == Without::AllSources { 1 } else { before };
-        let can_go_on = state.step == 0 || state.step == 1 && state.sources & sources == sources;
-        if can_go_on {
+        let can_advance = state.step == 0 || state.step == 1 && state.sources & sources == sources;
+        if can_advance {
             next.push(State { step: state.step + 1, ..*state });
         }
         for (node, known) in state.known.iter().enumerate().filter(|(_, it)| **it < state.step) {
@@ -113,17 +113,17 @@ impl Model {
             after.known[node] = known + 1;
             next.push(after);
         }
-        self.write_goes_on(state, &mut next);
-        self.newcomer_fetches(state, &mut next);
-        self.read_goes_on(state, &mut next);
+        self.write_steps(state, &mut next);
+        self.streaming_steps(state, &mut next);
+        self.read_steps(state, &mut next);
         next
     }
 
     fn answers(&self, state: &State, node: usize, step: u8) -> bool {
-        state.known[node] == step || self.without == Without::TheSameRow
+        state.known[node] == step || self.without == Without::VersionCheck
     }
 
-    fn write_goes_on(&self, state: &State, next: &mut Vec<State>) {
+    fn write_steps(&self, state: &State, next: &mut Vec<State>) {
         let State { votes, awaited, storing, holds, coordinator, .. } = *state;
         let asks_both = self.without != Without::WritesOfBoth;
         if !state.is_acknowledged {
@@ -157,7 +157,7 @@ impl Model {
         }
     }
 
-    fn newcomer_fetches(&self, state: &State, next: &mut Vec<State>) {
+    fn streaming_steps(&self, state: &State, next: &mut Vec<State>) {
         if state.step != 1 || state.known[3] != 1 {
             return;
         }
@@ -172,7 +172,7 @@ impl Model {
         }
     }
 
-    fn read_goes_on(&self, state: &State, next: &mut Vec<State>) {
+    fn read_steps(&self, state: &State, next: &mut Vec<State>) {
         match state.read {
             None if state.is_acknowledged => {
                 next.extend((0..=state.step).map(|step| State { read: Some(step), ..*state }));
@@ -220,7 +220,7 @@ fn no_read_misses_a_write_while_its_partition_moves() {
 #[test]
 fn each_rule_is_needed() {
     for without in [
-        Without::TheSameRow,
+        Without::VersionCheck,
         Without::ReadsOfBoth,
         Without::WritesOfBoth,
         Without::AllSources,

@@ -213,7 +213,7 @@ pub enum CatalogError {
     LevelUnmet {
         /// `r` or `w`.
         kind: &'static str,
-        /// Why it cannot be met.
+        /// Why the level cannot be met.
         why: String,
     },
     /// The default consistency level is below the minimum, so requests using it would be rejected.
@@ -271,12 +271,12 @@ impl Catalog {
         Self { version, ..self.clone() }
     }
 
-    /// The catalog after recovery from the loss of a majority of voters. Skips `leap` ids, which
+    /// The catalog after recovery from the loss of a majority of voters. Skips `jump` ids, which
     /// the lost voters may have assigned.
-    pub(crate) fn recovered(&self, leap: u32, secret: Secret) -> Self {
+    pub(crate) fn recovered(&self, jump: u32, secret: Secret) -> Self {
         Self {
             secret: self.secret.or(Some(secret)),
-            next_id: self.next_id.saturating_add(leap).min(MAX_KEYSPACE_ID),
+            next_id: self.next_id.saturating_add(jump).min(MAX_KEYSPACE_ID),
             ..self.clone()
         }
     }
@@ -291,28 +291,28 @@ impl Catalog {
         next_id: u32,
         keyspaces: Vec<Keyspace>,
     ) -> Result<Self, CatalogError> {
-        let unfit = |what| Err(CatalogError::Unfit { what });
+        let invalid = |what| Err(CatalogError::Unfit { what });
         if keyspaces.len() > MAX_KEYSPACES {
             return Err(CatalogError::TooMany);
         }
         if next_id > MAX_KEYSPACE_ID {
-            return unfit("the next keyspace id is out of range");
+            return invalid("the next keyspace id is out of range");
         }
         if !keyspaces.is_sorted_by(|a, b| a.id < b.id) {
-            return unfit("keyspace ids are not in ascending order");
+            return invalid("keyspace ids are not in ascending order");
         }
         if keyspaces.last().is_some_and(|last| last.id.0 >= next_id) {
-            return unfit("a keyspace has an id that was never assigned");
+            return invalid("a keyspace has an id that was never assigned");
         }
-        let by_name = in_order_of_names(&keyspaces);
-        let names = by_name.iter().map(|place| &*keyspaces[usize::from(*place)].name);
+        let by_name = name_order(&keyspaces);
+        let names = by_name.iter().map(|index| &*keyspaces[usize::from(*index)].name);
         if !names.is_sorted_by(|a, b| a < b) {
-            return unfit("two keyspaces have the same name");
+            return invalid("two keyspaces have the same name");
         }
         if !keyspaces.first().is_some_and(|first| {
             first.id == DEFAULT_KEYSPACE && *first.name == *DEFAULT_KEYSPACE_NAME
         }) {
-            return unfit("the default keyspace is missing");
+            return invalid("the default keyspace is missing");
         }
         keyspaces.iter().try_for_each(|keyspace| check_name(&keyspace.name))?;
         Ok(Self { version, secret, next_id, keyspaces, by_name })
@@ -346,7 +346,7 @@ impl Catalog {
     #[must_use]
     pub fn by_name(&self, name: &str) -> Option<&Keyspace> {
         let name = if name.is_empty() { DEFAULT_KEYSPACE_NAME } else { name };
-        Some(&self.keyspaces[self.place_of(name).ok()?])
+        Some(&self.keyspaces[self.index_of(name).ok()?])
     }
 
     /// Looks a keyspace up by id.
@@ -366,10 +366,10 @@ impl Catalog {
         match change {
             CatalogChange::Create { name, mode, settings } => {
                 check_name(name)?;
-                check_lifetime(settings.ttl_ms)?;
-                if let Some(there) = self.by_name(name) {
-                    return if (there.mode, &there.settings) == (*mode, settings) {
-                        Ok((self.clone(), there.clone()))
+                check_ttl(settings.ttl_ms)?;
+                if let Some(existing) = self.by_name(name) {
+                    return if (existing.mode, &existing.settings) == (*mode, settings) {
+                        Ok((self.clone(), existing.clone()))
                     } else {
                         Err(CatalogError::Exists { name: name.to_string() })
                     };
@@ -385,12 +385,12 @@ impl Catalog {
                 let keyspace =
                     Keyspace { id, name: Arc::clone(name), mode: *mode, settings: *settings };
                 next.keyspaces.push(keyspace.clone());
-                next.by_name = in_order_of_names(&next.keyspaces);
+                next.by_name = name_order(&next.keyspaces);
                 Ok((next, keyspace))
             }
             CatalogChange::Alter { name, alteration } => {
-                check_lifetime(alteration.ttl_ms.flatten())?;
-                let keyspace = &mut next.keyspaces[self.place_of(name)?];
+                check_ttl(alteration.ttl_ms.flatten())?;
+                let keyspace = &mut next.keyspaces[self.index_of(name)?];
                 let Alteration { read, write, min_read, min_write, ttl_ms, consistency } =
                     *alteration;
                 let before = keyspace.settings;
@@ -410,26 +410,26 @@ impl Catalog {
                 })
             }
             CatalogChange::Drop { name } => {
-                let place = self.place_of(name)?;
-                if self.keyspaces[place].id == DEFAULT_KEYSPACE {
+                let index = self.index_of(name)?;
+                if self.keyspaces[index].id == DEFAULT_KEYSPACE {
                     return Err(CatalogError::Permanent);
                 }
-                let keyspace = next.keyspaces.remove(place);
-                next.by_name = in_order_of_names(&next.keyspaces);
+                let keyspace = next.keyspaces.remove(index);
+                next.by_name = name_order(&next.keyspaces);
                 Ok((next, keyspace))
             }
         }
     }
 
-    fn place_of(&self, name: &str) -> Result<usize, CatalogError> {
-        let name_at = |place: &u16| &*self.keyspaces[usize::from(*place)].name;
-        let found = self.by_name.binary_search_by(|place| name_at(place).cmp(name));
-        let place = found.map_err(|_| CatalogError::Missing { name: shown(name) })?;
-        Ok(usize::from(self.by_name[place]))
+    fn index_of(&self, name: &str) -> Result<usize, CatalogError> {
+        let name_at = |index: &u16| &*self.keyspaces[usize::from(*index)].name;
+        let found = self.by_name.binary_search_by(|index| name_at(index).cmp(name));
+        let index = found.map_err(|_| CatalogError::Missing { name: truncate_name(name) })?;
+        Ok(usize::from(self.by_name[index]))
     }
 }
 
-fn in_order_of_names(keyspaces: &[Keyspace]) -> Vec<u16> {
+fn name_order(keyspaces: &[Keyspace]) -> Vec<u16> {
     let mut order: Vec<u16> = (0..).take(keyspaces.len()).collect();
     order.sort_unstable_by(|a, b| {
         keyspaces[usize::from(*a)].name.cmp(&keyspaces[usize::from(*b)].name)
@@ -441,15 +441,15 @@ fn check_name(name: &str) -> Result<(), CatalogError> {
     let fits = name.len() <= KEYSPACE_NAME_BYTES
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
-    if fits { Ok(()) } else { Err(CatalogError::BadName { name: shown(name) }) }
+    if fits { Ok(()) } else { Err(CatalogError::BadName { name: truncate_name(name) }) }
 }
 
 /// Truncates a name for an error message, since the input may be arbitrarily long.
-fn shown(name: &str) -> String {
+fn truncate_name(name: &str) -> String {
     let cut: String = name.chars().take(KEYSPACE_NAME_BYTES + 1).collect();
     if cut.len() < name.len() { format!("{cut}...") } else { cut }
 }
 
-fn check_lifetime(ttl_ms: Option<u64>) -> Result<(), CatalogError> {
+fn check_ttl(ttl_ms: Option<u64>) -> Result<(), CatalogError> {
     if ttl_ms == Some(0) { Err(CatalogError::NoLifetime) } else { Ok(()) }
 }

@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_says_whose_clock_is_wrong_how_and_what_to_do() {
+    fn a_clock_fault_names_the_node_and_the_offset() {
         let off = |by_ms| ClockFault::Off { by_ms }.account("n1");
         assert!(off(61_234).starts_with(
             "n1's clock is 61.2 s ahead of its peers' median and it coordinates no writes"

@@ -201,8 +201,8 @@ impl Layout {
         mut members: Vec<LayoutMember>,
     ) -> Result<Self, LayoutError> {
         members.sort_by_key(|member| member.id);
-        let willing = draft::willing(&members, &BTreeSet::new());
-        let rows = balance(partitions, replication, &willing, &[], &[])?;
+        let candidates = draft::placement_members(&members, &BTreeSet::new());
+        let rows = balance(partitions, replication, &candidates, &[], &[])?;
         let drafts = rows.into_iter().map(Draft::of).collect();
         let removed = BTreeSet::new();
         let replication = replication.clone();
@@ -336,8 +336,8 @@ impl Layout {
     pub fn whole(&self, node: NodeId) -> impl Iterator<Item = PartitionId> + '_ {
         let index = self.index_of(node);
         self.table.rows().zip(&self.rows).filter_map(move |((partition, replicas), row)| {
-            let place = replicas.iter().position(|replica| Some(*replica) == index)?;
-            (!row.silent.union(row.joining).contains(place)).then_some(partition)
+            let slot = replicas.iter().position(|replica| Some(*replica) == index)?;
+            (!row.silent.union(row.joining).contains(slot)).then_some(partition)
         })
     }
 
@@ -350,13 +350,13 @@ impl Layout {
     fn rows_with(
         &self,
         node: NodeId,
-        places: fn(&Row) -> ReplicaSet,
+        slots: fn(&Row) -> ReplicaSet,
     ) -> impl Iterator<Item = (PartitionId, RowVersion)> + '_ {
         let index = self.index_of(node);
         self.table.rows().zip(&self.rows).filter_map(move |((partition, replicas), row)| {
-            let places = places(row);
-            let is_one = |place: usize| replicas.get(place).copied() == index;
-            let is_named = index.is_some() && places.iter().any(is_one);
+            let slots = slots(row);
+            let is_one = |slot: usize| replicas.get(slot).copied() == index;
+            let is_named = index.is_some() && slots.iter().any(is_one);
             is_named.then_some((partition, row.since))
         })
     }
@@ -366,7 +366,7 @@ impl Layout {
     pub fn holders(&self, partition: PartitionId) -> Vec<MemberIndex> {
         let joining = self.row(partition).joining;
         let replicas = self.table.replicas(partition).iter().enumerate();
-        replicas.filter(|(place, _)| !joining.contains(*place)).map(|(_, index)| *index).collect()
+        replicas.filter(|(slot, _)| !joining.contains(*slot)).map(|(_, index)| *index).collect()
     }
 
     /// The target replica set of a partition.
@@ -434,11 +434,11 @@ impl Layout {
     #[must_use]
     pub fn share(&self, id: NodeId) -> usize {
         let Some(index) = self.index_of(id) else { return 0 };
-        let has_place = |((_, replicas), row): &((PartitionId, &[MemberIndex]), &Row)| {
-            let place = replicas.iter().position(|replica| *replica == index);
-            place.is_some_and(|place| !row.joining.contains(place))
+        let is_replica = |((_, replicas), row): &((PartitionId, &[MemberIndex]), &Row)| {
+            let slot = replicas.iter().position(|replica| *replica == index);
+            slot.is_some_and(|slot| !row.joining.contains(slot))
         };
-        self.table.rows().zip(&self.rows).filter(has_place).count()
+        self.table.rows().zip(&self.rows).filter(is_replica).count()
     }
 
     /// The number of replicas that a node will hold after rebalancing.

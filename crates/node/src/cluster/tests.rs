@@ -57,7 +57,7 @@ fn a_cluster_is_laid_out_as_planned_when_enough_are_present() {
 }
 
 #[test]
-fn a_change_is_remembered_and_one_that_changes_nothing_makes_no_version() {
+fn change_ids_are_recorded_and_a_no_op_keeps_the_version() {
     let cluster = found(1, &[candidate((1, "a"))]);
     let (next, made) = cluster.changed(change(1), &create("carts")).unwrap();
     assert_eq!((next.version, next.changes.clone()), (cluster.version.next(), vec![change(1)]));
@@ -74,7 +74,7 @@ fn a_change_is_remembered_and_one_that_changes_nothing_makes_no_version() {
 }
 
 #[test]
-fn voters_are_few_and_far_apart() {
+fn voters_are_few_and_spread_over_data_centres() {
     let count = |members: u64| {
         let all: Vec<Candidate> = (1..=members).map(|id| candidate((id, "a"))).collect();
         found(1, &all).voters.len()
@@ -86,7 +86,7 @@ fn voters_are_few_and_far_apart() {
 }
 
 #[test]
-fn a_voter_that_is_gone_is_exchanged_if_somebody_can_take_its_place() {
+fn an_absent_voter_is_replaced_if_there_is_a_candidate() {
     let all = [1, 2, 3, 4].map(|id| candidate((id, "a")));
     let cluster = found(1, &all);
     let names = |cluster: &Cluster| cluster.voters.iter().map(|it| it.node.0).collect::<Vec<_>>();
@@ -105,7 +105,7 @@ fn a_voter_that_is_gone_is_exchanged_if_somebody_can_take_its_place() {
 }
 
 #[test]
-fn a_recovered_cluster_is_newer_than_all_that_was_lost_and_gives_no_number_twice() {
+fn recovery_outranks_lost_versions_and_reuses_no_id() {
     let all = [1, 2, 3].map(|id| candidate((id, "a")));
     let known = found(1, &all).changed(change(1), &create("carts")).unwrap().0;
     let lost = (2..9).fold(known.clone(), |cluster, ticket| {
@@ -126,7 +126,7 @@ fn a_recovered_cluster_is_newer_than_all_that_was_lost_and_gives_no_number_twice
 }
 
 #[test]
-fn a_cluster_that_shrinks_keeps_no_even_number_of_voters() {
+fn a_shrinking_cluster_keeps_an_odd_number_of_voters() {
     let all: Vec<Candidate> = (1..=5).map(|id| candidate((id, "a"))).collect();
     let mut cluster = found(5, &all);
     for (left, voters) in [(4, 3), (3, 3), (2, 1), (1, 1)] {

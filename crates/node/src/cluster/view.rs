@@ -27,7 +27,7 @@ pub struct View {
     /// All members known to this node, including those in the layout.
     pub members: BTreeMap<NodeId, ViewMember>,
     /// The data centre and liveness of each layout member, in layout order.
-    standing: Vec<Replica>,
+    member_states: Vec<Replica>,
     local_centre: u8,
     centres: usize,
     waiting_for: Option<(usize, usize)>,
@@ -103,7 +103,7 @@ impl View {
                 .unwrap_or(u8::MAX)
         };
         let is_removed = |id| layout.as_ref().is_some_and(|layout| layout.is_removed(id));
-        let standing = placed
+        let member_states = placed
             .iter()
             .map(|member| Replica {
                 id: member.id,
@@ -125,7 +125,7 @@ impl View {
             layout,
             catalog,
             members,
-            standing,
+            member_states,
             local_centre,
             centres,
             waiting_for,
@@ -191,18 +191,18 @@ impl View {
     /// The replicas of a partition in layout order. Empty if there is no layout or no such
     /// partition.
     pub fn replicas(&self, partition: PartitionId) -> impl Iterator<Item = Replica> + Clone {
-        (0..self.row(partition).len()).filter_map(move |place| self.replica(partition, place))
+        (0..self.row(partition).len()).filter_map(move |slot| self.replica(partition, slot))
     }
 
     /// The replica at a position in the partition's replica set.
-    pub(crate) fn replica(&self, partition: PartitionId, place: usize) -> Option<Replica> {
-        let index = *self.row(partition).get(place)?;
+    pub(crate) fn replica(&self, partition: PartitionId, slot: usize) -> Option<Replica> {
+        let index = *self.row(partition).get(slot)?;
         let row = self.layout.as_ref()?.row(partition);
         Some(Replica {
-            silent: row.silent.contains(place),
-            joins: row.joining.contains(place),
-            leaves: row.leaving.contains(place),
-            ..self.standing[usize::from(index)]
+            silent: row.silent.contains(slot),
+            joins: row.joining.contains(slot),
+            leaves: row.leaving.contains(slot),
+            ..self.member_states[usize::from(index)]
         })
     }
 
@@ -217,12 +217,12 @@ impl View {
     ) -> impl Iterator<Item = Replica> + Clone {
         let row =
             self.layout.as_ref().map_or(&[][..], |layout| layout.table().fallbacks(partition));
-        row.iter().map(|index| self.standing[usize::from(*index)])
+        row.iter().map(|index| self.member_states[usize::from(*index)])
     }
 
     /// The data centre and liveness of a layout member.
     pub(crate) fn standing_of(&self, id: NodeId) -> Option<Replica> {
-        self.standing.iter().find(|standing| standing.id == id).copied()
+        self.member_states.iter().find(|member_states| member_states.id == id).copied()
     }
 
     /// Whether a node is not known to be down or to have left. Always true for this node.

@@ -62,9 +62,9 @@ pub(super) fn chosen(voters: &[Voter], present: &[Candidate], members: usize) ->
     let wanted = wanted(members, present);
     let mut chosen = voters.to_vec();
     while chosen.len() > wanted
-        && let Some(gone) = chosen.iter().position(|voter| !is_present(voter))
+        && let Some(absent) = chosen.iter().position(|voter| !is_present(voter))
     {
-        chosen.remove(gone);
+        chosen.remove(absent);
     }
     // An even number of voters tolerates no more failures than one voter fewer.
     if chosen.len() > wanted && chosen.len().is_multiple_of(2) {
@@ -72,27 +72,29 @@ pub(super) fn chosen(voters: &[Voter], present: &[Candidate], members: usize) ->
         let voting: Vec<Candidate> = present.iter().filter(voting).cloned().collect();
         let mut fewer = Vec::new();
         while fewer.len() + 1 < chosen.len()
-            && let Some(next) = furthest(&fewer, &voting)
+            && let Some(next) = least_represented(&fewer, &voting)
         {
             fewer.push(next);
         }
         chosen = fewer;
     }
     let voters = chosen.clone();
-    if let Some(gone) = voters.iter().position(|voter| !is_present(voter)) {
+    if let Some(absent) = voters.iter().position(|voter| !is_present(voter)) {
         let others: Vec<Voter> =
-            voters.iter().filter(|voter| **voter != voters[gone]).copied().collect();
+            voters.iter().filter(|voter| **voter != voters[absent]).copied().collect();
         // A voter that has lost its data directory is re-elected in preference to other nodes.
-        let again = present.iter().find(|it| it.member.id == voters[gone].node);
-        if let Some(next) = again.map(Candidate::voter).or_else(|| furthest(&others, present)) {
-            chosen[gone] = next;
+        let again = present.iter().find(|it| it.member.id == voters[absent].node);
+        if let Some(next) =
+            again.map(Candidate::voter).or_else(|| least_represented(&others, present))
+        {
+            chosen[absent] = next;
         }
     }
     if wanted > 1 && chosen.iter().all(is_present) && is_concentrated(&chosen, present) {
         chosen.clear();
     }
     while chosen.len() < wanted {
-        let Some(next) = furthest(&chosen, present) else { break };
+        let Some(next) = least_represented(&chosen, present) else { break };
         chosen.push(next);
     }
     chosen.sort_unstable();
@@ -100,21 +102,21 @@ pub(super) fn chosen(voters: &[Voter], present: &[Candidate], members: usize) ->
 }
 
 /// The candidate whose data centre and rack have the fewest voters.
-fn furthest(voters: &[Voter], present: &[Candidate]) -> Option<Voter> {
+fn least_represented(voters: &[Voter], present: &[Candidate]) -> Option<Voter> {
     let (mut centres, mut racks) = (BTreeMap::new(), BTreeMap::new());
-    let place = |candidate: &Candidate| {
+    let location = |candidate: &Candidate| {
         let LayoutMember { dc, rack, .. } = &candidate.member;
         (dc.clone(), (dc.clone(), rack.clone()))
     };
     let has_vote = |it: &&Candidate| voters.iter().any(|voter| voter.node == it.member.id);
-    for (dc, rack) in present.iter().filter(has_vote).map(place) {
+    for (dc, rack) in present.iter().filter(has_vote).map(location) {
         *centres.entry(dc).or_insert(0) += 1;
         *racks.entry(rack).or_insert(0) += 1;
     }
-    let crowd = |candidate: &&Candidate| {
-        let (dc, rack) = place(candidate);
+    let voters_nearby = |candidate: &&Candidate| {
+        let (dc, rack) = location(candidate);
         let count = (centres.get(&dc).copied(), racks.get(&rack).copied());
         (count, candidate.member.id)
     };
-    present.iter().filter(|it| !has_vote(it)).min_by_key(crowd).map(Candidate::voter)
+    present.iter().filter(|it| !has_vote(it)).min_by_key(voters_nearby).map(Candidate::voter)
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use kvorum_gossip::State;
 
 use super::Note;
-use super::context::{Context, PATIENCE, due};
+use super::context::{Context, REPEAT_INTERVAL, due};
 use super::membership::Membership;
 use crate::{Address, Cluster, ClusterVersion, ControlBody, Layout, NodeId};
 
@@ -16,11 +16,11 @@ use crate::{Address, Cluster, ClusterVersion, ControlBody, Layout, NodeId};
 #[derive(Debug)]
 pub(super) struct AgreedState {
     /// The state in force: saved, published and announced.
-    held: Option<Arc<Cluster>>,
+    current: Option<Arc<Cluster>>,
     /// A newer state that takes effect when the save with this number is durable.
     adopting: Option<(Arc<Cluster>, u64)>,
     last_fetch: Option<Duration>,
-    /// When `held` took effect.
+    /// When `current` took effect.
     since: Duration,
     /// Number of fetches so far, used to rotate among the members that have a newer state.
     fetches: usize,
@@ -31,9 +31,9 @@ pub(super) struct AgreedState {
 }
 
 impl AgreedState {
-    pub(super) fn new(held: Option<Arc<Cluster>>, protocols: RangeInclusive<u32>) -> Self {
+    pub(super) fn new(current: Option<Arc<Cluster>>, protocols: RangeInclusive<u32>) -> Self {
         Self {
-            held,
+            current,
             adopting: None,
             last_fetch: None,
             since: Duration::ZERO,
@@ -45,7 +45,7 @@ impl AgreedState {
 
     /// The state that the next save must contain.
     pub(super) fn to_save(&self) -> Option<Arc<Cluster>> {
-        self.adopting.as_ref().map(|(cluster, _)| cluster).or(self.held.as_ref()).cloned()
+        self.adopting.as_ref().map(|(cluster, _)| cluster).or(self.current.as_ref()).cloned()
     }
 
     /// Whether a newer state is being saved.
@@ -55,22 +55,22 @@ impl AgreedState {
 
     /// The newest known version, whether or not it has been saved.
     pub(super) fn newest(&self) -> ClusterVersion {
-        let newest = self.adopting.as_ref().map(|(cluster, _)| cluster).or(self.held.as_ref());
+        let newest = self.adopting.as_ref().map(|(cluster, _)| cluster).or(self.current.as_ref());
         newest.map_or_else(ClusterVersion::default, |cluster| cluster.version)
     }
 
     /// The state in force on this node.
-    pub(super) fn held(&self) -> Option<&Arc<Cluster>> {
-        self.held.as_ref()
+    pub(super) fn current(&self) -> Option<&Arc<Cluster>> {
+        self.current.as_ref()
     }
 
     /// The layout, once there is one.
     pub(super) fn layout(&self) -> Option<&Layout> {
-        self.held()?.layout.as_deref()
+        self.current()?.layout.as_deref()
     }
 
     /// Whether this build supports the peer protocol version.
-    pub(super) fn speaks(&self, protocol: u32) -> bool {
+    pub(super) fn supports(&self, protocol: u32) -> bool {
         // States from builds that predate voters record no protocol.
         protocol == 0 || self.protocols.contains(&protocol)
     }
@@ -103,7 +103,7 @@ impl AgreedState {
         cx: &mut Context,
     ) -> Option<Arc<Cluster>> {
         let (cluster, _) = self.adopting.take_if(|(_, saving)| *saving <= version)?;
-        let before = self.held.replace(Arc::clone(&cluster));
+        let before = self.current.replace(Arc::clone(&cluster));
         // If an even newer state exists, fetch it immediately.
         self.last_fetch = None;
         self.since = cx.elapsed();
@@ -139,7 +139,7 @@ impl AgreedState {
         let Some(turn) = self.fetches.checked_rem(newer().count()) else { return };
         let to = newer().nth(turn).map(|(member, _)| Address::clone(member.address()));
         if let Some(to) = to.filter(|_| cx.cluster().is_some())
-            && due(&mut self.last_fetch, cx.elapsed(), PATIENCE)
+            && due(&mut self.last_fetch, cx.elapsed(), REPEAT_INTERVAL)
         {
             self.fetches = self.fetches.wrapping_add(1);
             cx.send(to, ControlBody::FetchCluster { have });
@@ -156,7 +156,7 @@ impl AgreedState {
 
     /// Sends this node's state to `to` if it is newer than `have`.
     pub(super) fn send_if_newer(&self, to: Address, have: ClusterVersion, cx: &mut Context) {
-        if let Some(cluster) = self.held().filter(|cluster| cluster.version > have) {
+        if let Some(cluster) = self.current().filter(|cluster| cluster.version > have) {
             cx.send(to, ControlBody::Cluster(Arc::clone(cluster)));
         }
     }

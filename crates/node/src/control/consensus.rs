@@ -50,11 +50,11 @@ pub(super) struct Consensus {
 
 impl Consensus {
     pub(super) fn new(config: &ControlConfig) -> Self {
-        let held = config.saved.cluster.as_ref();
-        let next = held.map_or(ClusterVersion::FIRST, |held| held.version.next());
-        let founding = config.founding.clone().filter(|_| held.is_none());
+        let current = config.saved.cluster.as_ref();
+        let next = current.map_or(ClusterVersion::FIRST, |current| current.version.next());
+        let founding = config.founding.clone().filter(|_| current.is_none());
         Self {
-            state: AgreedState::new(held.cloned(), config.protocols.clone()),
+            state: AgreedState::new(current.cloned(), config.protocols.clone()),
             proposer: Proposer::default(),
             acceptor: Acceptor::new(config.saved.votes.clone(), next),
             bootstrap: Bootstrap::new(founding, config.seeds.clone()),
@@ -173,7 +173,7 @@ impl Consensus {
         identity: &mut Identity,
         cx: &mut Context,
     ) {
-        if cx.cluster() == Some(cluster.id) && self.state.speaks(cluster.protocol) {
+        if cx.cluster() == Some(cluster.id) && self.state.supports(cluster.protocol) {
             self.adopt(cluster, members, identity, cx);
         }
     }
@@ -216,7 +216,7 @@ impl Consensus {
             }
             Some(PhaseEnd::Chosen(cluster, voters)) => {
                 cx.set_cluster(cluster.id);
-                identity.data_loss_mut().has_proposed(cx.elapsed());
+                identity.data_loss_mut().on_chosen(cx.elapsed());
                 // Voters need the result for the next vote; other members learn it through gossip.
                 let others = voters.into_iter().filter(|(node, _)| *node != members.me());
                 for address in others.filter_map(|(_, voter)| voter.address) {
@@ -246,7 +246,7 @@ impl Consensus {
         if let Some(cluster) = self.state.saved(save, members, cx) {
             self.bootstrap.end();
             self.acceptor.advance(cluster.version.next());
-            self.changes.answer(members.me(), &cluster, cx);
+            self.changes.complete(members.me(), &cluster, cx);
         }
     }
 
@@ -300,8 +300,8 @@ impl Consensus {
         cx: &Context,
     ) -> Option<Electorate> {
         let topo = Topology::new(members, &self.state, cx);
-        let Some(held) = topo.held() else {
-            let voters = self.bootstrap.founders_to_ask(topo, cx)?;
+        let Some(current) = topo.current() else {
+            let voters = self.bootstrap.initial_voters(topo, cx)?;
             // Unanimity ensures that a node that has lost its directory meets one that has not.
             return Some(Electorate {
                 version: ClusterVersion::FIRST,
@@ -309,11 +309,11 @@ impl Consensus {
                 voters,
             });
         };
-        let is_voted_on = held.version.line > 0;
+        let is_voted_on = current.version.line > 0;
         if !is_voted_on || identity.bar(topo).is_some() {
             return None;
         }
-        let wants_change = self.changes.are_wanted()
+        let wants_change = self.changes.has_pending()
             || identity.data_loss_mut().wants_change(topo)
             || self.joining.wants_change(topo)
             || self.maintenance.wants_change(topo);
@@ -324,8 +324,8 @@ impl Consensus {
             let address = members.address_of(voter.node);
             (voter.node, Elector { directory: voter.directory, address })
         };
-        let voters: BTreeMap<_, _> = held.voters.iter().map(elector).collect();
-        Some(Electorate { version: held.version.next(), needed: majority(voters.len()), voters })
+        let voters: BTreeMap<_, _> = current.voters.iter().map(elector).collect();
+        Some(Electorate { version: current.version.next(), needed: majority(voters.len()), voters })
     }
 
     /// The state to propose, from the first source that has a change.
@@ -336,16 +336,16 @@ impl Consensus {
         cx: &mut Context,
     ) -> Option<Cluster> {
         let topo = Topology::new(members, &self.state, cx);
-        let Some(held) = topo.held() else { return self.bootstrap.first_cluster(topo, cx) };
+        let Some(current) = topo.current() else { return self.bootstrap.first_cluster(topo, cx) };
         // An operator's change may need the newest protocol, so it does not wait for the upgrade.
-        let protocol = topo.common_protocol(held);
-        if self.changes.are_wanted() && held.layout.is_some() && protocol > held.protocol {
-            return Some(held.with_protocol(protocol));
+        let protocol = topo.common_protocol(current);
+        if self.changes.has_pending() && current.layout.is_some() && protocol > current.protocol {
+            return Some(current.with_protocol(protocol));
         }
         self.changes
-            .next_state(topo, held, cx)
-            .or_else(|| identity.data_loss_mut().next_state(topo, held))
-            .or_else(|| self.joining.next_state(topo, held, cx))
-            .or_else(|| self.maintenance.next_state(topo, held, cx))
+            .next_state(topo, current, cx)
+            .or_else(|| identity.data_loss_mut().next_state(topo, current))
+            .or_else(|| self.joining.next_state(topo, current, cx))
+            .or_else(|| self.maintenance.next_state(topo, current, cx))
     }
 }

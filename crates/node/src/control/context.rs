@@ -7,7 +7,7 @@ use super::{ControlEffect, Note};
 use crate::{Address, ClusterId, ControlBody, ControlMessage, NodeId, Now};
 
 /// Interval between requests for a newer state, and between logs of a persistent problem.
-pub(super) const PATIENCE: Duration = Duration::from_secs(1);
+pub(super) const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The environment of the components. Effects keep the order in which they were requested.
 #[derive(Debug)]
@@ -79,7 +79,7 @@ impl Context {
     }
 
     /// The next pseudo-random number (SplitMix64).
-    pub(super) fn draw(&mut self) -> u64 {
+    pub(super) fn random_u64(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

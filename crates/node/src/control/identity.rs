@@ -19,13 +19,13 @@ use super::{ControlConfig, ControlEffect, Remembered};
 use crate::{Bar, Cluster, DirectoryId, Fitness, NodeId};
 use ceiling::Ceiling;
 use data_loss::DataLoss;
-use duplicate_name::{DuplicateName, NameAction, namesake};
+use duplicate_name::{DuplicateName, NameAction, name_owner};
 use incarnation::IncarnationGuard;
 use split_brain::SplitBrain;
 
-const LATER_LIFE: &str =
+const PEERS_KNOW_LATER_INCARNATION: &str =
     "its data directory is an older copy: its peers know a later incarnation of this node";
-const LATER_STATE: &str =
+const PEERS_KNOW_LATER_MARK: &str =
     "its data directory is an older copy: its peers know a later clock high-water mark";
 
 /// This process's claim to its node id, name, cluster and data. Owns the identity file.
@@ -85,9 +85,9 @@ impl Identity {
 
     /// Why this process is fenced, if it is.
     pub(super) fn bar(&self, topo: Topology<'_>) -> Option<Bar> {
-        let taken = namesake(topo).map(|_| Bar::NameTaken);
-        let strayed = self.split_brain.is_detected().then_some(Bar::Strayed);
-        self.incarnation.bar().or(taken).or(strayed)
+        let taken = name_owner(topo).map(|_| Bar::NameTaken);
+        let split_brain = self.split_brain.is_detected().then_some(Bar::Strayed);
+        self.incarnation.bar().or(taken).or(split_brain)
     }
 
     /// Which requests this node must reject.
@@ -114,7 +114,7 @@ impl Identity {
             ProcessEvent::Superseded(..) if self.incarnation.is_fenced() => {}
             ProcessEvent::Superseded(foreign, record) => {
                 if self.incarnation.superseded(foreign, record, members, cx) {
-                    self.distrust_directory(LATER_LIFE, members, state, cx);
+                    self.distrust_directory(PEERS_KNOW_LATER_INCARNATION, members, state, cx);
                 }
                 self.changed(cx);
             }
@@ -131,7 +131,7 @@ impl Identity {
         cx: &mut Context,
     ) {
         if self.incarnation.recalled(from, remembered, members, cx.elapsed()) {
-            self.distrust_directory(LATER_STATE, members, state, cx);
+            self.distrust_directory(PEERS_KNOW_LATER_MARK, members, state, cx);
         }
     }
 
@@ -144,7 +144,7 @@ impl Identity {
         state: &AgreedState,
         cx: &mut Context,
     ) {
-        members.set_directory(DirectoryId(cx.draw()));
+        members.set_directory(DirectoryId(cx.random_u64()));
         self.changed(cx);
         self.data_loss.suspect(why, members, state, cx);
     }
@@ -210,7 +210,7 @@ impl Identity {
 
     /// Raises the clock high-water mark when due, but only after peers have checked the old one.
     pub(super) fn raise_ceiling(&mut self, cx: &mut Context) {
-        if !self.incarnation.is_comparing()
+        if !self.incarnation.is_checking()
             && let Some(ceiling) = self.ceiling.due(cx.now())
         {
             cx.emit(ControlEffect::SaveCeiling(ceiling));

@@ -24,7 +24,7 @@ pub const STATES: [State; 5] =
     [State::Up, State::Suspect, State::Unreachable, State::Down, State::Left];
 
 /// How long after the start a member that has not been heard from is assumed to be up.
-pub(super) const UNHEARD_GRACE: Duration = Duration::from_secs(3);
+pub(super) const STARTUP_GRACE: Duration = Duration::from_secs(3);
 
 /// An effect of gossip, for [`Membership::apply`].
 pub(super) type GossipEffect = gossip::Effect<NodeId, Address>;
@@ -158,7 +158,7 @@ impl Membership {
 
     /// Whether members that have not been heard from are still assumed to be up.
     pub(super) fn is_in_grace(&self, now: Duration) -> bool {
-        now.saturating_sub(self.started) < UNHEARD_GRACE
+        now.saturating_sub(self.started) < STARTUP_GRACE
     }
 
     /// Changes this node's metadata and announces it.
@@ -197,7 +197,7 @@ impl Membership {
 
     /// Updates the store size. Only significant changes are announced.
     pub(super) fn set_store_size(&mut self, bytes: u64, cx: &mut Context) {
-        if meta::is_worth_telling(self.own.bytes, bytes) {
+        if meta::size_has_changed(self.own.bytes, bytes) {
             self.own.bytes = bytes;
             self.announce(cx);
         }
@@ -205,7 +205,7 @@ impl Membership {
 
     /// Updates the load. Only significant changes are announced.
     pub(super) fn set_load(&mut self, load: Load, cx: &mut Context) {
-        if meta::is_other_load(self.own.load, load) {
+        if meta::load_has_changed(self.own.load, load) {
             self.own.load = load;
             self.announce(cx);
         }
@@ -240,20 +240,23 @@ impl Membership {
             return;
         }
         let Some(layout) = layout else { return };
-        let Some(placed) = layout.members().iter().find(|placed| placed.id == self.me) else {
+        let Some(layout_member) =
+            layout.members().iter().find(|layout_member| layout_member.id == self.me)
+        else {
             return;
         };
         let texts = [
-            ("name", &placed.name, &self.own.name),
-            ("dc", &placed.dc, &self.own.dc),
-            ("rack", &placed.rack, &self.own.rack),
+            ("name", &layout_member.name, &self.own.name),
+            ("dc", &layout_member.dc, &self.own.dc),
+            ("rack", &layout_member.rack, &self.own.rack),
         ];
-        let differing = texts.iter().filter(|(_, placed, mine)| placed != mine);
-        let mut differences: Vec<String> =
-            differing.map(|(what, placed, mine)| format!("{what}: {placed}, not {mine}")).collect();
+        let differing = texts.iter().filter(|(_, layout_member, mine)| layout_member != mine);
+        let mut differences: Vec<String> = differing
+            .map(|(what, layout_member, mine)| format!("{what}: {layout_member}, not {mine}"))
+            .collect();
         // A decommissioned node rejoins with its configured weight, so weight 0 is no conflict.
-        if placed.weight != 0 && placed.weight != self.own.weight {
-            differences.push(format!("weight: {}, not {}", placed.weight, self.own.weight));
+        if layout_member.weight != 0 && layout_member.weight != self.own.weight {
+            differences.push(format!("weight: {}, not {}", layout_member.weight, self.own.weight));
         }
         self.has_compared_settings = true;
         if !differences.is_empty() {
@@ -324,7 +327,8 @@ impl Membership {
         };
         let quiet = matches!(
             &event,
-            gossip::Event::MetaChanged { keys, .. } if !keys.iter().any(|key| meta::is_shown(key))
+            gossip::Event::MetaChanged { keys, .. }
+                if !keys.iter().any(|key| meta::affects_view(key))
         );
         if !quiet {
             cx.invalidate_view();
@@ -400,7 +404,7 @@ pub(super) fn candidate(id: NodeId, meta: &MemberMeta) -> Candidate {
 
 impl MemberMeta {
     /// Whether the member's essential metadata has arrived.
-    pub(super) fn is_whole(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.directory != DirectoryId(0)
     }
 }

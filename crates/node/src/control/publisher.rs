@@ -52,34 +52,34 @@ fn build_view(topo: Topology<'_>, cluster: Option<ClusterId>, identity: &Identit
         .iter()
         .map(|(member, meta)| (*member.id(), topo.view_member(member, meta)))
         .collect();
-    for (id, (peer, client)) in identity.incarnation().held() {
+    for (id, (peer, client)) in identity.incarnation().previous_addresses() {
         if let Some(member) = members.get_mut(&id) {
             (member.peer, member.client) = (Address::clone(peer), Address::clone(client));
         }
     }
-    for placed in topo.layout().map(Layout::members).unwrap_or_default() {
-        members.entry(placed.id).or_insert_with(|| {
-            let (peer, state) = topo.members.unheard(placed.id, topo.now);
+    for layout_member in topo.layout().map(Layout::members).unwrap_or_default() {
+        members.entry(layout_member.id).or_insert_with(|| {
+            let (peer, state) = topo.members.unheard(layout_member.id, topo.now);
             ViewMember {
-                name: Arc::clone(&placed.name),
+                name: Arc::clone(&layout_member.name),
                 peer: peer.unwrap_or_default(),
                 client: Address::default(),
                 actor: ActorId(0),
-                dc: Arc::clone(&placed.dc),
+                dc: Arc::clone(&layout_member.dc),
                 state,
                 catalog: 0,
             }
         });
     }
-    let held = topo.held();
-    let waiting_for = held
-        .filter(|held| held.layout.is_none())
-        .map(|held| (topo.founders().len(), held.plan.nodes as usize));
+    let current = topo.current();
+    let waiting_for = current
+        .filter(|current| current.layout.is_none())
+        .map(|current| (topo.initial_members().len(), current.plan.nodes as usize));
     View::new(
         topo.me,
         cluster,
-        held.and_then(|held| held.layout.clone()),
-        held.map(|held| Arc::clone(&held.catalog)).unwrap_or_default(),
+        current.and_then(|current| current.layout.clone()),
+        current.map(|current| Arc::clone(&current.catalog)).unwrap_or_default(),
         members,
         &topo.own().dc,
         waiting_for,

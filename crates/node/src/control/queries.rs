@@ -74,13 +74,17 @@ impl Control {
     /// The cluster state that this node uses, once it has one.
     #[must_use]
     pub fn cluster_state(&self) -> Option<Arc<Cluster>> {
-        self.consensus.state().held().cloned()
+        self.consensus.state().current().cloned()
     }
 
     /// The peer protocol that the cluster uses, once that is agreed on.
     #[must_use]
     pub fn protocol(&self) -> Option<u32> {
-        self.consensus.state().held().map(|held| held.protocol).filter(|protocol| *protocol > 0)
+        self.consensus
+            .state()
+            .current()
+            .map(|current| current.protocol)
+            .filter(|protocol| *protocol > 0)
     }
 
     /// The layout that a change would produce, without applying it.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use kvorum_ring::PartitionId;
 
-use super::context::{Context, PATIENCE, due};
+use super::context::{Context, REPEAT_INTERVAL, due};
 use super::membership::Membership;
 use super::{Figures, Note};
 use crate::{
@@ -131,7 +131,7 @@ impl ShardReports {
         self.clock_refusals += reports.writes_refused;
         self.clock_drifts += reports.clock_drifts;
         if let Some((from, ahead_ms)) = reports.latest_drift
-            && due(&mut self.last_drift_warning, now.elapsed, PATIENCE)
+            && due(&mut self.last_drift_warning, now.elapsed, REPEAT_INTERVAL)
         {
             cx.note(Note::ClockDrift { name: members.name_of(from), ahead_ms });
         }
@@ -229,7 +229,7 @@ impl ShardReports {
     }
 
     /// Recomputes since when each partition has been in sync, from the shards' reports.
-    fn judge_agreements(&mut self) {
+    fn update_in_sync(&mut self) {
         let mut in_step: BTreeMap<PartitionId, Option<u64>> = BTreeMap::new();
         for agreement in self.repairs.values().flat_map(|(_, agreements)| agreements) {
             let since = in_step.entry(agreement.partition).or_insert(agreement.since_ms);
@@ -252,7 +252,7 @@ impl ShardReports {
             }
         }
         self.repairs.insert(shard, (progress, agreements));
-        self.judge_agreements();
+        self.update_in_sync();
     }
 }
 

@@ -17,7 +17,7 @@ use super::consensus::quorum::why_undecidable_by;
 use super::context::Context;
 use super::identity::Identity;
 use super::membership::clock::PeerClocks;
-use super::membership::{Member, UNHEARD_GRACE};
+use super::membership::{Member, STARTUP_GRACE};
 use super::publisher::Publisher;
 use super::reports::ShardReports;
 use super::topology::Topology;
@@ -25,7 +25,7 @@ use super::{Load, MemberMeta};
 use crate::{Address, Bar, ClusterId, DISK_LOW, Fitness, Layout, NodeId, Phase, StoreError, View};
 
 /// How long a member may take to adopt a new cluster state before it is reported as lagging.
-const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(10);
+const ADOPTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The cluster as one node sees it.
 #[derive(Clone, Debug, PartialEq)]
@@ -129,20 +129,20 @@ impl Inspector<'_> {
             .remaining()
             .map(|(member, meta)| self.member_status(now, member, meta))
             .collect();
-        for placed in layout.map(Layout::members).unwrap_or_default() {
-            if self.topo.members.get(&placed.id).is_none() {
+        for layout_member in layout.map(Layout::members).unwrap_or_default() {
+            if self.topo.members.get(&layout_member.id).is_none() {
                 let unknown = Address::from("?");
-                let (peer, state) = self.topo.members.unheard(placed.id, now);
+                let (peer, state) = self.topo.members.unheard(layout_member.id, now);
                 members.push(MemberStatus {
-                    name: placed.name.to_string(),
-                    id: placed.id,
+                    name: layout_member.name.to_string(),
+                    id: layout_member.id,
                     client: Address::clone(&unknown),
                     peer: peer.unwrap_or(unknown),
-                    dc: placed.dc.to_string(),
-                    rack: placed.rack.to_string(),
-                    weight: placed.weight,
+                    dc: layout_member.dc.to_string(),
+                    rack: layout_member.rack.to_string(),
+                    weight: layout_member.weight,
                     state: MemberState::Detected(state),
-                    partitions: layout.map_or(0, |layout| layout.share(placed.id)),
+                    partitions: layout.map_or(0, |layout| layout.share(layout_member.id)),
                     bytes: 0,
                     heartbeat_age: None,
                     in_doubt: false,
@@ -172,10 +172,11 @@ impl Inspector<'_> {
     }
 
     pub(super) fn is_serving(&self) -> bool {
-        let waits = self.topo.held().is_some_and(|held| {
+        let waits = self.topo.current().is_some_and(|current| {
             // A start script may wait for this node before it starts the next one.
             let has_losses = self.fitness().bar == Some(Bar::Losses);
-            held.layout.is_none() || has_losses && why_undecidable_by(self.topo, held).is_some()
+            current.layout.is_none()
+                || has_losses && why_undecidable_by(self.topo, current).is_some()
         });
         self.is_ready()
             || self.reports.store_failure().is_none()
@@ -183,17 +184,17 @@ impl Inspector<'_> {
     }
 
     pub(super) fn is_ready(&self) -> bool {
-        let is_well = self.reports.store_failure().is_none() && self.fitness().bar.is_none();
-        is_well && self.topo.layout().is_some_and(|layout| self.has_met(layout))
+        let is_healthy = self.reports.store_failure().is_none() && self.fitness().bar.is_none();
+        is_healthy && self.topo.layout().is_some_and(|layout| self.knows_all_members(layout))
     }
 
     /// Whether gossip knows all layout members. Just after bootstrap some may still be unknown, and
     /// writes would fail. The wait ends after a grace period, in case a member is down.
-    fn has_met(&self, layout: &Layout) -> bool {
-        let has_met = |id: &NodeId| *id == self.topo.me || self.topo.members.get(id).is_some();
-        let is_new = |at| self.topo.now.saturating_sub(at) < UNHEARD_GRACE;
+    fn knows_all_members(&self, layout: &Layout) -> bool {
+        let is_known = |id: &NodeId| *id == self.topo.me || self.topo.members.get(id).is_some();
+        let is_new = |at| self.topo.now.saturating_sub(at) < STARTUP_GRACE;
         !self.topo.state.laid_out_at().is_some_and(is_new)
-            || layout.members().iter().all(|member| has_met(&member.id))
+            || layout.members().iter().all(|member| is_known(&member.id))
     }
 
     pub(super) fn epoch(&self) -> u64 {
@@ -209,7 +210,7 @@ impl Inspector<'_> {
             Some(StoreError::Io(why)) => format!("the node's store has failed: {why}"),
             Some(error) => format!("the node's store has failed: {error}"),
             None if self.cx.cluster().is_none()
-                && let Some(why) = self.consensus.bootstrap().refusal() =>
+                && let Some(why) = self.consensus.bootstrap().error() =>
             {
                 format!(
                     "cannot bootstrap a cluster with this node's settings: {why}; correct them and \
@@ -220,8 +221,10 @@ impl Inspector<'_> {
                 self.consensus.bootstrap().why_no_cluster(self.topo)
             }
             None if self.topo.layout().is_none()
-                && let Some((why, remedy)) =
-                    self.topo.held().and_then(|held| why_undecidable_by(self.topo, held)) =>
+                && let Some((why, remedy)) = self
+                    .topo
+                    .current()
+                    .and_then(|current| why_undecidable_by(self.topo, current)) =>
             {
                 format!("the cluster's bootstrap cannot continue: {why}; {remedy}")
             }
@@ -246,8 +249,8 @@ impl Inspector<'_> {
         let (partitions, wanted) = layout.map_or((0, 0), |layout| {
             (layout.share(*member.id()), layout.wanted_share(*member.id()))
         });
-        let members = self.topo.held().map(|held| held.members()).unwrap_or_default();
-        let placed = members.iter().find(|placed| placed.id == *member.id());
+        let members = self.topo.current().map(|current| current.members()).unwrap_or_default();
+        let layout_member = members.iter().find(|layout_member| layout_member.id == *member.id());
         let state = match member.state() {
             gossip::State::Up if layout.is_none() || partitions == 0 && wanted > 0 => {
                 MemberState::Joining
@@ -258,7 +261,7 @@ impl Inspector<'_> {
             // Fully decommissioned: safe to stop, or already stopped.
             _ if partitions == 0
                 && !meta.owes_hints
-                && placed.is_some_and(|placed| placed.weight == 0) =>
+                && layout_member.is_some_and(|layout_member| layout_member.weight == 0) =>
             {
                 MemberState::Detected(gossip::State::Left)
             }
@@ -269,9 +272,9 @@ impl Inspector<'_> {
             id: *member.id(),
             client: Address::clone(&meta.client),
             peer: Address::clone(member.address()),
-            dc: placed.map_or(&meta.dc, |placed| &placed.dc).to_string(),
-            rack: placed.map_or(&meta.rack, |placed| &placed.rack).to_string(),
-            weight: placed.map_or(meta.weight, |placed| placed.weight),
+            dc: layout_member.map_or(&meta.dc, |layout_member| &layout_member.dc).to_string(),
+            rack: layout_member.map_or(&meta.rack, |layout_member| &layout_member.rack).to_string(),
+            weight: layout_member.map_or(meta.weight, |layout_member| layout_member.weight),
             state,
             partitions,
             bytes: meta.bytes,
@@ -287,20 +290,20 @@ impl Inspector<'_> {
     }
 
     /// Live members that have failed to adopt the current cluster state in time.
-    pub(super) fn stragglers(&self) -> impl Iterator<Item = (NodeId, &MemberMeta)> {
-        let is_late = self.topo.now >= self.topo.state.adopted_at() + TAKEN_OVER_WITHIN;
-        let held = self.topo.held().filter(|_| is_late).map(|held| held.version);
+    pub(super) fn lagging_members(&self) -> impl Iterator<Item = (NodeId, &MemberMeta)> {
+        let is_late = self.topo.now >= self.topo.state.adopted_at() + ADOPTION_TIMEOUT;
+        let current = self.topo.current().filter(|_| is_late).map(|current| current.version);
         let up = self
             .topo
             .members
             .iter()
-            .filter(|(member, meta)| member.state() == gossip::State::Up && meta.is_whole());
+            .filter(|(member, meta)| member.state() == gossip::State::Up && meta.is_complete());
         // Give a member that has just started time to fetch the state.
         let runs = |meta: &MemberMeta| {
             Duration::from_millis(self.cx.now().unix_ms.saturating_sub(meta.began_ms))
         };
-        let up = up.filter(move |(_, meta)| runs(meta) >= TAKEN_OVER_WITHIN);
-        up.filter(move |(_, meta)| held.is_some_and(|held| meta.version < held))
+        let up = up.filter(move |(_, meta)| runs(meta) >= ADOPTION_TIMEOUT);
+        up.filter(move |(_, meta)| current.is_some_and(|current| meta.version < current))
             .map(|(member, meta)| (*member.id(), meta))
     }
 
@@ -333,7 +336,7 @@ impl Inspector<'_> {
             }
         }
         let duplicates = self.duplicate_names();
-        let has_twin = |member: &MemberStatus| {
+        let is_duplicate = |member: &MemberStatus| {
             duplicates.iter().any(|problem| problem.node.as_ref() == Some(&member.name))
         };
         warnings.extend(duplicates.iter().map(|problem| problem.message.clone()));
@@ -348,17 +351,17 @@ impl Inspector<'_> {
         for member in members.iter().filter(|member| member.disk_low) {
             warnings.push(format!("{}: {DISK_LOW}", member.name));
         }
-        for (_, MemberMeta { name, .. }) in self.stragglers() {
+        for (_, MemberMeta { name, .. }) in self.lagging_members() {
             warnings.push(format!(
                 "{name} is up but has not adopted the latest cluster state, which blocks \
                  rebalancing and recovery; see its log for the cause"
             ));
         }
-        let mut lacking: BTreeMap<NodeId, usize> = BTreeMap::new();
+        let mut missed_writes: BTreeMap<NodeId, usize> = BTreeMap::new();
         for (target, _) in self.reports.dirty() {
-            *lacking.entry(*target).or_default() += 1;
+            *missed_writes.entry(*target).or_default() += 1;
         }
-        for (target, partitions) in lacking {
+        for (target, partitions) in missed_writes {
             warnings.push(format!(
                 "{} is missing writes to {partitions} partitions for which {} could not keep \
                  hints; anti-entropy or read repair will restore them",
@@ -366,9 +369,9 @@ impl Inspector<'_> {
                 self.topo.own().name
             ));
         }
-        let spoken = || self.topo.remaining().filter(|(_, meta)| meta.protocol > 0);
-        let newest = spoken().map(|(_, meta)| meta.protocol).max().unwrap_or(0);
-        for (_, meta) in spoken().filter(|(_, meta)| meta.protocol < newest) {
+        let announced = || self.topo.remaining().filter(|(_, meta)| meta.protocol > 0);
+        let newest = announced().map(|(_, meta)| meta.protocol).max().unwrap_or(0);
+        for (_, meta) in announced().filter(|(_, meta)| meta.protocol < newest) {
             warnings.push(format!(
                 "{} does not support peer protocol {newest} yet; upgrade it so that the cluster \
                  can switch to that protocol",
@@ -387,10 +390,10 @@ impl Inspector<'_> {
                 let holders = layout.members().iter().filter(|member| member.weight > 0);
                 let centres: BTreeSet<&str> = holders.map(|member| &*member.dc).collect();
                 let factor: usize = centres.into_iter().map(factor_of).sum();
-                let thinnest = layout.table().rows().map(|(_, row)| row.len()).min().unwrap_or(0);
-                if thinnest < factor {
+                let fewest = layout.table().rows().map(|(_, row)| row.len()).min().unwrap_or(0);
+                if fewest < factor {
                     warnings.push(format!(
-                        "some partitions have only {thinnest} of {factor} replicas (the \
+                        "some partitions have only {fewest} of {factor} replicas (the \
                          replication factor): there are too few nodes, or rebalancing is still in \
                          progress"
                     ));
@@ -400,7 +403,7 @@ impl Inspector<'_> {
                     strays.filter_map(|dc| super::status::health::stray_advice(layout, dc)),
                 );
                 warnings.extend(layout.rack_warnings());
-                let idle = members.iter().filter(|it| it.partitions == 0 && !has_twin(it));
+                let idle = members.iter().filter(|it| it.partitions == 0 && !is_duplicate(it));
                 for member in idle {
                     let meta = self
                         .topo

@@ -32,8 +32,8 @@ impl<'a> Topology<'a> {
     }
 
     /// The cluster state in force.
-    pub(super) fn held(&self) -> Option<&'a Arc<Cluster>> {
-        self.state.held()
+    pub(super) fn current(&self) -> Option<&'a Arc<Cluster>> {
+        self.state.current()
     }
 
     pub(super) fn layout(&self) -> Option<&'a Layout> {
@@ -53,10 +53,10 @@ impl<'a> Topology<'a> {
     /// Whether a member is down and no longer needed: it is not in the layout, and holds no counted
     /// hints. Gossip still remembers it for a while.
     fn is_gone(&self, member: Member<'_>, meta: &MemberMeta) -> bool {
-        let has_place = |layout: &Layout| layout.index_of(*member.id()).is_some();
+        let is_in_layout = |layout: &Layout| layout.index_of(*member.id()).is_some();
         matches!(member.state(), State::Down | State::Left)
             && !meta.owes_hints
-            && self.layout().is_some_and(|layout| !has_place(layout))
+            && self.layout().is_some_and(|layout| !is_in_layout(layout))
     }
 
     /// A member's state. One that is permanently gone counts as left, even if it never announced
@@ -83,32 +83,34 @@ impl<'a> Topology<'a> {
         let mut counts = [0; STATES.len()];
         for (member, meta) in self.members.iter() {
             let state = self.state_of(member, meta);
-            let place = STATES.iter().position(|it| *it == state);
-            place.into_iter().for_each(|place| counts[place] += 1);
+            let index = STATES.iter().position(|it| *it == state);
+            index.into_iter().for_each(|index| counts[index] += 1);
         }
         counts
     }
 
     /// A member's name, falling back to the layout if gossip does not know the member.
     pub(super) fn member_name(&self, id: NodeId) -> String {
-        let placed = || self.held()?.members().iter().find(|member| member.id == id);
+        let layout_member = || self.current()?.members().iter().find(|member| member.id == id);
         match self.members.get(&id) {
             Some(_) => self.members.name_of(id),
-            None => placed().map_or_else(|| id.to_string(), |member| member.name.to_string()),
+            None => {
+                layout_member().map_or_else(|| id.to_string(), |member| member.name.to_string())
+            }
         }
     }
 
     /// The newest protocol that all members support; 0 while a layout member is unknown to gossip.
-    pub(super) fn common_protocol(&self, held: &Cluster) -> u32 {
+    pub(super) fn common_protocol(&self, current: &Cluster) -> u32 {
         let all_are_known =
-            held.members().iter().all(|member| self.members.get(&member.id).is_some());
+            current.members().iter().all(|member| self.members.get(&member.id).is_some());
         let staying = self.remaining().filter(|(member, _)| member.state() != State::Left);
-        let spoken = staying.map(|(_, meta)| meta.protocol);
-        if all_are_known { spoken.min().unwrap_or(0) } else { 0 }
+        let protocols = staying.map(|(_, meta)| meta.protocol);
+        if all_are_known { protocols.min().unwrap_or(0) } else { 0 }
     }
 
     /// The candidates for the first layout: members that are up and have a weight, one per name.
-    pub(super) fn founders(&self) -> Vec<Candidate> {
+    pub(super) fn initial_members(&self) -> Vec<Candidate> {
         let mut names = BTreeSet::from([Arc::clone(&self.own().name)]);
         let present = self
             .members
@@ -116,7 +118,8 @@ impl<'a> Topology<'a> {
             .filter(|(member, meta)| member.state() == State::Up && meta.weight > 0);
         present
             .filter(|(member, meta)| {
-                *member.id() == self.me || meta.is_whole() && names.insert(Arc::clone(&meta.name))
+                *member.id() == self.me
+                    || meta.is_complete() && names.insert(Arc::clone(&meta.name))
             })
             .map(|(member, meta)| candidate(*member.id(), meta))
             .collect()

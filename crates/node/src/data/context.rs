@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_read_back_by_any_node_of_the_cluster_for_the_same_key_alone() {
+    fn a_context_is_valid_only_for_its_key_and_cluster() {
         let secret = Secret([7; 32]);
         let token = seal(&secret, &key(2, "cart"), &context(3));
         assert_eq!(open(&secret, &key(2, "cart"), &token), Ok(context(3)));
@@ -164,7 +164,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn made_up_bytes_are_refused(bytes in prop::collection::vec(any::<u8>(), 1..80)) {
+        fn forged_bytes_are_rejected(bytes in prop::collection::vec(any::<u8>(), 1..80)) {
             prop_assert!(open(&Secret([7; 32]), &key(2, "cart"), &bytes).is_err());
         }
     }

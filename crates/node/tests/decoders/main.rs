@@ -48,12 +48,12 @@ fn check(valid: impl Strategy<Value = Vec<u8>>, accepts: fn(&[u8]) -> bool) {
 }
 
 #[test]
-fn a_damaged_record_is_refused_or_usable() {
+fn a_corrupt_record_is_rejected_or_usable() {
     check(records().prop_map(|record| record.as_bytes().to_vec()), properties::record);
 }
 
 #[test]
-fn a_damaged_context_is_refused_or_usable() {
+fn a_corrupt_context_is_rejected_or_usable() {
     let encoded = records().prop_map(|record| {
         let mut bytes = Vec::new();
         record.context().encode(&mut bytes);

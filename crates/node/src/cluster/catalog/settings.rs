@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn levels_that_replicas_can_meet_are_taken() {
+    fn satisfiable_levels_are_accepted() {
         let one = layout(&["a"]);
         let three = layout(&["a", "a", "a"]);
         let two_centres = layout(&["a", "a", "a", "b", "b"]);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minimum_above_the_replicas_is_refused() {
+    fn a_minimum_above_the_replica_count_is_rejected() {
         let too_high = Err(CatalogError::MinimumTooHigh { kind: "w", minimum: 2, replicas: 1 });
         assert_eq!(settings("-", 0, "all", 2).check(&layout(&["a"])), too_high);
         let too_high = Err(CatalogError::MinimumTooHigh { kind: "r", minimum: 255, replicas: 3 });
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_default_that_would_always_be_refused_is_refused_at_once() {
+    fn an_unusable_default_level_is_rejected() {
         let three = layout(&["a"; 3]);
         // Without a configured default, the level is a quorum.
         let low = CatalogError::DefaultTooLow {

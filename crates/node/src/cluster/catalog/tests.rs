@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn founded() -> Catalog {
+fn initial() -> Catalog {
     Catalog::found(Secret([7; 32]))
 }
 
@@ -16,7 +16,7 @@ fn drop(name: &str) -> CatalogChange {
 
 #[test]
 fn a_name_that_is_dropped_and_created_again_gets_another_id() {
-    let (catalog, first) = founded().changed(&create("carts", Mode::Causal)).unwrap();
+    let (catalog, first) = initial().changed(&create("carts", Mode::Causal)).unwrap();
     assert_eq!((catalog.version(), first.id, first.mode), (2, KeyspaceId(2), Mode::Causal));
     let (catalog, gone) = catalog.changed(&drop("carts")).unwrap();
     assert_eq!(
@@ -29,16 +29,16 @@ fn a_name_that_is_dropped_and_created_again_gets_another_id() {
 }
 
 #[test]
-fn creating_what_exists_changes_nothing_or_is_refused() {
-    let (catalog, first) = founded().changed(&create("carts", Mode::Causal)).unwrap();
+fn creating_an_existing_keyspace_is_a_no_op_or_a_conflict() {
+    let (catalog, first) = initial().changed(&create("carts", Mode::Causal)).unwrap();
     assert_eq!(catalog.changed(&create("carts", Mode::Causal)).unwrap(), (catalog.clone(), first));
     let exists = CatalogError::Exists { name: "carts".to_owned() };
     assert_eq!(catalog.changed(&create("carts", Mode::Lww)), Err(exists));
 }
 
 #[test]
-fn an_alteration_changes_what_it_names_and_never_the_mode() {
-    let (catalog, before) = founded().changed(&create("carts", Mode::Causal)).unwrap();
+fn an_alteration_changes_only_the_given_settings() {
+    let (catalog, before) = initial().changed(&create("carts", Mode::Causal)).unwrap();
     let alter = |alteration| CatalogChange::Alter { name: "carts".into(), alteration };
     let alteration =
         Alteration { ttl_ms: Some(Some(5)), min_write: Some(2), ..Alteration::default() };
@@ -53,8 +53,8 @@ fn an_alteration_changes_what_it_names_and_never_the_mode() {
 }
 
 #[test]
-fn every_keyspace_is_found_by_name_whatever_came_and_went() {
-    let mut catalog = founded();
+fn lookup_by_name_survives_creates_and_drops() {
+    let mut catalog = initial();
     for n in 0..MAX_KEYSPACES as u64 - 1 {
         // Not in name order.
         catalog = catalog.changed(&create(&format!("k{}", n * 7919 % 999), Mode::Lww)).unwrap().0;
@@ -80,34 +80,34 @@ fn every_keyspace_is_found_by_name_whatever_came_and_went() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_changes_are_rejected() {
     for name in ["", "-x", "a b", "ä", &"x".repeat(65)] {
         assert!(
             matches!(
-                founded().changed(&create(name, Mode::Lww)),
+                initial().changed(&create(name, Mode::Lww)),
                 Err(CatalogError::BadName { .. })
             ),
             "{name}"
         );
     }
-    assert_eq!(founded().changed(&drop("default")), Err(CatalogError::Permanent));
-    assert!(matches!(founded().changed(&drop("carts")), Err(CatalogError::Missing { .. })));
+    assert_eq!(initial().changed(&drop("default")), Err(CatalogError::Permanent));
+    assert!(matches!(initial().changed(&drop("carts")), Err(CatalogError::Missing { .. })));
     assert!(matches!("strong".parse::<Mode>(), Err(CatalogError::UnknownMode { .. })));
 }
 
 #[test]
-fn parts_that_do_not_fit_are_refused() {
-    let (catalog, carts) = founded().changed(&create("carts", Mode::Causal)).unwrap();
+fn inconsistent_parts_are_rejected() {
+    let (catalog, carts) = initial().changed(&create("carts", Mode::Causal)).unwrap();
     let default = catalog.keyspaces()[0].clone();
     let build =
         |next_id, keyspaces| Catalog::from_parts(2, catalog.secret().copied(), next_id, keyspaces);
     assert_eq!(build(3, vec![default.clone(), carts.clone()]), Ok(catalog.clone()));
-    let twin = Keyspace { id: KeyspaceId(3), ..carts.clone() };
+    let duplicate = Keyspace { id: KeyspaceId(3), ..carts.clone() };
     for (next_id, keyspaces) in [
         (2, vec![default.clone(), carts.clone()]),
         (3, vec![carts.clone()]),
         (3, vec![carts.clone(), default.clone()]),
-        (4, vec![default, carts, twin]),
+        (4, vec![default, carts, duplicate]),
     ] {
         assert!(matches!(build(next_id, keyspaces), Err(CatalogError::Unfit { .. })));
     }

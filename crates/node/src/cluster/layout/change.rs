@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kvorum_ring::{MAX_WEIGHT, PartitionId, Replication, balance};
 
-use super::draft::{Parts, willing};
+use super::draft::{Parts, placement_members};
 use super::{Layout, LayoutError, LayoutMember};
 use crate::{NodeId, RowVersion};
 
@@ -73,13 +73,13 @@ impl Layout {
             let mut planned: Vec<Vec<NodeId>> =
                 parts.drafts.iter().map(|draft| draft.wanted.clone()).collect();
             if let LayoutChange::Replace { old, new, .. } = change {
-                let places = planned.iter_mut().flatten().filter(|node| *node == old);
-                places.for_each(|node| *node = new.id);
+                let slots = planned.iter_mut().flatten().filter(|node| *node == old);
+                slots.for_each(|node| *node = new.id);
             }
-            parts.take_over(change)?;
+            parts.apply_change(change)?;
             let mut held: Vec<Vec<NodeId>> =
                 parts.drafts.iter().map(|draft| draft.holders.clone()).collect();
-            let members = willing(&parts.members, &parts.removed);
+            let members = placement_members(&parts.members, &parts.removed);
             // Balancing keeps most of a readmitted node's old partitions; it must get all of them.
             parts.restore_readmitted(&mut held);
             let mut wanted =
@@ -98,7 +98,7 @@ impl Layout {
                     draft.renew(&parts.removed, now);
                 }
             }
-            parts.go_on(now);
+            parts.start_steps(now);
             Ok(())
         })
     }
@@ -122,7 +122,7 @@ impl Layout {
 
 impl Parts {
     /// Applies a change to the member list and the replication factors.
-    fn take_over(&mut self, change: &LayoutChange) -> Result<(), LayoutError> {
+    fn apply_change(&mut self, change: &LayoutChange) -> Result<(), LayoutError> {
         match change {
             LayoutChange::Add(members) => members.iter().try_for_each(|it| self.add(it)),
             LayoutChange::Leave(nodes) => {
@@ -150,8 +150,8 @@ impl Parts {
             return Err(LayoutError::Weight { name: new.name.to_string(), weight: new.weight });
         }
         let is_other = |member: &&LayoutMember| member.name == new.name && member.id != new.id;
-        let mut namesakes = self.members.iter().filter(is_other);
-        if namesakes.any(|member| !self.removed.contains(&member.id)) {
+        let mut same_name = self.members.iter().filter(is_other);
+        if same_name.any(|member| !self.removed.contains(&member.id)) {
             return Err(LayoutError::NameTaken { name: new.name.to_string() });
         }
         // A removed node that returns has no data loss that the cluster is unaware of.

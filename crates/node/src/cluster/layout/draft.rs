@@ -16,7 +16,7 @@ use super::{Exclusion, Layout, LayoutError, LayoutMember, MemberIndex, Row};
 use crate::{NodeId, RowVersion};
 
 /// Maximum number of concurrent moves per node. Each move adds a replica to its partition's writes.
-const AT_A_TIME: usize = 16;
+const MAX_CONCURRENT_MOVES: usize = 16;
 
 /// The replica set of one partition.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -24,8 +24,8 @@ pub(super) struct Draft {
     since: RowVersion,
     /// The current replicas, excluding the pending one.
     pub(super) holders: Vec<NodeId>,
-    silent: BTreeSet<NodeId>,
-    newcomer: Option<NodeId>,
+    recovering: BTreeSet<NodeId>,
+    pending: Option<NodeId>,
     leaver: Option<NodeId>,
     /// The nodes that must still stream from the other replicas before the step completes.
     fetching: BTreeSet<NodeId>,
@@ -50,24 +50,25 @@ impl Draft {
         let distance = |node: &NodeId, other: Option<NodeId>| {
             other.map(|other| (centre(node) != centre(&other), rack(node) != rack(&other)))
         };
-        let come = self.wanted.iter().copied().filter(|node| !self.holders.contains(node));
-        let go = self.holders.iter().copied().filter(|node| !self.wanted.contains(node));
+        let incoming = self.wanted.iter().copied().filter(|node| !self.holders.contains(node));
+        let outgoing = self.holders.iter().copied().filter(|node| !self.wanted.contains(node));
         // Replace lost nodes first.
-        let lost = go.clone().find(|node| removed.contains(node));
-        let newcomer = come.min_by_key(|node| (Some(*node) != self.newcomer, distance(node, lost)));
+        let lost = outgoing.clone().find(|node| removed.contains(node));
+        let pending =
+            incoming.min_by_key(|node| (Some(*node) != self.pending, distance(node, lost)));
         // A data centre never drops below its target replica count.
         let is_spare = |node: &NodeId| {
             let is_there = |other: &&NodeId| centre(other) == centre(node);
-            let places = self.holders.iter().chain(&newcomer).filter(is_there).count();
-            places > self.wanted.iter().filter(is_there).count()
+            let slots = self.holders.iter().chain(&pending).filter(is_there).count();
+            slots > self.wanted.iter().filter(is_there).count()
         };
         // The nearest replica leaves, so that replicas stay spread over racks.
-        let leaver = go.filter(is_spare).min_by_key(|node| {
-            (!removed.contains(node), distance(node, newcomer), Some(*node) != self.leaver)
+        let leaver = outgoing.filter(is_spare).min_by_key(|node| {
+            (!removed.contains(node), distance(node, pending), Some(*node) != self.leaver)
         });
         // If the replica set is growing, no replica leaves.
-        let grows = newcomer.is_some() && self.holders.len() < self.wanted.len();
-        (newcomer, leaver.filter(|_| !grows))
+        let grows = pending.is_some() && self.holders.len() < self.wanted.len();
+        (pending, leaver.filter(|_| !grows))
     }
 
     /// The pending and the leaving replica of each remaining step, starting with the current one.
@@ -78,7 +79,7 @@ impl Draft {
     ) -> Vec<(Option<NodeId>, Option<NodeId>)> {
         let next = || {
             let step = self.next_step(removed, members);
-            (self.newcomer, self.leaver) = step;
+            (self.pending, self.leaver) = step;
             self.busy()?;
             self.end_step(removed, self.since);
             Some(step)
@@ -88,15 +89,15 @@ impl Draft {
 
     /// The node whose move limit the current step counts against.
     pub(super) fn busy(&self) -> Option<NodeId> {
-        self.newcomer.or(self.leaver)
+        self.pending.or(self.leaver)
     }
 
     /// Assigns a new replica set version, which invalidates earlier responses and streaming.
     pub(super) fn renew(&mut self, removed: &BTreeSet<NodeId>, now: RowVersion) {
         self.since = now;
         let stays = |node: &NodeId| Some(*node) != self.leaver && !removed.contains(node);
-        self.fetching = match (self.newcomer, self.leaver) {
-            (Some(newcomer), _) => BTreeSet::from([newcomer]),
+        self.fetching = match (self.pending, self.leaver) {
+            (Some(pending), _) => BTreeSet::from([pending]),
             (None, Some(_)) => self.holders.iter().copied().filter(stays).collect(),
             (None, None) => BTreeSet::new(),
         };
@@ -104,21 +105,21 @@ impl Draft {
 
     /// Records that `node` may have lost acknowledged writes. A sole replica is not marked as
     /// recovering, because it has no source to resync from.
-    pub(super) fn lose(&mut self, node: NodeId, removed: &BTreeSet<NodeId>, now: RowVersion) {
+    pub(super) fn mark_lost(&mut self, node: NodeId, removed: &BTreeSet<NodeId>, now: RowVersion) {
         let others = self.holders.iter().filter(|it| **it != node && !removed.contains(it));
         let has_others = others.count() > 0;
         if self.holders.contains(&node) {
             if has_others {
-                self.silent.insert(node);
+                self.recovering.insert(node);
             }
             self.renew(removed, now);
-        } else if self.newcomer == Some(node) {
+        } else if self.pending == Some(node) {
             self.renew(removed, now);
         }
     }
 
     /// Records that `node` has streamed from all other replicas under version `since`.
-    pub(super) fn fill(
+    pub(super) fn mark_streamed(
         &mut self,
         node: NodeId,
         since: RowVersion,
@@ -128,45 +129,45 @@ impl Draft {
         if since != self.since {
             return;
         }
-        self.silent.remove(&node);
+        self.recovering.remove(&node);
         if self.fetching.remove(&node) && self.fetching.is_empty() {
             self.end_step(removed, now);
         }
     }
 
     fn end_step(&mut self, removed: &BTreeSet<NodeId>, now: RowVersion) {
-        let (newcomer, leaver) = (self.newcomer.take(), self.leaver.take());
-        let place = self.holders.iter().position(|node| Some(*node) == leaver);
-        match (place, newcomer) {
-            (Some(place), Some(newcomer)) => self.holders[place] = newcomer,
-            (Some(place), None) => drop(self.holders.remove(place)),
-            (None, newcomer) => self.holders.extend(newcomer),
+        let (pending, leaver) = (self.pending.take(), self.leaver.take());
+        let slot = self.holders.iter().position(|node| Some(*node) == leaver);
+        match (slot, pending) {
+            (Some(slot), Some(pending)) => self.holders[slot] = pending,
+            (Some(slot), None) => drop(self.holders.remove(slot)),
+            (None, pending) => self.holders.extend(pending),
         }
-        self.silent.retain(|node| Some(*node) != leaver);
+        self.recovering.retain(|node| Some(*node) != leaver);
         self.renew(removed, now);
     }
 
     /// Whether no complete replica remains without `removed`. Recovering replicas are incomplete.
     pub(super) fn is_lost_without(&self, removed: &BTreeSet<NodeId>) -> bool {
-        self.holders.iter().all(|node| removed.contains(node) || self.silent.contains(node))
+        self.holders.iter().all(|node| removed.contains(node) || self.recovering.contains(node))
     }
 
     /// The nodes that accept writes for the partition.
     fn replicas(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.holders.iter().copied().chain(self.newcomer)
+        self.holders.iter().copied().chain(self.pending)
     }
 
     fn row(&self) -> Row {
-        let places = |is_one: &dyn Fn(NodeId) -> bool| -> ReplicaSet {
-            let places = self.replicas().enumerate().filter(|(_, node)| is_one(*node));
-            places.map(|(place, _)| place).collect()
+        let slots = |is_one: &dyn Fn(NodeId) -> bool| -> ReplicaSet {
+            let slots = self.replicas().enumerate().filter(|(_, node)| is_one(*node));
+            slots.map(|(slot, _)| slot).collect()
         };
         Row {
             since: self.since,
-            silent: places(&|node| self.silent.contains(&node)),
-            joining: places(&|node| self.newcomer == Some(node)),
-            leaving: places(&|node| self.leaver == Some(node)),
-            fetching: places(&|node| self.fetching.contains(&node)),
+            silent: slots(&|node| self.recovering.contains(&node)),
+            joining: slots(&|node| self.pending == Some(node)),
+            leaving: slots(&|node| self.leaver == Some(node)),
+            fetching: slots(&|node| self.fetching.contains(&node)),
         }
     }
 }
@@ -184,31 +185,31 @@ pub(super) struct Parts {
 
 impl Parts {
     /// Starts the next steps, up to the limit per node. Partitions with a lost replica come first.
-    pub(super) fn go_on(&mut self, now: RowVersion) {
+    pub(super) fn start_steps(&mut self, now: RowVersion) {
         let removed = &self.removed;
         let members = self.members.iter().map(|member| (member.id, member)).collect();
         let mut busy: BTreeMap<NodeId, usize> = BTreeMap::new();
         let mut next = Vec::new();
-        for (place, draft) in self.drafts.iter_mut().enumerate() {
+        for (slot, draft) in self.drafts.iter_mut().enumerate() {
             let step = draft.next_step(removed, &members);
-            if step != (draft.newcomer, draft.leaver) {
+            if step != (draft.pending, draft.leaver) {
                 let has_lost = draft.holders.iter().any(|holder| removed.contains(holder));
-                next.push((!has_lost, place, step));
+                next.push((!has_lost, slot, step));
             } else if let Some(node) = draft.busy() {
                 *busy.entry(node).or_default() += 1;
             }
         }
-        next.sort_unstable_by_key(|(is_later, place, _)| (*is_later, *place));
-        for (_, place, step) in next {
-            let draft = &mut self.drafts[place];
+        next.sort_unstable_by_key(|(is_later, slot, _)| (*is_later, *slot));
+        for (_, slot, step) in next {
+            let draft = &mut self.drafts[slot];
             let count = step.0.or(step.1).map(|node| busy.entry(node).or_default());
-            let begins = count.is_none_or(|count| {
+            let starts_now = count.is_none_or(|count| {
                 *count += 1;
-                *count <= AT_A_TIME
+                *count <= MAX_CONCURRENT_MOVES
             });
-            let step = if begins { step } else { (None, None) };
-            if step != (draft.newcomer, draft.leaver) {
-                (draft.newcomer, draft.leaver) = step;
+            let step = if starts_now { step } else { (None, None) };
+            if step != (draft.pending, draft.leaver) {
+                (draft.pending, draft.leaver) = step;
                 draft.renew(removed, now);
             }
         }
@@ -228,17 +229,17 @@ impl Parts {
         self.members.retain(|it| placed.contains(&it.id) || !self.removed.contains(&it.id));
         self.members.sort_by_key(|member| member.id);
         self.removed.retain(|id| placed.contains(id));
-        let ring = VirtualNodeRing::new(&willing(&self.members, &self.removed))?;
+        let ring = VirtualNodeRing::new(&placement_members(&self.members, &self.removed))?;
         let rows = self.by_index(|draft| draft.replicas().collect());
         let mut starts = partitions.iter().map(|partition| partitions.start(partition));
-        let stand_ins = self.by_index(|draft| {
+        let fallbacks = self.by_index(|draft| {
             let walk = starts.next().map(|start| ring.walk(start)).unwrap_or_default();
             let is_other = |node: &NodeId| draft.replicas().all(|replica| replica != *node);
             walk.into_iter().filter(is_other).take(MAX_FALLBACKS).collect()
         });
         let wanted = self.by_index(|draft| draft.wanted.clone());
         let Self { replication, members, removed, drafts, exclusions } = self;
-        let layout = Layout::from_parts(epoch, replication, members, partitions, rows, stand_ins)?;
+        let layout = Layout::from_parts(epoch, replication, members, partitions, rows, fallbacks)?;
         let layout = layout.with_rows(drafts.iter().map(Draft::row)).with_exclusions(exclusions);
         layout.with_plan(wanted, removed)?.with_pair_bytes(pair_bytes)
     }
@@ -247,21 +248,24 @@ impl Parts {
     fn by_index(&self, mut nodes: impl FnMut(&Draft) -> Vec<NodeId>) -> Vec<Vec<MemberIndex>> {
         let index: BTreeMap<NodeId, MemberIndex> =
             (0..).zip(&self.members).map(|(index, member)| (member.id, index)).collect();
-        let places = |draft| nodes(draft).iter().filter_map(|id| index.get(id).copied()).collect();
-        self.drafts.iter().map(places).collect()
+        let slots = |draft| nodes(draft).iter().filter_map(|id| index.get(id).copied()).collect();
+        self.drafts.iter().map(slots).collect()
     }
 }
 
 /// The members that have not been removed, as input for the placement algorithm.
-pub(super) fn willing(members: &[LayoutMember], removed: &BTreeSet<NodeId>) -> Vec<Member<NodeId>> {
-    let willing = members.iter().filter(|member| !removed.contains(&member.id));
-    let willing = willing.map(|member| Member {
+pub(super) fn placement_members(
+    members: &[LayoutMember],
+    removed: &BTreeSet<NodeId>,
+) -> Vec<Member<NodeId>> {
+    let remaining = members.iter().filter(|member| !removed.contains(&member.id));
+    let remaining = remaining.map(|member| Member {
         id: member.id,
         weight: member.weight,
         dc: member.dc.to_string(),
         rack: member.rack.to_string(),
     });
-    willing.collect()
+    remaining.collect()
 }
 
 impl Layout {
@@ -275,12 +279,12 @@ impl Layout {
     ) -> Result<Self, LayoutError> {
         let mut parts = self.parts();
         // Promoting a pending replica is a change too: clients may route to it from then on.
-        let places = |parts: &Parts| -> Vec<_> {
-            parts.drafts.iter().map(|draft| (draft.holders.clone(), draft.newcomer)).collect()
+        let slots = |parts: &Parts| -> Vec<_> {
+            parts.drafts.iter().map(|draft| (draft.holders.clone(), draft.pending)).collect()
         };
-        let before = places(&parts);
+        let before = slots(&parts);
         revise(&mut parts)?;
-        let is_same = parts.members == self.members && places(&parts) == before;
+        let is_same = parts.members == self.members && slots(&parts) == before;
         if !is_same || parts.removed != self.removed || parts.replication != self.replication {
             let layout = parts.layout(self.epoch + 1, self.partitions(), self.pair_bytes)?;
             return Ok(layout.with_transfer_rate(self.transfer_rate));
@@ -304,14 +308,14 @@ impl Layout {
     pub(super) fn draft(&self, partition: PartitionId) -> Draft {
         let id = |index: &MemberIndex| self.members[usize::from(*index)].id;
         let (replicas, row) = (self.table.replicas(partition), self.row(partition));
-        let nodes = |places: ReplicaSet| -> BTreeSet<NodeId> {
-            places.iter().filter_map(|place| replicas.get(place).map(id)).collect()
+        let nodes = |slots: ReplicaSet| -> BTreeSet<NodeId> {
+            slots.iter().filter_map(|slot| replicas.get(slot).map(id)).collect()
         };
         Draft {
             since: row.since,
             holders: self.holders(partition).iter().map(id).collect(),
-            silent: nodes(row.silent),
-            newcomer: nodes(row.joining).pop_first(),
+            recovering: nodes(row.silent),
+            pending: nodes(row.joining).pop_first(),
             leaver: nodes(row.leaving).pop_first(),
             fetching: nodes(row.fetching),
             wanted: self.wanted(partition).iter().map(id).collect(),
@@ -330,7 +334,7 @@ impl Layout {
     /// Records that, as of version `now`, `node` may have lost acknowledged writes.
     #[must_use]
     pub fn with_lost(&self, node: NodeId, now: RowVersion) -> Self {
-        self.with_drafts(|draft, removed| draft.lose(node, removed, now))
+        self.with_drafts(|draft, removed| draft.mark_lost(node, removed, now))
     }
 
     /// Records that `node` has streamed these partitions from all other replicas, under the given
@@ -345,10 +349,10 @@ impl Layout {
         let revised = self.revised(|parts| {
             for (partition, since) in filled {
                 if let Some(draft) = parts.drafts.get_mut(usize::from(partition.0)) {
-                    draft.fill(node, *since, &parts.removed, now);
+                    draft.mark_streamed(node, *since, &parts.removed, now);
                 }
             }
-            parts.go_on(now);
+            parts.start_steps(now);
             Ok(())
         });
         revised.unwrap_or_else(|_| self.clone())

@@ -22,11 +22,11 @@ pub const MAX_EXCLUSIONS: usize = 256;
 pub struct Exclusion {
     /// The node.
     pub node: NodeId,
-    /// Its name when it was excluded.
+    /// The node's name when it was excluded.
     pub name: Arc<str>,
-    /// Why it is excluded.
+    /// The reason for the exclusion.
     pub reason: ExclusionReason,
-    /// The partitions that it held when it was removed, and has not taken back since.
+    /// The partitions that the node held when it was removed, and has not taken back since.
     pub partitions: BTreeSet<PartitionId>,
 }
 
@@ -34,9 +34,9 @@ pub struct Exclusion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ExclusionReason {
-    /// It was removed or replaced while it was down. A new node may reuse its name.
+    /// The node was removed or replaced while it was down. A new node may reuse its name.
     Lost,
-    /// It was decommissioned with the request to keep it out. This covers its name too.
+    /// The node was decommissioned with `--keep-out`. The exclusion also covers its name.
     KeptOut,
 }
 

@@ -11,7 +11,7 @@ fn member(id: u64) -> LayoutMember {
 }
 
 #[test]
-fn the_founding_layout_puts_three_nodes_in_every_row() {
+fn the_first_layout_has_three_replicas_per_partition() {
     let layout = Layout::found(
         Partitions::new(64).unwrap(),
         &Replication::PerCentre(3),
@@ -26,7 +26,7 @@ fn the_founding_layout_puts_three_nodes_in_every_row() {
 }
 
 #[test]
-fn parts_that_do_not_fit_are_refused() {
+fn inconsistent_parts_are_rejected() {
     let build = |members, rows| {
         Layout::from_parts(
             1,
@@ -45,8 +45,8 @@ fn parts_that_do_not_fit_are_refused() {
     assert_eq!(build(vec![member(2), member(1)], vec![vec![0]]), Err(LayoutError::Unsorted));
     assert_eq!(build(vec![member(1), member(1)], vec![vec![0]]), Err(LayoutError::Unsorted));
     assert!(matches!(build(vec![member(1)], vec![]), Err(LayoutError::Ring(_))));
-    let nobody = LayoutError::NoReplica { partition: PartitionId(0) };
-    assert_eq!(build(vec![member(1)], vec![vec![]]), Err(nobody));
+    let rejected = LayoutError::NoReplica { partition: PartitionId(0) };
+    assert_eq!(build(vec![member(1)], vec![vec![]]), Err(rejected));
 }
 
 /// Steps the replica set of one partition through a change.
@@ -81,7 +81,7 @@ impl Steps {
         let (replicas, row) =
             (self.layout.table().replicas(PartitionId(0)), self.layout.row(PartitionId(0)));
         let id = |index: &MemberIndex| self.layout.members()[usize::from(*index)].id.0;
-        let at = |places: ReplicaSet| places.iter().next().map(|place| id(&replicas[place]));
+        let at = |slots: ReplicaSet| slots.iter().next().map(|slot| id(&replicas[slot]));
         let mut holders: Vec<u64> = self.layout.holders(PartitionId(0)).iter().map(id).collect();
         holders.sort_unstable();
         (holders, at(row.joining), at(row.leaving))
@@ -94,7 +94,7 @@ impl Steps {
 }
 
 #[test]
-fn a_newcomer_gets_its_place_when_it_is_full_and_who_leaves_goes_then() {
+fn a_pending_replica_replaces_the_leaving_one_after_streaming() {
     let mut steps = Steps::new(3, 3);
     let first = steps.layout.row(PartitionId(0)).since;
     steps.change(LayoutChange::Replace { old: NodeId(3), is_lost: false, new: member(4) });
@@ -102,8 +102,8 @@ fn a_newcomer_gets_its_place_when_it_is_full_and_who_leaves_goes_then() {
     assert_eq!(steps.fetch(), [4]);
     let second = steps.layout.row(PartitionId(0)).since;
     assert!(second > first && steps.layout.is_moving());
-    let told_before = [(PartitionId(0), first)].into();
-    let early = steps.layout.with_filled(NodeId(4), &told_before, RowVersion(9));
+    let streamed_earlier = [(PartitionId(0), first)].into();
+    let early = steps.layout.with_filled(NodeId(4), &streamed_earlier, RowVersion(9));
     assert_eq!(
         early, steps.layout,
         "streaming under an earlier replica set version does not count"
@@ -114,7 +114,7 @@ fn a_newcomer_gets_its_place_when_it_is_full_and_who_leaves_goes_then() {
 }
 
 #[test]
-fn a_row_grows_by_one_node_at_a_time_and_shrinks_when_all_have_what_the_leaver_holds() {
+fn a_replica_set_grows_stepwise_and_shrinks_after_streaming() {
     let mut steps = Steps::new(1, 3);
     steps.change(LayoutChange::Add(vec![member(2), member(3)]));
     assert_eq!(steps.row(), (vec![1], Some(2), None));
@@ -134,7 +134,7 @@ fn a_row_grows_by_one_node_at_a_time_and_shrinks_when_all_have_what_the_leaver_h
 }
 
 #[test]
-fn giving_up_a_change_is_changing_back() {
+fn the_inverse_change_cancels_a_move() {
     let mut steps = Steps::new(3, 3);
     let before = steps.layout.clone();
     steps.change(LayoutChange::Add(vec![member(4)]));
@@ -147,40 +147,40 @@ fn giving_up_a_change_is_changing_back() {
 }
 
 #[test]
-fn a_node_that_is_lost_for_good_keeps_its_place_until_another_one_is_full() {
+fn a_lost_node_keeps_its_slot_until_it_is_replaced() {
     let mut steps = Steps::new(4, 3);
     let (holders, ..) = steps.row();
     let lost = NodeId(holders[0]);
     steps.change(LayoutChange::Remove { node: lost, is_forced: false });
-    let (still, newcomer, leaver) = steps.row();
+    let (still, pending, leaver) = steps.row();
     assert_eq!(
         (still, leaver),
         (holders.clone(), Some(lost.0)),
         "the lost replica still counts towards quorum sizes"
     );
     assert!(steps.layout.is_removed(lost));
-    steps.fills(newcomer.unwrap());
+    steps.fills(pending.unwrap());
     assert!(!steps.row().0.contains(&lost.0));
     assert_eq!(steps.layout.index_of(lost), None, "the removed member is forgotten");
 }
 
 #[test]
-fn the_last_replica_is_given_up_only_if_that_is_forced() {
+fn removing_the_last_replica_needs_force() {
     let mut steps = Steps::new(1, 1);
     steps.change(LayoutChange::Add(vec![member(2)]));
     let (holders, ..) = steps.row();
     let node = NodeId(holders[0]);
     let remove = |is_forced| LayoutChange::Remove { node, is_forced };
-    let refused = steps.layout.changed(&remove(false), RowVersion(9)).unwrap_err();
-    assert!(matches!(refused, LayoutError::LastReplica { partitions: 1, .. }), "{refused}");
+    let error = steps.layout.changed(&remove(false), RowVersion(9)).unwrap_err();
+    assert!(matches!(error, LayoutError::LastReplica { partitions: 1, .. }), "{error}");
     steps.change(remove(true));
-    let (_, newcomer, _) = steps.row();
-    steps.fills(newcomer.unwrap());
-    assert_eq!(steps.row(), (vec![newcomer.unwrap()], None, None));
+    let (_, pending, _) = steps.row();
+    steps.fills(pending.unwrap());
+    assert_eq!(steps.row(), (vec![pending.unwrap()], None, None));
 }
 
 #[test]
-fn who_is_taken_back_is_asked_again() {
+fn readmitting_a_node_restarts_streaming() {
     let (partitions, members) = (Partitions::new(64).unwrap(), (1..=3).map(member).collect());
     let layout = Layout::found(partitions, &Replication::PerCentre(3), members).unwrap();
     let remove = LayoutChange::Remove { node: NodeId(1), is_forced: false };
@@ -192,17 +192,17 @@ fn who_is_taken_back_is_asked_again() {
 }
 
 #[test]
-fn who_may_lack_something_is_no_replica_to_rely_on_when_another_one_is_given_up() {
+fn a_recovering_replica_does_not_make_a_removal_safe() {
     let mut steps = Steps::new(2, 2);
     steps.layout = steps.layout.with_lost(NodeId(1), RowVersion(7));
     let remove = |node| LayoutChange::Remove { node: NodeId(node), is_forced: false };
-    let refused = steps.layout.changed(&remove(2), RowVersion(9)).unwrap_err();
-    assert!(matches!(refused, LayoutError::LastReplica { .. }), "{refused}");
+    let error = steps.layout.changed(&remove(2), RowVersion(9)).unwrap_err();
+    assert!(matches!(error, LayoutError::LastReplica { .. }), "{error}");
     assert!(steps.layout.changed(&remove(1), RowVersion(9)).is_ok());
 }
 
 #[test]
-fn a_newcomer_that_loses_its_disk_begins_anew_and_answers_as_before() {
+fn a_pending_replica_that_loses_its_disk_restarts_streaming() {
     let mut steps = Steps::new(3, 3);
     steps.change(LayoutChange::Replace { old: NodeId(3), is_lost: false, new: member(4) });
     let before = steps.layout.row(PartitionId(0)).since;
@@ -213,7 +213,7 @@ fn a_newcomer_that_loses_its_disk_begins_anew_and_answers_as_before() {
 }
 
 #[test]
-fn what_is_to_move_is_told_with_what_is_under_way_first() {
+fn moves_in_progress_are_listed_first() {
     let mut steps = Steps::new(1, 3);
     steps.change(LayoutChange::Add(vec![member(2), member(3)]));
     let moves: Vec<_> =
@@ -222,21 +222,21 @@ fn what_is_to_move_is_told_with_what_is_under_way_first() {
 }
 
 #[test]
-fn changes_that_make_no_sense_are_refused() {
+fn invalid_changes_are_rejected() {
     let layout = Steps::new(2, 2).layout;
-    let refused = |change: &LayoutChange| layout.changed(change, RowVersion(9)).unwrap_err();
-    let twin = LayoutMember { id: NodeId(7), ..member(2) };
-    assert!(matches!(refused(&LayoutChange::Add(vec![twin])), LayoutError::NameTaken { .. }));
+    let error = |change: &LayoutChange| layout.changed(change, RowVersion(9)).unwrap_err();
+    let duplicate = LayoutMember { id: NodeId(7), ..member(2) };
+    assert!(matches!(error(&LayoutChange::Add(vec![duplicate])), LayoutError::NameTaken { .. }));
     let heavy = LayoutMember { weight: 1001, ..member(3) };
-    assert!(matches!(refused(&LayoutChange::Add(vec![heavy])), LayoutError::Weight { .. }));
-    let nobody = LayoutChange::Leave(vec![NodeId(9)]);
-    assert!(matches!(refused(&nobody), LayoutError::NoMember { .. }));
+    assert!(matches!(error(&LayoutChange::Add(vec![heavy])), LayoutError::Weight { .. }));
+    let rejected = LayoutChange::Leave(vec![NodeId(9)]);
+    assert!(matches!(error(&rejected), LayoutError::NoMember { .. }));
     let all = LayoutChange::Leave(vec![NodeId(1), NodeId(2)]);
-    assert_eq!(refused(&all), LayoutError::Ring(kvorum_ring::Error::NoHolder));
+    assert_eq!(error(&all), LayoutError::Ring(kvorum_ring::Error::NoHolder));
 }
 
 #[test]
-fn partitions_come_to_a_node_a_few_at_a_time() {
+fn concurrent_moves_per_node_are_limited() {
     let (partitions, replication) = (Partitions::new(64).unwrap(), Replication::PerCentre(1));
     let mut layout = Layout::found(partitions, &replication, vec![member(1)]).unwrap();
     layout = layout.changed(&LayoutChange::Add(vec![member(2)]), RowVersion(2)).unwrap();
@@ -251,19 +251,19 @@ fn partitions_come_to_a_node_a_few_at_a_time() {
 }
 
 #[test]
-fn a_change_that_leaves_nobody_to_hold_a_partition_is_refused() {
+fn a_change_that_leaves_a_partition_without_replicas_is_rejected() {
     let members = (1..=3).map(member).collect();
     let replication = "dc1=3".parse().unwrap();
     let before = Layout::found(Partitions::new(8).unwrap(), &replication, members).unwrap();
-    let nobody = Err(LayoutError::NoReplica { partition: PartitionId(0) });
+    let rejected = Err(LayoutError::NoReplica { partition: PartitionId(0) });
     let elsewhere = LayoutChange::Replicate("dc2=3".parse().unwrap());
-    assert_eq!(before.changed(&elsewhere, RowVersion(2)), nobody);
+    assert_eq!(before.changed(&elsewhere, RowVersion(2)), rejected);
     let both = LayoutChange::Replicate("dc1=3,dc2=3".parse().unwrap());
     assert!(before.changed(&both, RowVersion(2)).is_ok(), "the nodes of dc2 may join later");
 }
 
 #[test]
-fn each_data_centre_keeps_its_replicas_while_nodes_of_several_come_and_go() {
+fn each_data_centre_keeps_its_replicas_during_rebalancing() {
     let member = |id| LayoutMember { dc: format!("dc{}", id % 2).into(), ..member(id) };
     for (replicas, is_one_lost) in [(1, false), (2, false), (1, true), (2, true)] {
         let (partitions, replication) =
@@ -288,7 +288,7 @@ fn each_data_centre_keeps_its_replicas_while_nodes_of_several_come_and_go() {
 }
 
 #[test]
-fn replicas_stay_in_three_racks_while_nodes_come_to_all_of_them() {
+fn replicas_stay_in_three_racks_while_nodes_join() {
     let member = |id| LayoutMember { rack: format!("rack{}", id % 3).into(), ..member(id) };
     let (partitions, replication) = (Partitions::new(64).unwrap(), Replication::PerCentre(3));
     let layout = Layout::found(partitions, &replication, (1..=3).map(member).collect());
@@ -306,7 +306,7 @@ fn replicas_stay_in_three_racks_while_nodes_come_to_all_of_them() {
 }
 
 #[test]
-fn the_moves_that_are_planned_are_those_that_happen() {
+fn planned_moves_match_executed_moves() {
     let member = |id| LayoutMember { dc: format!("dc{}", id % 2).into(), ..member(id) };
     let (partitions, replication) = (Partitions::new(64).unwrap(), Replication::PerCentre(2));
     let layout = Layout::found(partitions, &replication, (1..=4).map(member).collect());
@@ -315,10 +315,10 @@ fn the_moves_that_are_planned_are_those_that_happen() {
     let way = |it: Move| (it.partition, it.from, it.to);
     let planned: BTreeSet<_> = steps.layout.moves().map(way).collect();
     assert!(planned.iter().all(|(_, from, to)| from.unwrap().0 % 2 == to.unwrap().0 % 2));
-    let mut begun = BTreeSet::new();
+    let mut started = BTreeSet::new();
     for node in (5..=8).cycle().take(40) {
-        begun.extend(steps.layout.moves().filter(|it| it.has_begun).map(way));
+        started.extend(steps.layout.moves().filter(|it| it.has_begun).map(way));
         steps.fills(node);
     }
-    assert_eq!((begun.len(), begun), (128, planned));
+    assert_eq!((started.len(), started), (128, planned));
 }

@@ -18,14 +18,14 @@ pub type Seat = kvorum_paxos::Seat<ClusterVersion, Ballot<ActorId>, Arc<Cluster>
 
 /// The largest plausible gap between a ballot's round and the highest one seen. Without a limit,
 /// one corrupt message with the maximum round could block all further decisions.
-const MOST_ROUNDS: u64 = 1 << 32;
+const MAX_ROUND_GAP: u64 = 1 << 32;
 
 /// Whether a ballot's round is too high to have resulted from normal proposals.
-pub(in crate::control) fn is_far_fetched(
+pub(in crate::control) fn exceeds_max_round_gap(
     ballot: &Ballot<ActorId>,
     seen: Option<&Ballot<ActorId>>,
 ) -> bool {
-    ballot.round > seen.map_or(0, |seen| seen.round).saturating_add(MOST_ROUNDS)
+    ballot.round > seen.map_or(0, |seen| seen.round).saturating_add(MAX_ROUND_GAP)
 }
 
 /// A vote that is sent once the save with this number is durable.
@@ -71,15 +71,16 @@ impl Acceptor {
         identity: &Identity,
         cx: &mut Context,
     ) {
-        let may_have_forgotten =
-            topo.held().is_some_and(|held| may_have_forgotten(topo, identity.incarnation(), held));
+        let may_have_forgotten = topo
+            .current()
+            .is_some_and(|current| may_have_forgotten(topo, identity.incarnation(), current));
         // A node that has joined a cluster must not help to bootstrap another.
-        let has_joined = topo.held().is_none() && cx.cluster().is_some();
+        let has_joined = topo.current().is_none() && cx.cluster().is_some();
         if may_have_forgotten || has_joined {
             return;
         }
         let (VoteRequest::Prepare(ballot) | VoteRequest::Accept(ballot, _)) = request;
-        if is_far_fetched(ballot, self.seat.acceptor().promised()) {
+        if exceeds_max_round_gap(ballot, self.seat.acceptor().promised()) {
             return;
         }
         match self.seat.hear(&version, request) {
@@ -107,7 +108,11 @@ impl Acceptor {
 /// Whether this node may have voted on the next version and lost that vote. Peers can detect an old
 /// copy of its data directory, but not a recent one. They may know of later decisions, however, so
 /// the node first learns their versions and catches up.
-fn may_have_forgotten(topo: Topology<'_>, incarnation: &IncarnationGuard, held: &Cluster) -> bool {
+fn may_have_forgotten(
+    topo: Topology<'_>,
+    incarnation: &IncarnationGuard,
+    current: &Cluster,
+) -> bool {
     // A version known only to a member that is down is decided again from the saved votes.
     let mut present = topo
         .members
@@ -115,5 +120,5 @@ fn may_have_forgotten(topo: Topology<'_>, incarnation: &IncarnationGuard, held: 
         .filter(|(member, _)| matches!(member.state(), State::Up | State::Suspect));
     incarnation.bar().is_some()
         || incarnation.awaits_versions(topo)
-        || present.any(|(_, meta)| meta.version > held.version)
+        || present.any(|(_, meta)| meta.version > current.version)
 }

@@ -20,19 +20,19 @@ use crate::control::topology::Topology;
 use crate::{Address, Candidate, Cluster, ClusterId, ControlBody, NodeId, Plan, Secret};
 
 /// How long a node listens before it bootstraps. Peers retry a broken connection within a second.
-const LISTEN: Duration = Duration::from_millis(1200);
+const LISTEN_PERIOD: Duration = Duration::from_millis(1200);
 /// Maximum number of initial members.
-pub(in crate::control) const MOST_SEEDS: usize = 64;
+pub(in crate::control) const MAX_SEEDS: usize = 64;
 /// Interval between greetings to the seeds.
-const GREET: Duration = Duration::from_millis(250);
+const GREETING_INTERVAL: Duration = Duration::from_millis(250);
 /// Delay between the proposals of successive initial members.
-const TURN: Duration = Duration::from_secs(1);
+const PROPOSAL_STAGGER: Duration = Duration::from_secs(1);
 /// How long a greeting counts as contact.
-const CONTACT_LASTS: Duration = Duration::from_secs(2);
+const GREETING_TTL: Duration = Duration::from_secs(2);
 /// Maximum number of greeting nodes that are tracked.
-const MOST_GREETERS: usize = 4096;
+const MAX_GREETERS: usize = 4096;
 /// How long a node that is not a seed expects its seeds to take to bootstrap.
-const BOOTSTRAP_TAKES: Duration = Duration::from_secs(5);
+const EXPECTED_BOOTSTRAP_TIME: Duration = Duration::from_secs(5);
 
 /// The parameters with which a node would bootstrap a cluster.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,7 +51,7 @@ pub(in crate::control) struct Bootstrap {
     /// `None` once a cluster is known, or if bootstrap is impossible.
     founding: Option<Founding>,
     /// Why this node cannot bootstrap a cluster.
-    refused: Option<String>,
+    error: Option<String>,
     /// This node's `--seeds`.
     own_seeds: Vec<Address>,
     /// The resolved addresses of seeds that are host names.
@@ -61,7 +61,7 @@ pub(in crate::control) struct Bootstrap {
     /// The transitive closure of `own_seeds` over the seeds' own seed lists.
     seeds: Vec<Address>,
     /// The node that responded at each seed.
-    met: BTreeMap<Address, Met>,
+    responses: BTreeMap<Address, SeedResponse>,
     /// Whether some node's `--seeds`, possibly this node's own, names this node.
     is_seed: bool,
     greeted: Option<Duration>,
@@ -71,7 +71,7 @@ pub(in crate::control) struct Bootstrap {
 
 /// A node that responded at a seed address.
 #[derive(Debug)]
-struct Met {
+struct SeedResponse {
     founder: Candidate,
     address: Address,
     /// That node's seeds.
@@ -82,13 +82,13 @@ impl Bootstrap {
     pub(in crate::control) fn new(founding: Option<Founding>, own_seeds: Vec<Address>) -> Self {
         Self {
             founding,
-            refused: None,
+            error: None,
             seeds: own_seeds.clone(),
             is_seed: own_seeds.is_empty(),
             own_seeds,
             names: SeedNames::default(),
             greeters: BTreeMap::new(),
-            met: BTreeMap::new(),
+            responses: BTreeMap::new(),
             greeted: None,
             complete: None,
         }
@@ -110,8 +110,9 @@ impl Bootstrap {
 
     /// Whether a message comes from a seed. A node joins the cluster of its seeds.
     pub(in crate::control) fn is_from_seed(&self, reply_to: &Address, body: &ControlBody) -> bool {
-        let is_answer = matches!(body, ControlBody::Greeted { at, .. } if self.seeds.contains(at));
-        is_answer || self.met.values().any(|met| met.address == *reply_to)
+        let is_response =
+            matches!(body, ControlBody::Greeted { at, .. } if self.seeds.contains(at));
+        is_response || self.responses.values().any(|response| response.address == *reply_to)
     }
 
     /// Recomputes the transitive seed list, dropping seeds that no node lists any more.
@@ -125,42 +126,45 @@ impl Bootstrap {
         let mut next = 0;
         while let Some(seed) = seeds.get(next) {
             next += 1;
-            for seed in self.met.get(seed).iter().flat_map(|met| &met.seeds) {
-                if seeds.len() < MOST_SEEDS && !seeds.contains(seed) {
+            for seed in self.responses.get(seed).iter().flat_map(|response| &response.seeds) {
+                if seeds.len() < MAX_SEEDS && !seeds.contains(seed) {
                     seeds.push(Address::clone(seed));
                 }
             }
         }
         if seeds != self.seeds {
             self.complete = None;
-            self.met.retain(|seed, _| seeds.contains(seed));
+            self.responses.retain(|seed, _| seeds.contains(seed));
             self.seeds = seeds;
         }
     }
 
     /// The seeds that have not responded yet.
     pub(in crate::control) fn missing(&self) -> impl Iterator<Item = &Address> {
-        let has_answered = |seed: &Address| self.met.contains_key(seed);
+        let has_responded = |seed: &Address| self.responses.contains_key(seed);
         let is_named = |seed: &Address| {
-            self.own_seeds.contains(seed) || self.met.values().any(|met| met.seeds.contains(seed))
+            self.own_seeds.contains(seed)
+                || self.responses.values().any(|response| response.seeds.contains(seed))
         };
-        let named = self.seeds.iter().filter(|seed| !has_answered(seed) && is_named(seed));
-        let resolved = self.indirect().flat_map(|name| self.names.missing(name, has_answered));
+        let named = self.seeds.iter().filter(|seed| !has_responded(seed) && is_named(seed));
+        let resolved = self.indirect().flat_map(|name| self.names.missing(name, has_responded));
         named.chain(resolved).collect::<BTreeSet<_>>().into_iter()
     }
 
     /// This node's seeds that no node advertises as its own address.
     fn indirect(&self) -> impl Iterator<Item = &Address> {
-        self.own_seeds.iter().filter(|seed| self.met.values().all(|met| met.address != **seed))
+        self.own_seeds
+            .iter()
+            .filter(|seed| self.responses.values().all(|response| response.address != **seed))
     }
 
     /// The seeds to pass on to other initial members. Their name server may list other nodes, so
     /// the nodes behind this node's names are included.
     fn seeds_to_share(&self) -> Vec<Address> {
         let mut seeds = self.own_seeds.clone();
-        for met in self.names.addresses().filter_map(|address| self.met.get(address)) {
-            if seeds.len() < MOST_SEEDS && !seeds.contains(&met.address) {
-                seeds.push(Address::clone(&met.address));
+        for response in self.names.addresses().filter_map(|address| self.responses.get(address)) {
+            if seeds.len() < MAX_SEEDS && !seeds.contains(&response.address) {
+                seeds.push(Address::clone(&response.address));
             }
         }
         seeds
@@ -170,16 +174,16 @@ impl Bootstrap {
     fn shortfall(&self, me: NodeId, now: Duration) -> Option<(&Address, usize, usize)> {
         let required = self.founding.as_ref()?.plan.nodes as usize;
         let seed = self.indirect().next()?;
-        let greeters = self.greeters.iter().filter(|(_, at)| now < **at + CONTACT_LASTS);
-        let founders = self.met.values().map(|met| met.founder.member.id);
+        let greeters = self.greeters.iter().filter(|(_, at)| now < **at + GREETING_TTL);
+        let initial_members = self.responses.values().map(|response| response.founder.member.id);
         let nodes: BTreeSet<NodeId> =
-            greeters.map(|(id, _)| *id).chain(founders).chain([me]).collect();
+            greeters.map(|(id, _)| *id).chain(initial_members).chain([me]).collect();
         (nodes.len() < required).then_some((seed, nodes.len(), required))
     }
 
     /// Why this node's settings do not allow a bootstrap.
-    pub(in crate::control) fn refusal(&self) -> Option<&str> {
-        self.refused.as_deref()
+    pub(in crate::control) fn error(&self) -> Option<&str> {
+        self.error.as_deref()
     }
 
     /// Delays the bootstrap until this seed name has been resolved.
@@ -207,7 +211,7 @@ impl Bootstrap {
         if self.founding.is_none()
             || cx.cluster().is_some()
             || self.seeds.is_empty()
-            || !due(&mut self.greeted, now, GREET)
+            || !due(&mut self.greeted, now, GREETING_INTERVAL)
         {
             return;
         }
@@ -228,8 +232,8 @@ impl Bootstrap {
         self.is_seed = true;
         let now = topo.now;
         let greeters = &mut self.greeters;
-        greeters.retain(|_, at| now < *at + CONTACT_LASTS);
-        if greeters.len() < MOST_GREETERS {
+        greeters.retain(|_, at| now < *at + GREETING_TTL);
+        if greeters.len() < MAX_GREETERS {
             greeters.insert(from, now);
         }
         let founder = candidate(topo.me, topo.own());
@@ -238,7 +242,7 @@ impl Bootstrap {
     }
 
     /// Records a seed's identity and its own seed list.
-    pub(in crate::control) fn met_founder(
+    pub(in crate::control) fn on_greeted(
         &mut self,
         at: Address,
         founder: Candidate,
@@ -246,13 +250,13 @@ impl Bootstrap {
         seeds: Vec<Address>,
     ) {
         if self.seeds.contains(&at) {
-            self.met.insert(at, Met { founder, address: reply_to, seeds });
+            self.responses.insert(at, SeedResponse { founder, address: reply_to, seeds });
             self.gather_seeds();
         }
     }
 
     /// The voters on the first state, once it is this node's turn to propose it.
-    pub(in crate::control) fn founders_to_ask(
+    pub(in crate::control) fn initial_voters(
         &mut self,
         topo: Topology<'_>,
         cx: &Context,
@@ -268,9 +272,9 @@ impl Bootstrap {
         }
         let since = *self.complete.get_or_insert(now);
         let mut asked: BTreeMap<NodeId, Elector> = self
-            .met
+            .responses
             .values()
-            .map(|Met { founder, address, .. }| {
+            .map(|SeedResponse { founder, address, .. }| {
                 let (directory, address) = (founder.directory, Some(Address::clone(address)));
                 (founder.member.id, Elector { directory, address })
             })
@@ -281,8 +285,8 @@ impl Bootstrap {
             Elector { directory, address: Some(Address::clone(topo.members.own_address())) },
         );
         let turn = asked.keys().take_while(|id| **id < topo.me).count();
-        let first = since.max(topo.members.started() + LISTEN);
-        (now >= first + TURN * u32::try_from(turn).unwrap_or(u32::MAX)).then_some(asked)
+        let first = since.max(topo.members.started() + LISTEN_PERIOD);
+        (now >= first + PROPOSAL_STAGGER * u32::try_from(turn).unwrap_or(u32::MAX)).then_some(asked)
     }
 
     /// Whether only more nodes are needed for a bootstrap through an indirect seed. The node then
@@ -297,30 +301,31 @@ impl Bootstrap {
             return false;
         }
         if self.is_seed {
-            now >= topo.members.started() + LISTEN && self.shortfall(topo.me, now).is_some()
+            now >= topo.members.started() + LISTEN_PERIOD && self.shortfall(topo.me, now).is_some()
         } else {
-            now >= topo.members.started() + BOOTSTRAP_TAKES && self.indirect().next().is_some()
+            now >= topo.members.started() + EXPECTED_BOOTSTRAP_TIME
+                && self.indirect().next().is_some()
         }
     }
 
     /// Why this node has no cluster yet.
     pub(in crate::control) fn why_no_cluster(&self, topo: Topology<'_>) -> String {
-        const WAITS: &str = "this node has not yet learned of a cluster from its seeds";
+        const NO_CLUSTER: &str = "this node has not yet learned of a cluster from its seeds";
         let missing: Vec<&str> = self.missing().map(|seed| &**seed).collect();
         if !missing.is_empty() {
             let missing = missing.join(", ");
             return format!(
-                "{WAITS}; to bootstrap one, all seeds must respond, and {missing} did not"
+                "{NO_CLUSTER}; to bootstrap one, all seeds must respond, and {missing} did not"
             );
         }
         match self.shortfall(topo.me, topo.now) {
             Some((seed, found, required)) if self.is_seed => format!(
-                "{WAITS}, and does not bootstrap one: {seed} may stand for several nodes, and only \
-                 {found} of {required} (--initial-nodes) are in contact; start the others, make \
-                 the name resolve to all of them, or list their --peer-advertise addresses in \
+                "{NO_CLUSTER}, and does not bootstrap one: {seed} may stand for several nodes, and \
+                 only {found} of {required} (--initial-nodes) are in contact; start the others, \
+                 make the name resolve to all of them, or list their --peer-advertise addresses in \
                  --seeds"
             ),
-            _ => WAITS.to_owned(),
+            _ => NO_CLUSTER.to_owned(),
         }
     }
 
@@ -331,23 +336,23 @@ impl Bootstrap {
         cx: &mut Context,
     ) -> Option<Cluster> {
         let Founding { cluster, secret, plan } = self.founding.clone()?;
-        let others = self.met.values().map(|met| &met.founder);
+        let others = self.responses.values().map(|response| &response.founder);
         let others = others.filter(|founder| founder.member.id != topo.me).cloned();
-        let mut founders: Vec<Candidate> = others.collect();
-        founders.push(candidate(topo.me, topo.own()));
-        founders.sort_by_key(|founder| founder.member.id);
-        founders.dedup_by_key(|founder| founder.member.id);
+        let mut initial_members: Vec<Candidate> = others.collect();
+        initial_members.push(candidate(topo.me, topo.own()));
+        initial_members.sort_by_key(|founder| founder.member.id);
+        initial_members.dedup_by_key(|founder| founder.member.id);
         // Other nodes may be older; their protocols are known only once they gossip.
-        let is_alone = founders.len() == 1 && plan.nodes <= 1;
+        let is_alone = initial_members.len() == 1 && plan.nodes <= 1;
         let protocol =
             *if is_alone { topo.state.protocols().end() } else { topo.state.protocols().start() };
-        let found = |plan| Cluster::found(cluster, secret, protocol, plan, &founders);
+        let found = |plan| Cluster::found(cluster, secret, protocol, plan, &initial_members);
         match found(plan.clone()) {
             Ok(cluster) => Some(cluster),
             Err(error) => {
                 // A retry would fail in the same way.
                 self.founding = None;
-                self.refused = Some(error.to_string());
+                self.error = Some(error.to_string());
                 cx.note(Note::BadLayout { error: error.to_string() });
                 None
             }

@@ -14,7 +14,7 @@ use crate::control::{ChangeError, ChangeOutcome, Changed, ControlEffect, LayoutR
 use crate::{CatalogChange, ChangeId, Cluster, ClusterVersion, Keyspace, NodeId};
 
 /// Maximum number of pending changes on this node.
-const MOST: usize = 64;
+const MAX_PENDING: usize = 64;
 
 /// A change requested by an operator.
 #[derive(Clone, Debug)]
@@ -26,8 +26,8 @@ pub(in crate::control) enum ChangeKind {
 #[derive(Debug)]
 struct Change {
     ticket: u64,
-    wanted: ChangeKind,
-    until: Duration,
+    kind: ChangeKind,
+    deadline: Duration,
     /// The version in which the change was last proposed, and the resulting keyspace, if any.
     proposed: Option<(ClusterVersion, Option<Keyspace>)>,
 }
@@ -37,7 +37,7 @@ struct Change {
 pub(in crate::control) struct Changes(VecDeque<Change>);
 
 impl Changes {
-    pub(in crate::control) fn are_wanted(&self) -> bool {
+    pub(in crate::control) fn has_pending(&self) -> bool {
         !self.0.is_empty()
     }
 
@@ -45,17 +45,17 @@ impl Changes {
     pub(in crate::control) fn push(
         &mut self,
         ticket: u64,
-        wanted: ChangeKind,
+        kind: ChangeKind,
         timeout: Duration,
         cx: &mut Context,
     ) {
-        if self.0.len() >= MOST {
+        if self.0.len() >= MAX_PENDING {
             let message =
-                format!("{MOST} changes are already pending on this node; try again later");
-            return answer(ticket, Err(ChangeError::rejected(message)), cx);
+                format!("{MAX_PENDING} changes are already pending on this node; try again later");
+            return complete(ticket, Err(ChangeError::rejected(message)), cx);
         }
-        let until = cx.elapsed().saturating_add(timeout);
-        self.0.push_back(Change { ticket, wanted, until, proposed: None });
+        let deadline = cx.elapsed().saturating_add(timeout);
+        self.0.push_back(Change { ticket, kind, deadline, proposed: None });
     }
 
     /// The next state with the oldest pending change applied. No-ops and invalid changes complete
@@ -63,13 +63,13 @@ impl Changes {
     pub(in crate::control) fn next_state(
         &mut self,
         topo: Topology<'_>,
-        held: &Cluster,
+        current: &Cluster,
         cx: &mut Context,
     ) -> Option<Cluster> {
-        while let Some(Change { ticket, wanted, .. }) = self.0.front() {
+        while let Some(Change { ticket, kind, .. }) = self.0.front() {
             let (ticket, id) = (*ticket, ChangeId { node: topo.me, ticket: *ticket });
-            let outcome = match changed(topo, held, id, wanted) {
-                Ok((next, keyspace)) if next.version > held.version => {
+            let outcome = match changed(topo, current, id, kind) {
+                Ok((next, keyspace)) if next.version > current.version => {
                     let first = self.0.front_mut();
                     first.into_iter().for_each(|first| {
                         first.proposed = Some((next.version, keyspace.clone()));
@@ -80,23 +80,24 @@ impl Changes {
                 Err(error) => Err(error),
             };
             self.0.pop_front();
-            answer(ticket, outcome, cx);
+            complete(ticket, outcome, cx);
         }
         None
     }
 
     /// Completes the changes that a newly adopted state contains. Changes whose proposal lost are
     /// proposed again.
-    pub(in crate::control) fn answer(&mut self, me: NodeId, held: &Cluster, cx: &mut Context) {
+    pub(in crate::control) fn complete(&mut self, me: NodeId, current: &Cluster, cx: &mut Context) {
         self.0.retain_mut(|change| {
             let Some((version, keyspace)) = &change.proposed else { return true };
             let ticket = change.ticket;
-            if held.changes.contains(&ChangeId { node: me, ticket }) {
-                let changed = Changed { keyspace: keyspace.clone(), version: held.version.number };
-                answer(ticket, Ok(changed), cx);
+            if current.changes.contains(&ChangeId { node: me, ticket }) {
+                let changed =
+                    Changed { keyspace: keyspace.clone(), version: current.version.number };
+                complete(ticket, Ok(changed), cx);
                 return false;
             }
-            if *version <= held.version {
+            if *version <= current.version {
                 change.proposed = None;
             }
             true
@@ -105,30 +106,34 @@ impl Changes {
 
     /// Fails changes that have timed out, or that cannot be decided at present.
     pub(super) fn expire(&mut self, topo: Topology<'_>, proposer: &Proposer, cx: &mut Context) {
-        if !self.are_wanted() {
+        if !self.has_pending() {
             return;
         }
         let now = topo.now;
-        let hopeless = why_undecidable(topo)
+        let no_quorum = why_undecidable(topo)
             .map(|(why, remedy)| format!("cluster changes are unavailable: {why}; {remedy}"));
         let why_late = || {
-            let silent = silent_voters(topo, proposer);
-            let silent = if silent.is_empty() { "voters".to_owned() } else { silent.join(" and ") };
-            format!("no response from {silent} in time")
+            let unresponsive = unresponsive_voters(topo, proposer);
+            let unresponsive = if unresponsive.is_empty() {
+                "voters".to_owned()
+            } else {
+                unresponsive.join(" and ")
+            };
+            format!("no response from {unresponsive} in time")
         };
-        let late = self.0.iter().any(|change| change.until <= now).then(why_late);
+        let late = self.0.iter().any(|change| change.deadline <= now).then(why_late);
         self.0.retain(|change| {
-            let error = match (&change.proposed, &hopeless, &late) {
-                (Some(_), _, Some(late)) if change.until <= now => ChangeError::indeterminate(
+            let error = match (&change.proposed, &no_quorum, &late) {
+                (Some(_), _, Some(late)) if change.deadline <= now => ChangeError::indeterminate(
                     format!("{late}; the change may or may not have been made"),
                 ),
                 (None, Some(why), _) => ChangeError::rejected(why.clone()),
-                (None, None, Some(late)) if change.until <= now => {
+                (None, None, Some(late)) if change.deadline <= now => {
                     ChangeError::rejected(format!("{late}; nothing changed: try again"))
                 }
                 _ => return true,
             };
-            answer(change.ticket, Err(error), cx);
+            complete(change.ticket, Err(error), cx);
             false
         });
     }
@@ -137,24 +142,24 @@ impl Changes {
 /// Applies one change. Returns the current state if it is a no-op.
 fn changed(
     topo: Topology<'_>,
-    held: &Cluster,
+    current: &Cluster,
     id: ChangeId,
-    wanted: &ChangeKind,
+    kind: &ChangeKind,
 ) -> Result<(Cluster, Option<Keyspace>), ChangeError> {
-    match wanted {
+    match kind {
         ChangeKind::Keyspace(change) => {
-            let (next, keyspace) = held.changed(id, change)?;
+            let (next, keyspace) = current.changed(id, change)?;
             Ok((next, Some(keyspace)))
         }
-        ChangeKind::Layout(request) => Ok((with_request(topo, held, id, request)?, None)),
+        ChangeKind::Layout(request) => Ok((with_request(topo, current, id, request)?, None)),
     }
 }
 
-fn silent_voters(topo: Topology<'_>, proposer: &Proposer) -> Vec<String> {
-    let silent = proposer.silent().into_iter().filter(|node| *node != topo.me);
-    silent.map(|node| topo.member_name(node)).collect()
+fn unresponsive_voters(topo: Topology<'_>, proposer: &Proposer) -> Vec<String> {
+    let unresponsive = proposer.unresponsive().into_iter().filter(|node| *node != topo.me);
+    unresponsive.map(|node| topo.member_name(node)).collect()
 }
 
-fn answer(ticket: u64, outcome: ChangeOutcome, cx: &mut Context) {
+fn complete(ticket: u64, outcome: ChangeOutcome, cx: &mut Context) {
     cx.emit(ControlEffect::Changed { ticket, outcome });
 }

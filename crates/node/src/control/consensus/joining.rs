@@ -30,7 +30,7 @@ pub(in crate::control) struct Joining {
     /// Since when this node has been eligible to join.
     since: Option<Duration>,
     /// The cluster state in which its last attempt failed.
-    refused_in: Option<ClusterVersion>,
+    failed_in: Option<ClusterVersion>,
     /// Whether this process has held data or been assigned some, in an up-to-date cluster state.
     was_active: bool,
 }
@@ -44,12 +44,16 @@ impl Joining {
         identity: &Identity,
         cx: &mut Context,
     ) {
-        let Some(held) = state.held().filter(|_| members.own().joins) else { return };
-        let Some(layout) = &held.layout else { return };
+        let Some(current) = state.current().filter(|_| members.own().joins) else { return };
+        let Some(layout) = &current.layout else { return };
         if is_active(layout, members.me()) {
             // The saved state of a restarted node may not show yet that it has left.
             self.was_active = self.was_active
-                || is_up_to_date(Topology::new(members, state, cx), identity.incarnation(), held);
+                || is_up_to_date(
+                    Topology::new(members, state, cx),
+                    identity.incarnation(),
+                    current,
+                );
         } else if self.was_active {
             members.update(cx, |own| own.joins = false);
         }
@@ -58,12 +62,12 @@ impl Joining {
     /// Whether this node should propose now that it joins.
     pub(in crate::control) fn wants_change(&mut self, topo: Topology<'_>) -> bool {
         let now = topo.now;
-        let is_eligible = |held: &Cluster| {
-            let layout = held.layout.as_ref().filter(|layout| !is_active(layout, topo.me));
-            self.refused_in != Some(held.version)
+        let is_eligible = |current: &Cluster| {
+            let layout = current.layout.as_ref().filter(|layout| !is_active(layout, topo.me));
+            self.failed_in != Some(current.version)
                 && layout.is_some_and(|it| joiners(topo, it).iter().any(|node| node.id == topo.me))
         };
-        if !topo.own().joins || !topo.held().is_some_and(|held| is_eligible(held)) {
+        if !topo.own().joins || !topo.current().is_some_and(|current| is_eligible(current)) {
             self.since = None;
             return false;
         }
@@ -74,19 +78,19 @@ impl Joining {
     pub(in crate::control) fn next_state(
         &mut self,
         topo: Topology<'_>,
-        held: &Cluster,
+        current: &Cluster,
         cx: &mut Context,
     ) -> Option<Cluster> {
         if !self.wants_change(topo) {
             return None;
         }
-        let change = LayoutChange::Add(joiners(topo, held.layout.as_ref()?));
-        let id = ChangeId { node: topo.me, ticket: cx.draw() };
-        match held.with_layout(id, |layout, version| layout.safely_changed(&change, version)) {
-            Ok(next) => (next.version > held.version).then_some(next),
+        let change = LayoutChange::Add(joiners(topo, current.layout.as_ref()?));
+        let id = ChangeId { node: topo.me, ticket: cx.random_u64() };
+        match current.with_layout(id, |layout, version| layout.safely_changed(&change, version)) {
+            Ok(next) => (next.version > current.version).then_some(next),
             Err(error) => {
                 // The next attempt waits for another cluster state.
-                self.refused_in = Some(held.version);
+                self.failed_in = Some(current.version);
                 cx.note(Note::BadLayout { error: error.to_string() });
                 None
             }
@@ -170,14 +174,14 @@ fn joiners(topo: Topology<'_>, layout: &Layout) -> Vec<LayoutMember> {
         .collect()
 }
 
-fn is_up_to_date(topo: Topology<'_>, incarnation: &IncarnationGuard, held: &Cluster) -> bool {
+fn is_up_to_date(topo: Topology<'_>, incarnation: &IncarnationGuard, current: &Cluster) -> bool {
     incarnation.bar().is_none()
         && !topo.state.is_changing()
-        && !incarnation.may_be_behind(topo, held)
+        && !incarnation.may_be_behind(topo, current)
 }
 
 fn asks_to_join(meta: &MemberMeta) -> bool {
-    meta.joins && meta.weight > 0 && meta.is_whole()
+    meta.joins && meta.weight > 0 && meta.is_complete()
 }
 
 /// Whether a node takes data, or still has data to hand off. False for a removed node.

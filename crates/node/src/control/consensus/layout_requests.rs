@@ -128,19 +128,21 @@ pub(in crate::control) fn plan_layout(
     request: &LayoutRequest,
 ) -> Result<Arc<Layout>, ChangeError> {
     let no_layout = || refused("the cluster is not bootstrapped yet".to_owned());
-    let held = topo.held().filter(|held| held.layout.is_some()).ok_or_else(no_layout)?;
+    let current =
+        topo.current().filter(|current| current.layout.is_some()).ok_or_else(no_layout)?;
     let id = ChangeId { node: topo.me, ticket: 0 };
-    with_request(topo, held, id, request)?.layout.ok_or_else(no_layout)
+    with_request(topo, current, id, request)?.layout.ok_or_else(no_layout)
 }
 
 /// The next state, with the request applied.
 pub(in crate::control) fn with_request(
     topo: Topology<'_>,
-    held: &Cluster,
+    current: &Cluster,
     id: ChangeId,
     request: &LayoutRequest,
 ) -> Result<Cluster, ChangeError> {
-    let is_extended = held.protocol.max(topo.common_protocol(held)) >= EXTENDED_LAYOUT_PROTOCOL;
+    let is_extended =
+        current.protocol.max(topo.common_protocol(current)) >= EXTENDED_LAYOUT_PROTOCOL;
     let needs_upgrade = |feature: &str| {
         refused(format!(
             "{feature} needs peer protocol {EXTENDED_LAYOUT_PROTOCOL}: upgrade all nodes \
@@ -152,7 +154,7 @@ pub(in crate::control) fn with_request(
             return Err(needs_upgrade("a transfer rate for the whole cluster"));
         }
         Action::TransferRate(rate) => {
-            return Ok(held.with_layout(id, |layout, version| {
+            return Ok(current.with_layout(id, |layout, version| {
                 let rate = TransferRate::new(*rate, version.0);
                 Ok(layout.clone().with_transfer_rate(Some(rate)))
             })?);
@@ -160,7 +162,7 @@ pub(in crate::control) fn with_request(
         Action::Nodes(_) if request.keep_out && !is_extended => {
             return Err(needs_upgrade("--keep-out"));
         }
-        Action::Nodes(change) => resolve(topo, held, change)?,
+        Action::Nodes(change) => resolve(topo, current, change)?,
     };
     let (excluded, reason) = match &change {
         LayoutChange::Leave(nodes) if request.keep_out => (&nodes[..], ExclusionReason::KeptOut),
@@ -172,7 +174,7 @@ pub(in crate::control) fn with_request(
         }
         _ => (&[][..], ExclusionReason::Lost),
     };
-    Ok(held.with_layout(id, |before, version| {
+    Ok(current.with_layout(id, |before, version| {
         let next = match request.force {
             true => before.changed(&change, version)?,
             false => before.safely_changed(&change, version)?,
@@ -187,21 +189,21 @@ pub(in crate::control) fn with_request(
 /// Fails if a node is unknown, or in the wrong state for the change.
 fn resolve(
     topo: Topology<'_>,
-    held: &Cluster,
+    current: &Cluster,
     change: &NodeChange,
 ) -> Result<LayoutChange, ChangeError> {
     Ok(match change {
         NodeChange::Add { name, weight } => {
-            let mut member = present(topo, held, name)?;
+            let mut member = resolve_live_node(topo, current, name)?;
             member.weight = weight.unwrap_or(member.weight.max(1));
             LayoutChange::Add(vec![member])
         }
         NodeChange::Leave { names, .. } => {
-            let leavers = names.iter().map(|name| leaver(topo, held, name));
+            let leavers = names.iter().map(|name| resolve_leaver(topo, current, name));
             LayoutChange::Leave(leavers.collect::<Result<_, _>>()?)
         }
         NodeChange::Remove { name, is_forced } => {
-            let node = placed(held, name)?;
+            let node = resolve_member(current, name)?;
             if topo.members.is_live(node) {
                 let has_failed = topo.members.meta_of(&node).is_some_and(|meta| meta.store_failed);
                 let remedy = match has_failed {
@@ -213,29 +215,33 @@ fn resolve(
             LayoutChange::Remove { node, is_forced: *is_forced }
         }
         NodeChange::Replace { old, new } => {
-            let node = placed(held, old)?;
-            let mut member = present(topo, held, new)?;
+            let node = resolve_member(current, old)?;
+            let mut member = resolve_live_node(topo, current, new)?;
             if member.id == node {
                 return Err(refused(format!(
                     "{old} cannot replace itself: specify a new node, or see `kvctl node leave \
                      {old}`"
                 )));
             }
-            if held.members().iter().any(|placed| placed.id == member.id && placed.weight > 0) {
+            if current
+                .members()
+                .iter()
+                .any(|layout_member| layout_member.id == member.id && layout_member.weight > 0)
+            {
                 return Err(refused(format!(
                     "{new} already has a share of the data: specify a node that was started with \
                      --join manual. To remove {old} without a replacement, see `kvctl node leave` \
                      and `kvctl node remove`"
                 )));
             }
-            let before = held.members().iter().find(|member| member.id == node);
+            let before = current.members().iter().find(|member| member.id == node);
             member.weight = before.map_or(member.weight, |before| before.weight).max(1);
             LayoutChange::Replace { old: node, is_lost: !topo.members.is_live(node), new: member }
         }
         NodeChange::Set { name, weight, dc, rack } => LayoutChange::Set {
             node: match weight {
-                Some(0) => leaver(topo, held, name)?,
-                _ => placed(held, name)?,
+                Some(0) => resolve_leaver(topo, current, name)?,
+                _ => resolve_member(current, name)?,
             },
             weight: *weight,
             dc: dc.clone(),
@@ -246,8 +252,12 @@ fn resolve(
 }
 
 /// Resolves a node to decommission. It must be up to hand off its data.
-fn leaver(topo: Topology<'_>, held: &Cluster, name: &str) -> Result<NodeId, ChangeError> {
-    let node = placed(held, name)?;
+fn resolve_leaver(
+    topo: Topology<'_>,
+    current: &Cluster,
+    name: &str,
+) -> Result<NodeId, ChangeError> {
+    let node = resolve_member(current, name)?;
     if topo.members.is_live(node) {
         return Ok(node);
     }
@@ -257,9 +267,13 @@ fn leaver(topo: Topology<'_>, held: &Cluster, name: &str) -> Result<NodeId, Chan
 }
 
 /// Resolves a live node to the layout member that it would become.
-fn present(topo: Topology<'_>, held: &Cluster, name: &str) -> Result<LayoutMember, ChangeError> {
+fn resolve_live_node(
+    topo: Topology<'_>,
+    current: &Cluster,
+    name: &str,
+) -> Result<LayoutMember, ChangeError> {
     let mut up = topo.members.iter().filter(|(member, meta)| {
-        member.state().is_live() && meta.is_whole() && &*meta.name == name
+        member.state().is_live() && meta.is_complete() && &*meta.name == name
     });
     let Some((member, meta)) = up.next() else {
         let message = format!(
@@ -276,21 +290,22 @@ fn present(topo: Topology<'_>, held: &Cluster, name: &str) -> Result<LayoutMembe
         )));
     }
     // The layout's location wins: it may have been changed since the node was started.
-    let placed = held.members().iter().find(|placed| placed.id == *member.id());
+    let layout_member =
+        current.members().iter().find(|layout_member| layout_member.id == *member.id());
     let new = candidate(*member.id(), meta).member;
-    Ok(placed.map_or(new.clone(), |placed| LayoutMember {
-        weight: new.weight.max(placed.weight),
-        ..placed.clone()
+    Ok(layout_member.map_or(new.clone(), |layout_member| LayoutMember {
+        weight: new.weight.max(layout_member.weight),
+        ..layout_member.clone()
     }))
 }
 
-fn is_removed(held: &Cluster, node: NodeId) -> bool {
-    held.layout.as_ref().is_some_and(|layout| layout.is_removed(node))
+fn is_removed(current: &Cluster, node: NodeId) -> bool {
+    current.layout.as_ref().is_some_and(|layout| layout.is_removed(node))
 }
 
 /// Resolves the name of a layout member.
-fn placed(held: &Cluster, name: &str) -> Result<NodeId, ChangeError> {
-    let mut members = held.members().iter().filter(|member| !is_removed(held, member.id));
+fn resolve_member(current: &Cluster, name: &str) -> Result<NodeId, ChangeError> {
+    let mut members = current.members().iter().filter(|member| !is_removed(current, member.id));
     let member = members.find(|member| &*member.name == name);
     member.map(|member| member.id).ok_or_else(|| {
         let message = format!("no node called {name} holds data; see `kvctl status`");

@@ -13,55 +13,58 @@ use crate::control::{MemberMeta, Note};
 use crate::{Candidate, ChangeId, Cluster, LayoutChange, NodeId, Voter};
 
 /// How long a voter may be down before it is replaced.
-const GONE_AFTER: Duration = Duration::from_secs(10);
+const VOTER_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between the proposals of successive nodes.
-const TURN: Duration = Duration::from_secs(1);
+const PROPOSAL_STAGGER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct Maintenance {
     /// Since when maintenance has been needed.
-    lacking: Option<Duration>,
+    needed_since: Option<Duration>,
 
     /// Why the planned first layout could not be computed. Nodes that start later try again.
-    unplaceable: Option<String>,
+    layout_error: Option<String>,
 }
 
 impl Maintenance {
     /// Why the first layout could not be computed.
     pub(in crate::control) fn layout_error(&self) -> Option<&str> {
-        self.unplaceable.as_deref()
+        self.layout_error.as_deref()
     }
 
     /// Whether maintenance is needed and it is this node's turn to propose it.
     pub(in crate::control) fn wants_change(&mut self, topo: Topology<'_>) -> bool {
         let now = topo.now;
-        let Some(held) = topo.held().cloned() else { return false };
-        if !self.is_lacking(topo, &held) {
-            self.lacking = None;
+        let Some(current) = topo.current().cloned() else { return false };
+        if !self.is_needed(topo, &current) {
+            self.needed_since = None;
             return false;
         }
-        let since = *self.lacking.get_or_insert(now);
+        let since = *self.needed_since.get_or_insert(now);
         let before = topo.members.iter().filter(|(member, meta)| {
-            member.state() == State::Up && *member.id() < topo.me && meta.version == held.version
+            member.state() == State::Up && *member.id() < topo.me && meta.version == current.version
         });
         // A voter that has lost its directory must propose its own re-election.
-        let has_forgotten = held.voters.iter().any(|voter| voter.node == topo.me)
-            && !held.has_voter(topo.me, topo.own().directory);
+        let has_forgotten = current.voters.iter().any(|voter| voter.node == topo.me)
+            && !current.has_voter(topo.me, topo.own().directory);
         if has_forgotten {
             return true;
         }
         // The first layout is urgent, because requests wait for it. Other changes are not.
-        let turn = before.count() + usize::from(held.layout.is_some());
-        now >= since + TURN * u32::try_from(turn).unwrap_or(u32::MAX)
+        let turn = before.count() + usize::from(current.layout.is_some());
+        now >= since + PROPOSAL_STAGGER * u32::try_from(turn).unwrap_or(u32::MAX)
     }
 
-    fn is_lacking(&self, topo: Topology<'_>, held: &Cluster) -> bool {
-        match &held.layout {
-            None => self.unplaceable.is_none() && topo.founders().len() >= held.plan.nodes as usize,
+    fn is_needed(&self, topo: Topology<'_>, current: &Cluster) -> bool {
+        match &current.layout {
+            None => {
+                self.layout_error.is_none()
+                    && topo.initial_members().len() >= current.plan.nodes as usize
+            }
             Some(_) => {
-                topo.common_protocol(held) > held.protocol
-                    || departed(topo, held).is_some()
-                    || held.with_present_voters(&electable(topo, held)).is_some()
+                topo.common_protocol(current) > current.protocol
+                    || departed(topo, current).is_some()
+                    || current.with_present_voters(&electable(topo, current)).is_some()
             }
         }
     }
@@ -69,66 +72,68 @@ impl Maintenance {
     pub(in crate::control) fn next_state(
         &mut self,
         topo: Topology<'_>,
-        held: &Cluster,
+        current: &Cluster,
         cx: &mut Context,
     ) -> Option<Cluster> {
-        if !self.is_lacking(topo, held) {
+        if !self.is_needed(topo, current) {
             return None;
         }
-        if held.layout.is_none() {
-            return match held.laid_out(&topo.founders()) {
+        if current.layout.is_none() {
+            return match current.laid_out(&topo.initial_members()) {
                 Ok(next) => {
-                    let protocol = topo.common_protocol(held).max(held.protocol);
+                    let protocol = topo.common_protocol(current).max(current.protocol);
                     Some(Cluster { protocol, ..next })
                 }
                 Err(error) => {
-                    self.unplaceable = Some(error.to_string());
+                    self.layout_error = Some(error.to_string());
                     cx.note(Note::BadLayout { error: error.to_string() });
                     None
                 }
             };
         }
-        let protocol = topo.common_protocol(held);
-        if protocol > held.protocol {
-            return Some(held.with_protocol(protocol));
+        let protocol = topo.common_protocol(current);
+        if protocol > current.protocol {
+            return Some(current.with_protocol(protocol));
         }
-        let forgotten = departed(topo, held).and_then(|node| {
-            let id = ChangeId { node: topo.me, ticket: cx.draw() };
-            held.rearranged(id, &LayoutChange::Remove { node, is_forced: true }).ok()
+        let forgotten = departed(topo, current).and_then(|node| {
+            let id = ChangeId { node: topo.me, ticket: cx.random_u64() };
+            current.rearranged(id, &LayoutChange::Remove { node, is_forced: true }).ok()
         });
-        forgotten.or_else(|| held.with_present_voters(&electable(topo, held)))
+        forgotten.or_else(|| current.with_present_voters(&electable(topo, current)))
     }
 }
 
 /// The members that are eligible to vote. One that has just gone down is given time to return.
-fn electable(topo: Topology<'_>, held: &Cluster) -> Vec<Candidate> {
+fn electable(topo: Topology<'_>, current: &Cluster) -> Vec<Candidate> {
     let now = topo.now;
     let is_known =
-        |voter: &&Voter| topo.members.meta_of(&voter.node).is_some_and(MemberMeta::is_whole);
-    let is_young = now.saturating_sub(topo.members.started()) < GONE_AFTER;
+        |voter: &&Voter| topo.members.meta_of(&voter.node).is_some_and(MemberMeta::is_complete);
+    let is_starting = now.saturating_sub(topo.members.started()) < VOTER_DOWN_TIMEOUT;
     let members = topo.members.iter().filter(|(member, meta)| {
-        let is_there = member.state().is_live() || member.heartbeat_age(now) < GONE_AFTER;
+        let is_there = member.state().is_live() || member.heartbeat_age(now) < VOTER_DOWN_TIMEOUT;
         // A node that is being decommissioned also loses its vote.
-        let mut placed = held.members().iter().filter(|placed| placed.weight > 0);
-        let has_place = placed.any(|placed| placed.id == *member.id());
-        is_there && has_place && meta.is_whole()
+        let mut weighted =
+            current.members().iter().filter(|layout_member| layout_member.weight > 0);
+        let is_in_layout = weighted.any(|layout_member| layout_member.id == *member.id());
+        is_there && is_in_layout && meta.is_complete()
     });
     // Trust only a voter's own report of a new directory: gossip may describe a copy.
     let voting = |it: Candidate| {
-        let voter = held.voters.iter().find(|voter| voter.node == it.member.id);
+        let voter = current.voters.iter().find(|voter| voter.node == it.member.id);
         let known = voter.filter(|voter| voter.node != topo.me).map(|voter| voter.directory);
         // `kvctl node set` may have changed its data centre or rack.
-        let placed = held.members().iter().find(|placed| placed.id == it.member.id);
-        let member = placed.cloned().unwrap_or(it.member);
+        let layout_member =
+            current.members().iter().find(|layout_member| layout_member.id == it.member.id);
+        let member = layout_member.cloned().unwrap_or(it.member);
         Candidate { member, directory: known.unwrap_or(it.directory) }
     };
     let mut electable: Vec<Candidate> =
         members.map(|(member, meta)| voting(candidate(*member.id(), meta))).collect();
-    if is_young {
+    if is_starting {
         // Shortly after startup, a voter that is not known yet may well be up.
-        let unheard = held.voters.iter().filter(|voter| !is_known(voter));
+        let unheard = current.voters.iter().filter(|voter| !is_known(voter));
         electable.extend(unheard.filter_map(|voter| {
-            let member = held.members().iter().find(|member| member.id == voter.node)?;
+            let member = current.members().iter().find(|member| member.id == voter.node)?;
             Some(Candidate { member: member.clone(), directory: voter.directory })
         }));
     }
@@ -136,10 +141,10 @@ fn electable(topo: Topology<'_>, held: &Cluster) -> Vec<Candidate> {
 }
 
 /// A decommissioned member that has handed off all its data and has been stopped.
-fn departed(topo: Topology<'_>, held: &Cluster) -> Option<NodeId> {
-    let layout = held.layout.as_ref()?;
+fn departed(topo: Topology<'_>, current: &Cluster) -> Option<NodeId> {
+    let layout = current.layout.as_ref()?;
     let is_empty = |id: NodeId| layout.share(id) == 0;
-    let mut left = held.members().iter().filter(|it| it.weight == 0 && is_empty(it.id));
+    let mut left = current.members().iter().filter(|it| it.weight == 0 && is_empty(it.id));
     let is_gone = |id: NodeId| {
         let state = topo.members.get(&id).map(|member| member.state());
         match state {

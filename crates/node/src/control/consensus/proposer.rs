@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use kvorum_paxos::{Ballot, Step};
 
-use super::acceptor::is_far_fetched;
+use super::acceptor::exceeds_max_round_gap;
 use crate::control::agreed::AgreedState;
 use crate::control::context::Context;
 use crate::control::membership::Membership;
@@ -17,10 +17,10 @@ use crate::{
 };
 
 /// How long to wait for responses before resending a request.
-const ASK_AGAIN: Duration = Duration::from_millis(300);
+const RESEND_INTERVAL: Duration = Duration::from_millis(300);
 /// Minimum back-off after a proposal is outbid, and how many times the random part can double.
-const PAUSE: Duration = Duration::from_millis(10);
-const DOUBLINGS: u32 = 6;
+const MIN_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_DOUBLINGS: u32 = 6;
 
 /// A node that can be asked for a vote.
 #[derive(Clone, Debug)]
@@ -91,7 +91,7 @@ impl Proposer {
     }
 
     /// The voters that have not responded to the current request.
-    pub(in crate::control) fn silent(&self) -> Vec<NodeId> {
+    pub(in crate::control) fn unresponsive(&self) -> Vec<NodeId> {
         let asked = self.proposal.iter().flat_map(|proposal| proposal.proposer.unanswered());
         asked.copied().collect()
     }
@@ -99,13 +99,13 @@ impl Proposer {
     /// Drops an obsolete proposal, and checks the timers.
     pub(super) fn poll(&mut self, state: &AgreedState, cx: &Context) -> Readiness {
         let (now, next) = (cx.elapsed(), state.newest().next());
-        let has_joined = state.held().is_none() && cx.cluster().is_some();
+        let has_joined = state.current().is_none() && cx.cluster().is_some();
         self.proposal.take_if(|proposal| proposal.version < next || has_joined);
         if state.is_changing() {
             return Readiness::Wait;
         }
         match &mut self.proposal {
-            Some(proposal) if now >= proposal.asked_at + ASK_AGAIN => {
+            Some(proposal) if now >= proposal.asked_at + RESEND_INTERVAL => {
                 proposal.asked_at = now;
                 Readiness::Resend
             }
@@ -141,7 +141,7 @@ impl Proposer {
         let request = proposer.request()?;
         let unanswered = proposer.unanswered().filter_map(|node| {
             let Elector { directory, address } = voters.get(node)?;
-            // It may have restarted at another address.
+            // The voter may have restarted at another address.
             let address = members.address_of(*node).or_else(|| address.clone())?;
             Some((*node, *directory, address))
         });
@@ -174,12 +174,12 @@ impl Proposer {
 
     fn back_off(&mut self, higher: Ballot<ActorId>, cx: &mut Context) {
         self.proposal = None;
-        if !is_far_fetched(&higher, self.highest.as_ref()) {
+        if !exceeds_max_round_gap(&higher, self.highest.as_ref()) {
             self.highest = self.highest.max(Some(higher));
         }
-        let longest = PAUSE * (2 << self.outbid.min(DOUBLINGS));
+        let longest = MIN_BACKOFF * (2 << self.outbid.min(MAX_DOUBLINGS));
         self.outbid += 1;
-        let drawn = cx.draw() % (longest.as_micros() as u64);
-        self.pause_until = cx.elapsed() + PAUSE + Duration::from_micros(drawn);
+        let jitter = cx.random_u64() % (longest.as_micros() as u64);
+        self.pause_until = cx.elapsed() + MIN_BACKOFF + Duration::from_micros(jitter);
     }
 }

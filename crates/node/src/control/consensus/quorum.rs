@@ -8,26 +8,26 @@ use crate::control::topology::Topology;
 
 /// Why no change can be decided now, and the remedy; `None` if a quorum appears to be available.
 pub(in crate::control) fn why_undecidable(topo: Topology<'_>) -> Option<(String, &'static str)> {
-    let Some(held) = topo.held().filter(|held| held.layout.is_some()) else {
+    let Some(current) = topo.current().filter(|current| current.layout.is_some()) else {
         let why = "the cluster is not bootstrapped yet, or this node has not learned of it";
         return Some((why.to_owned(), "try again when it is ready"));
     };
-    why_undecidable_by(topo, held)
+    why_undecidable_by(topo, current)
 }
 
-/// Like [`why_undecidable`], for the voters of `held`. Also works before the first layout.
+/// Like [`why_undecidable`], for the voters of `current`. Also works before the first layout.
 pub(in crate::control) fn why_undecidable_by(
     topo: Topology<'_>,
-    held: &Cluster,
+    current: &Cluster,
 ) -> Option<(String, &'static str)> {
-    if held.version.line == 0 {
+    if current.version.line == 0 {
         let why =
             "the node that bootstrapped this cluster has not been started with this version yet";
         return Some((why.to_owned(), "start it; if it is lost, see `kvctl cluster recover`"));
     }
-    let (away, forgetful) = absent_voters(topo, held);
-    let (voters, needed) = (held.voters.len(), majority(held.voters.len()));
-    if voters - away.len() - forgetful.len() >= needed {
+    let (down, lost_votes) = absent_voters(topo, current);
+    let (voters, needed) = (current.voters.len(), majority(current.voters.len()));
+    if voters - down.len() - lost_votes.len() >= needed {
         return None;
     }
     let clause = |names: &[String], one: &str, many: &str| match names {
@@ -36,11 +36,11 @@ pub(in crate::control) fn why_undecidable_by(
         names => Some(format!("{} {many}", names.join(" and "))),
     };
     let reasons = [
-        clause(&away, "is not up", "are not up"),
-        clause(&forgetful, "has lost its data directory", "have lost their data directories"),
+        clause(&down, "is not up", "are not up"),
+        clause(&lost_votes, "has lost its data directory", "have lost their data directories"),
     ];
     let mut reasons: Vec<String> = reasons.into_iter().flatten().collect();
-    if away.is_empty() {
+    if down.is_empty() {
         // Include members without replicas: they may have had some in a state that was lost.
         let missing = topo.members.iter().filter(|(member, _)| {
             !matches!(member.state(), State::Up | State::Suspect | State::Left)
@@ -57,21 +57,21 @@ pub(in crate::control) fn why_undecidable_by(
 }
 
 /// The names of the voters that are not up, and of those that have lost their votes.
-fn absent_voters(topo: Topology<'_>, held: &Cluster) -> (Vec<String>, Vec<String>) {
-    let (mut away, mut forgetful) = (Vec::new(), Vec::new());
-    for voter in &held.voters {
-        let meta = topo.members.meta_of(&voter.node).filter(|meta| meta.is_whole());
+fn absent_voters(topo: Topology<'_>, current: &Cluster) -> (Vec<String>, Vec<String>) {
+    let (mut down, mut lost_votes) = (Vec::new(), Vec::new());
+    for voter in &current.voters {
+        let meta = topo.members.meta_of(&voter.node).filter(|meta| meta.is_complete());
         let is_up = match topo.members.get(&voter.node) {
             Some(member) => matches!(member.state(), State::Up | State::Suspect),
             None => topo.members.is_in_grace(topo.now),
         };
         if !is_up {
-            away.push(topo.member_name(voter.node));
+            down.push(topo.member_name(voter.node));
         } else if meta.is_some_and(|meta| meta.directory != voter.directory) {
-            forgetful.push(topo.member_name(voter.node));
+            lost_votes.push(topo.member_name(voter.node));
         }
     }
-    away.sort();
-    forgetful.sort();
-    (away, forgetful)
+    down.sort();
+    lost_votes.sort();
+    (down, lost_votes)
 }

@@ -15,7 +15,7 @@ use crate::control::topology::Topology;
 use crate::{Cluster, NodeId, Secret, Voter};
 
 /// Time allowed for gossip to spread the newest version to all members.
-const HEARD_WITHIN: Duration = Duration::from_secs(2);
+const GOSSIP_SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// Watches for a majority of voters that have lost their votes.
 #[derive(Debug, Default)]
@@ -33,15 +33,17 @@ impl LostVotes {
         identity: &Identity,
         cx: &mut Context,
     ) -> Option<Cluster> {
-        let Some(held) = topo.held().filter(|held| votes_are_lost(topo, identity, held)) else {
+        let Some(current) =
+            topo.current().filter(|current| votes_are_lost(topo, identity, current))
+        else {
             self.since = None;
             return None;
         };
         let since = *self.since.get_or_insert(topo.now);
-        let is_due = topo.now >= since + HEARD_WITHIN
+        let is_due = topo.now >= since + GOSSIP_SETTLE_TIME
             && !topo.state.is_changing()
             && identity.bar(topo).is_none();
-        is_due.then(|| held.renewed(cx.draw().max(2), topo.own_voter()))
+        is_due.then(|| current.renewed(cx.random_u64().max(2), topo.own_voter()))
     }
 }
 
@@ -52,16 +54,16 @@ pub(super) fn recovered_state(
     secret: Secret,
     cx: &mut Context,
 ) -> Result<Cluster, String> {
-    let Some(held) = topo.held().cloned() else {
+    let Some(current) = topo.current().cloned() else {
         return Err(
             "this node does not belong to a cluster, so there is nothing to recover".to_owned()
         );
     };
-    let Some((why, _)) = why_undecidable_by(topo, &held) else {
+    let Some((why, _)) = why_undecidable_by(topo, &current) else {
         return Err("a majority of voters is available; there is nothing to recover".into());
     };
     let knows_more = |(member, meta): &(Member<'_>, &MemberMeta)| {
-        member.state().is_live() && meta.version > held.version
+        member.state().is_live() && meta.version > current.version
     };
     if let Some((_, meta)) = topo.members.iter().find(knows_more) {
         let (name, me) = (&meta.name, &topo.own().name);
@@ -75,10 +77,10 @@ pub(super) fn recovered_state(
              the only voter and continue from version {}; keyspace and layout changes known only \
              to the lost voters will be lost",
             topo.own().name,
-            held.version
+            current.version
         ));
     }
-    Ok(held.recovered(cx.draw().max(2), secret, topo.own_voter()))
+    Ok(current.recovered(cx.random_u64().max(2), secret, topo.own_voter()))
 }
 
 /// Converts a state from a build that predates voters, which the initial member decided alone, into
@@ -86,38 +88,39 @@ pub(super) fn recovered_state(
 /// is also old if its directory is a copy, so it first waits to hear from all members, or from a
 /// majority after the grace period.
 pub(super) fn upgraded_state(topo: Topology<'_>) -> Option<Cluster> {
-    let is_mine = |held: &&Arc<Cluster>| {
-        held.version.line == 0 && held.voters.iter().any(|voter| voter.node == topo.me)
+    let is_mine = |current: &&Arc<Cluster>| {
+        current.version.line == 0 && current.voters.iter().any(|voter| voter.node == topo.me)
     };
-    let held = topo.held().filter(is_mine).filter(|_| !topo.state.is_changing())?;
+    let current = topo.current().filter(is_mine).filter(|_| !topo.state.is_changing())?;
     let heard = |id: NodeId| id == topo.me || topo.members.get(&id).is_some();
-    let all = held.members().len();
-    let known = held.members().iter().filter(|member| heard(member.id)).count();
-    let is_newest = topo.members.iter().all(|(_, meta)| meta.version <= held.version);
+    let all = current.members().len();
+    let known = current.members().iter().filter(|member| heard(member.id)).count();
+    let is_newest = topo.members.iter().all(|(_, meta)| meta.version <= current.version);
     let is_due =
         is_newest && (known == all || !topo.members.is_in_grace(topo.now) && 2 * known > all);
-    is_due.then(|| held.agreed(topo.own_voter()))
+    is_due.then(|| current.agreed(topo.own_voter()))
 }
 
 /// Whether fewer than a majority of voters still have their votes, all members are up, and this
 /// node has the lowest id among those with the newest state.
-fn votes_are_lost(topo: Topology<'_>, identity: &Identity, held: &Cluster) -> bool {
+fn votes_are_lost(topo: Topology<'_>, identity: &Identity, current: &Cluster) -> bool {
     let remembers = |voter: &&Voter| {
         topo.members.meta_of(&voter.node).is_some_and(|meta| meta.directory == voter.directory)
     };
-    let remembering = held.voters.iter().filter(remembers).count();
+    let remembering = current.voters.iter().filter(remembers).count();
     // Before the first layout there is no member list, so wait for the planned number of nodes. A
     // node that returns alone may have missed the layout.
-    let are_enough = held.layout.is_some() || topo.founders().len() >= held.plan.nodes as usize;
+    let are_enough =
+        current.layout.is_some() || topo.initial_members().len() >= current.plan.nodes as usize;
     are_enough
-        && !identity.incarnation().may_be_behind(topo, held)
-        && held.version.line > 0
-        && remembering < majority(held.voters.len())
-        && held.members().iter().all(|it| topo.members.get(&it.id).is_some())
+        && !identity.incarnation().may_be_behind(topo, current)
+        && current.version.line > 0
+        && remembering < majority(current.voters.len())
+        && current.members().iter().all(|it| topo.members.get(&it.id).is_some())
         && topo.members.iter().all(|(member, meta)| {
-            let is_there = member.state() == State::Up && meta.is_whole();
-            let knows_less = meta.version < held.version;
-            let is_behind_me = meta.version == held.version && *member.id() >= topo.me;
+            let is_there = member.state() == State::Up && meta.is_complete();
+            let knows_less = meta.version < current.version;
+            let is_behind_me = meta.version == current.version && *member.id() >= topo.me;
             member.state() == State::Left || is_there && (knows_less || is_behind_me)
         })
 }

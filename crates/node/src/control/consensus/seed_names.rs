@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::bootstrap::MOST_SEEDS;
+use super::bootstrap::MAX_SEEDS;
 use crate::Address;
 
 /// The latest addresses of each seed name; none until the first lookup has succeeded.
@@ -47,7 +47,7 @@ impl SeedNames {
     pub(super) fn set(&mut self, name: Address, mut addresses: Vec<Address>) -> Vec<Address> {
         addresses.sort();
         addresses.dedup();
-        addresses.truncate(MOST_SEEDS);
+        addresses.truncate(MAX_SEEDS);
         self.0.insert(name, addresses.clone());
         addresses
     }

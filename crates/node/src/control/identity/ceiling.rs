@@ -13,15 +13,15 @@ use kvorum_vclock::Timestamp;
 use crate::Now;
 
 /// How far the mark is ahead of the wall clock.
-const AHEAD: Duration = Duration::from_secs(10);
+const LEAD: Duration = Duration::from_secs(10);
 /// Interval between raises, and thus the minimum age at which an old copy is detectable.
-const EVERY: Duration = Duration::from_secs(5);
+const RAISE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(in crate::control) struct Ceiling {
     durable: Timestamp,
     /// The highest mark ever submitted. It may be on disk even if the save reported failure.
-    asked: Timestamp,
+    submitted: Timestamp,
     is_saving: bool,
     /// When this process last saved a mark.
     saved_at: Option<Duration>,
@@ -30,19 +30,20 @@ pub(in crate::control) struct Ceiling {
 impl Ceiling {
     /// Starts from the mark found on disk.
     pub(in crate::control) fn new(found: Timestamp) -> Self {
-        Self { durable: found, asked: found, is_saving: false, saved_at: None }
+        Self { durable: found, submitted: found, is_saving: false, saved_at: None }
     }
 
     /// The mark to save now, if a raise is due.
     pub(in crate::control) fn due(&mut self, now: Now) -> Option<Timestamp> {
-        let is_young = self.saved_at.is_some_and(|at| now.elapsed.saturating_sub(at) < EVERY);
-        if self.is_saving || is_young {
+        let is_recent =
+            self.saved_at.is_some_and(|at| now.elapsed.saturating_sub(at) < RAISE_INTERVAL);
+        if self.is_saving || is_recent {
             return None;
         }
-        let ahead = now.unix_ms.saturating_add(AHEAD.as_millis() as u64);
-        self.asked = Timestamp::from_parts(ahead, 0).max(self.asked.next());
+        let ahead = now.unix_ms.saturating_add(LEAD.as_millis() as u64);
+        self.submitted = Timestamp::from_parts(ahead, 0).max(self.submitted.next());
         self.is_saving = true;
-        Some(self.asked)
+        Some(self.submitted)
     }
 
     /// Records a successful save, and returns the highest durable mark.
@@ -67,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn it_rises_every_few_seconds_and_is_saved_once_at_a_time() {
+    fn the_mark_rises_periodically_with_one_save_in_flight() {
         let mut ceiling = Ceiling::new(Timestamp::MIN);
         let first = ceiling.due(at(0, 1_000)).unwrap();
         assert_eq!(first.millis(), 11_000);
@@ -80,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn it_rises_though_the_wall_clock_has_gone_back_and_does_not_run_away_from_it() {
+    fn the_mark_rises_minimally_after_the_clock_goes_back() {
         let found = Timestamp::from_parts(50_000, 7);
         let mut ceiling = Ceiling::new(found);
         let mut last = found;
@@ -93,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lower_ceiling_never_follows_a_higher_one_to_disk() {
+    fn the_mark_on_disk_never_decreases() {
         let mut ceiling = Ceiling::new(Timestamp::MIN);
         let high = ceiling.due(at(0, 30_000)).unwrap();
         // The save is reported as failed but reaches the disk; then the wall clock goes back.

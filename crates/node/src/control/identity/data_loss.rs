@@ -26,19 +26,19 @@ use crate::control::topology::Topology;
 use crate::{ChangeId, Cluster, Layout, NodeId, PullProgress, RowVersion, ShardIndex};
 
 /// How long resynced partitions wait so that they can be committed in one batch.
-const TOGETHER: Duration = Duration::from_secs(1);
+const BATCH_WINDOW: Duration = Duration::from_secs(1);
 /// The interval between such commits under load. Each new state makes all nodes save it and switch
 /// over, which delays requests by a few milliseconds.
-const SELDOM: Duration = Duration::from_secs(5);
+const COMMIT_INTERVAL_UNDER_LOAD: Duration = Duration::from_secs(5);
 /// Requests per second at which a member counts as being under load.
-const SOME_REQUESTS: u64 = 50;
+const LOADED_OPS_PER_SECOND: u64 = 50;
 
-const STOPPED: &str = "it was stopped before it had finished resyncing";
+const RESYNC_INTERRUPTED: &str = "it was stopped before it had finished resyncing";
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct DataLoss {
     /// The reason for a possible loss, until the cluster has recorded it.
-    untold: Option<Arc<str>>,
+    unrecorded: Option<Arc<str>>,
     /// Each shard's progress, and the partitions that it has resynced.
     fills: BTreeMap<ShardIndex, (PullProgress, Vec<(PartitionId, RowVersion)>)>,
     /// Since when resynced partitions have been waiting to be committed.
@@ -47,23 +47,23 @@ pub(in crate::control) struct DataLoss {
     proposed: Option<Duration>,
     /// Number of this process's earlier losses that the cluster has recorded; keeps change ids
     /// unique.
-    told: u64,
+    earlier_losses: u64,
     shards: usize,
 }
 
 impl DataLoss {
-    pub(in crate::control) fn new(untold: Option<Arc<str>>, shards: usize) -> Self {
-        Self { untold, shards, ..Self::default() }
+    pub(in crate::control) fn new(unrecorded: Option<Arc<str>>, shards: usize) -> Self {
+        Self { unrecorded, shards, ..Self::default() }
     }
 
     /// Whether the cluster must record a possible loss before this node can serve requests.
     pub(in crate::control) fn is_unrecorded(&self) -> bool {
-        self.untold.is_some()
+        self.unrecorded.is_some()
     }
 
     /// The reason for a possible loss that the cluster has not recorded yet.
     pub(in crate::control) fn unrecorded(&self) -> Option<Arc<str>> {
-        self.untold.clone()
+        self.unrecorded.clone()
     }
 
     /// Starts recovery from a possible loss, unless this process has already reported one.
@@ -74,9 +74,10 @@ impl DataLoss {
         state: &AgreedState,
         cx: &mut Context,
     ) {
-        let is_told = state.held().is_some_and(|held| held.changes.contains(&self.loss(members)));
-        if self.untold.is_none() && !is_told {
-            self.untold = Some(why.into());
+        let is_recorded =
+            state.current().is_some_and(|current| current.changes.contains(&self.loss(members)));
+        if self.unrecorded.is_none() && !is_recorded {
+            self.unrecorded = Some(why.into());
 
             announce_recovery(why, members, cx);
         }
@@ -85,7 +86,10 @@ impl DataLoss {
     /// The change id that records this process's loss. Any loss predates the process, so it is
     /// reported once, unless a cluster recovery rolls back to an earlier state.
     fn loss(&self, members: &Membership) -> ChangeId {
-        ChangeId { node: members.me(), ticket: members.own().actor.0.wrapping_add(self.told) }
+        ChangeId {
+            node: members.me(),
+            ticket: members.own().actor.0.wrapping_add(self.earlier_losses),
+        }
     }
 
     /// Detects a newer state that lists this node as a full replica of partitions that it neither
@@ -97,21 +101,21 @@ impl DataLoss {
         topo: Topology<'_>,
         after: &Cluster,
     ) -> bool {
-        let Some((before, after_it)) = topo.layout().zip(after.layout.as_ref()) else {
+        let Some((before, next_layout)) = topo.layout().zip(after.layout.as_ref()) else {
             return false;
         };
-        let told: BTreeSet<_> = self.fills.values().flat_map(|(_, filled)| filled).collect();
+        let reported: BTreeSet<_> = self.fills.values().flat_map(|(_, filled)| filled).collect();
         let had: BTreeSet<PartitionId> = before.whole(topo.me).collect();
         let is_there = |partition: &PartitionId| {
             let row = before.row(*partition).since;
-            had.contains(partition) || told.contains(&(*partition, row))
+            had.contains(partition) || reported.contains(&(*partition, row))
         };
-        let lacks = after_it.whole(topo.me).any(|partition| !is_there(&partition));
-        if lacks {
-            self.told += u64::from(after.changes.contains(&self.loss(topo.members)));
-            self.untold.get_or_insert_with(|| STOPPED.into());
+        let is_missing_data = next_layout.whole(topo.me).any(|partition| !is_there(&partition));
+        if is_missing_data {
+            self.earlier_losses += u64::from(after.changes.contains(&self.loss(topo.members)));
+            self.unrecorded.get_or_insert_with(|| RESYNC_INTERRUPTED.into());
         }
-        lacks
+        is_missing_data
     }
 
     /// Records a shard's resync progress.
@@ -152,11 +156,11 @@ impl DataLoss {
         let is_all = layout.to_fill(topo.me).count() == filled.len();
         // Recovering replicas affect reads, so they are urgent. Moves are not.
         let is_urgent = layout.silent(topo.me).next().is_some();
-        (is_all || now >= waiting + TOGETHER) && (is_urgent || self.is_time_for_rows(topo))
+        (is_all || now >= waiting + BATCH_WINDOW) && (is_urgent || self.may_commit_moves(topo))
     }
 
     /// Records that a proposal of this node was chosen.
-    pub(in crate::control) fn has_proposed(&mut self, now: Duration) {
+    pub(in crate::control) fn on_chosen(&mut self, now: Duration) {
         if self.waiting.take().is_some() {
             self.proposed = Some(now);
         }
@@ -164,38 +168,38 @@ impl DataLoss {
 
     /// Whether a non-urgent commit may be proposed now. Under load, nodes commit rarely and in
     /// quick succession, to disturb requests as little as possible.
-    fn is_time_for_rows(&self, topo: Topology<'_>) -> bool {
+    fn may_commit_moves(&self, topo: Topology<'_>) -> bool {
         let now = topo.now;
         let has_requests = topo.members.iter().any(|(member, meta)| {
-            member.state() == State::Up && meta.load.operations >= SOME_REQUESTS
+            member.state() == State::Up && meta.load.operations >= LOADED_OPS_PER_SECOND
         });
-        let has_rested = |since: Duration| now >= since + SELDOM;
+        let is_interval_over = |since: Duration| now >= since + COMMIT_INTERVAL_UNDER_LOAD;
         let since = topo.state.adopted_at();
-        let joins_others = now < since + TOGETHER && self.proposed.is_none_or(has_rested);
-        !has_requests || has_rested(since) || joins_others
+        let joins_others = now < since + BATCH_WINDOW && self.proposed.is_none_or(is_interval_over);
+        !has_requests || is_interval_over(since) || joins_others
     }
 
     /// The resynced partitions that can be committed: all live members have adopted their replica
     /// set version, so no coordinator or fallback node still counts a response from before it.
     fn filled(&self, topo: Topology<'_>, layout: &Layout) -> BTreeSet<(PartitionId, RowVersion)> {
         let up =
-            topo.members.iter().filter(|(it, meta)| it.state() == State::Up && meta.is_whole());
+            topo.members.iter().filter(|(it, meta)| it.state() == State::Up && meta.is_complete());
         let known = up.map(|(_, meta)| meta.version.number).min().unwrap_or(0);
-        let told = self.fills.values().flat_map(|(_, filled)| filled);
-        let told: BTreeSet<_> = told.filter(|(_, row)| row.0 <= known).collect();
-        layout.to_fill(topo.me).filter(|row| told.contains(row)).collect()
+        let reported = self.fills.values().flat_map(|(_, filled)| filled);
+        let reported: BTreeSet<_> = reported.filter(|(_, row)| row.0 <= known).collect();
+        layout.to_fill(topo.me).filter(|row| reported.contains(row)).collect()
     }
 
     /// The next state, which records a loss or resynced partitions.
     pub(in crate::control) fn next_state(
         &self,
         topo: Topology<'_>,
-        held: &Cluster,
+        current: &Cluster,
     ) -> Option<Cluster> {
         if self.is_unrecorded() {
-            return held.layout.is_some().then(|| held.with_lost(self.loss(topo.members)));
+            return current.layout.is_some().then(|| current.with_lost(self.loss(topo.members)));
         }
-        held.with_filled(topo.me, &self.filled(topo, held.layout.as_ref()?))
+        current.with_filled(topo.me, &self.filled(topo, current.layout.as_ref()?))
     }
 
     /// Starts or ends recovery according to the cluster state. Returns whether the identity file
@@ -207,22 +211,22 @@ impl DataLoss {
         state: &AgreedState,
         cx: &mut Context,
     ) -> bool {
-        let Some(held) = state.held().filter(|_| !state.is_changing()) else {
+        let Some(current) = state.current().filter(|_| !state.is_changing()) else {
             return false;
         };
-        let Some(layout) = &held.layout else { return false };
+        let Some(layout) = &current.layout else { return false };
         // A newer state may list other replicas that an old copy of the directory does not know.
-        let has_others = incarnation.may_be_behind(Topology::new(members, state, cx), held)
+        let has_others = incarnation.may_be_behind(Topology::new(members, state, cx), current)
             || shares(layout, members.me());
         let is_resolved =
-            self.is_unrecorded() && (held.changes.contains(&self.loss(members)) || !has_others);
+            self.is_unrecorded() && (current.changes.contains(&self.loss(members)) || !has_others);
         if is_resolved {
-            self.untold = None;
+            self.unrecorded = None;
         }
-        let lacks = self.is_unrecorded() || layout.silent(members.me()).next().is_some();
-        if lacks && members.own().in_doubt.is_none() {
-            announce_recovery(STOPPED, members, cx);
-        } else if !lacks && members.own().in_doubt.is_some() {
+        let is_missing_data = self.is_unrecorded() || layout.silent(members.me()).next().is_some();
+        if is_missing_data && members.own().in_doubt.is_none() {
+            announce_recovery(RESYNC_INTERRUPTED, members, cx);
+        } else if !is_missing_data && members.own().in_doubt.is_some() {
             self.fills.clear();
             members.update(cx, |own| (own.in_doubt, own.pulled, own.to_pull) = (None, 0, 0));
             let how = if has_others { DoubtEnd::Pulled } else { DoubtEnd::Alone };

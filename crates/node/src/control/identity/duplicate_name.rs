@@ -13,14 +13,14 @@ use crate::control::topology::Topology;
 use crate::{Address, Layout, NodeId};
 
 /// How long after startup a member that is unknown to gossip may be taken over.
-const UNHEARD: Duration = Duration::from_secs(6);
+const UNKNOWN_MEMBER_TIMEOUT: Duration = Duration::from_secs(6);
 /// How often the member with the same name is probed until it responds.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a name conflict is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 /// A heartbeat that rises this much through gossip proves that the member is alive. A smaller rise
 /// may be its last heartbeats before a crash, arriving late.
-const HEARTBEATS_OF_PROOF: u64 = 25;
+const LIVENESS_HEARTBEATS: u64 = 25;
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct DuplicateName {
@@ -49,7 +49,7 @@ impl DuplicateName {
             return None;
         }
         match topo.layout() {
-            Some(_) => namesake(topo).filter(|namesake| seen_alive.contains(namesake)),
+            Some(_) => name_owner(topo).filter(|name_owner| seen_alive.contains(name_owner)),
             // The layout arrives later than gossip, and this node may be restarted in between.
             None => seen_alive.first().copied(),
         }
@@ -76,34 +76,34 @@ impl DuplicateName {
         if self.has_taken_over {
             return None;
         }
-        let Some(namesake) = namesake(topo) else { return self.watch_rival(topo, cx) };
+        let Some(name_owner) = name_owner(topo) else { return self.watch_rival(topo, cx) };
         // A removed node holds data of its own, and its name has been given to its successor.
         let mut exclusions = topo.layout().into_iter().flat_map(Layout::exclusions);
         let was_removed = exclusions.any(|exclusion| exclusion.node == topo.me);
-        if was_removed || self.seen_alive.contains(&namesake) {
-            self.warn_of_name(namesake, topo, cx);
+        if was_removed || self.seen_alive.contains(&name_owner) {
+            self.warn_of_name(name_owner, topo, cx);
             return None;
         }
-        let boot = match topo.members.get(&namesake) {
+        let boot = match topo.members.get(&name_owner) {
             Some(member) if member.state() == State::Down => member.incarnation().0 >> 32,
-            Some(_) => return self.probe(namesake, topo),
+            Some(_) => return self.probe(name_owner, topo),
             // After a restart of the whole cluster, gossip does not know a member that is down.
-            None if topo.now.saturating_sub(topo.members.started()) >= UNHEARD => 0,
+            None if topo.now.saturating_sub(topo.members.started()) >= UNKNOWN_MEMBER_TIMEOUT => 0,
             None => return None,
         };
         self.has_taken_over = true;
-        Some(NameAction::TakeOver { id: namesake, boot })
+        Some(NameAction::TakeOver { id: name_owner, boot })
     }
 
     /// Asks the member for a direct response, and follows its heartbeat in case it is reachable
     /// only through other members.
-    fn probe(&mut self, namesake: NodeId, topo: Topology<'_>) -> Option<NameAction> {
-        let member = topo.members.get(&namesake)?;
+    fn probe(&mut self, name_owner: NodeId, topo: Topology<'_>) -> Option<NameAction> {
+        let member = topo.members.get(&name_owner)?;
         let address = Address::clone(member.address());
         match self.first_heartbeat {
             Some((incarnation, first)) if incarnation == member.incarnation() => {
-                if member.heartbeat().saturating_sub(first) >= HEARTBEATS_OF_PROOF {
-                    self.seen_alive.insert(namesake);
+                if member.heartbeat().saturating_sub(first) >= LIVENESS_HEARTBEATS {
+                    self.seen_alive.insert(name_owner);
                 }
             }
             _ => self.first_heartbeat = Some((member.incarnation(), member.heartbeat())),
@@ -141,7 +141,7 @@ impl DuplicateName {
 }
 
 /// The member of the layout that has this node's name, if this node is not in the layout.
-pub(in crate::control) fn namesake(topo: Topology<'_>) -> Option<NodeId> {
+pub(in crate::control) fn name_owner(topo: Topology<'_>) -> Option<NodeId> {
     let layout = topo.layout().filter(|layout| layout.index_of(topo.me).is_none())?;
     let mut members = layout.members().iter().filter(|member| !layout.is_removed(member.id));
     members.find(|member| member.name == topo.own().name).map(|member| member.id)

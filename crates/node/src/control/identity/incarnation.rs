@@ -34,17 +34,17 @@ use crate::control::{MemberMeta, Note};
 use crate::{ActorId, Address, Bar, Cluster, ControlBody, NodeId};
 
 /// How long the startup check waits for peers, which may all be down.
-const NOTES_WITHIN: Duration = Duration::from_secs(3);
+const STARTUP_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for a refutation if the node was recently alive: a few gossip round trips.
-const CONTEST_WITHIN: Duration = Duration::from_millis(800);
+const REFUTATION_TIMEOUT: Duration = Duration::from_millis(800);
 /// A process whose last heartbeat is this old is presumed dead.
-const ALIVE_WITHIN: Duration = Duration::from_secs(1);
+const PRESUMED_DEAD_AFTER: Duration = Duration::from_secs(1);
 /// How long a claimed incarnation must go unrefuted.
-const CLAIM_STANDS: Duration = Duration::from_secs(2);
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
 /// The range above an incarnation in which refutations of it fall. Each one adds 1.
-const ANSWERS: u64 = 1024;
+const REFUTATION_RANGE: u64 = 1024;
 /// How long a peer that has responded may take to gossip its cluster version.
-const SAID_WITHIN: Duration = Duration::from_secs(3);
+const VERSION_GOSSIP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A peer's record of a node's earlier processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub struct Remembered {
 
 /// This node's record of another node's processes.
 #[derive(Clone, Debug)]
-struct Memory {
+struct ProcessHistory {
     actor: ActorId,
     ceiling: Timestamp,
     /// The highest mark of the processes before `actor`.
@@ -69,7 +69,7 @@ struct Memory {
     at: (Address, Address),
     /// The previous process's addresses, and until when they stay in use. The new process may be a
     /// duplicate that is about to be fenced, and must not get responses meant for the original.
-    until_then: Option<((Address, Address), Duration)>,
+    previous: Option<((Address, Address), Duration)>,
 }
 
 #[derive(Debug)]
@@ -83,12 +83,12 @@ pub(in crate::control) struct IncarnationGuard {
     claim: Incarnation,
     floor: Timestamp,
     /// The peers' responses to the startup check.
-    answers: BTreeMap<NodeId, Answer>,
-    memories: BTreeMap<NodeId, Memory>,
+    responses: BTreeMap<NodeId, CheckResponse>,
+    histories: BTreeMap<NodeId, ProcessHistory>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Answer {
+struct CheckResponse {
     at: Duration,
     remembers: bool,
     is_quiet: bool,
@@ -97,16 +97,16 @@ struct Answer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// The startup check is waiting for peers.
-    Comparing,
+    Checking,
     /// Peers knew a later incarnation. This process has claimed a higher one, and awaits
     /// refutation.
     Claiming { until: Duration },
     /// This process acts as its node, but knows no other member to check with.
     Alone,
     /// This process acts as its node.
-    Holding,
+    Active,
     /// An older process acts as this node, so this one is fenced.
-    Twin,
+    Fenced,
 }
 
 /// An unguessable incarnation above those of all earlier boots.
@@ -124,7 +124,7 @@ impl IncarnationGuard {
         started: Duration,
     ) -> Self {
         let is_first = boot <= 1;
-        let stage = if is_first { Stage::Holding } else { Stage::Comparing };
+        let stage = if is_first { Stage::Active } else { Stage::Checking };
         Self {
             started,
             is_later_boot: !is_first,
@@ -132,33 +132,33 @@ impl IncarnationGuard {
             boot,
             claim: claim(boot, actor),
             floor,
-            answers: BTreeMap::new(),
-            memories: BTreeMap::new(),
+            responses: BTreeMap::new(),
+            histories: BTreeMap::new(),
         }
     }
 
     pub(in crate::control) fn bar(&self) -> Option<Bar> {
         match self.stage {
-            Stage::Comparing => Some(Bar::ComparingNotes),
+            Stage::Checking => Some(Bar::ComparingNotes),
             Stage::Claiming { .. } => Some(Bar::Claiming),
-            Stage::Alone | Stage::Holding => None,
-            Stage::Twin => Some(Bar::Twin),
+            Stage::Alone | Stage::Active => None,
+            Stage::Fenced => Some(Bar::Twin),
         }
     }
 
     /// Whether the startup check is incomplete. A node that is alone may have peers it does not
     /// know.
-    pub(in crate::control) fn is_comparing(&self) -> bool {
-        matches!(self.stage, Stage::Comparing | Stage::Alone)
+    pub(in crate::control) fn is_checking(&self) -> bool {
+        matches!(self.stage, Stage::Checking | Stage::Alone)
     }
 
     /// The peers that have responded to the startup check, and when.
-    fn answered(&self) -> impl Iterator<Item = (&NodeId, Duration)> {
-        self.answers.iter().map(|(id, answer)| (id, answer.at))
+    fn responded(&self) -> impl Iterator<Item = (&NodeId, Duration)> {
+        self.responses.iter().map(|(id, response)| (id, response.at))
     }
 
     pub(in crate::control) fn is_fenced(&self) -> bool {
-        self.stage == Stage::Twin
+        self.stage == Stage::Fenced
     }
 
     /// Records a member's current process from its gossip metadata.
@@ -174,54 +174,56 @@ impl IncarnationGuard {
             return;
         }
         let at = (Address::clone(address), Address::clone(&meta.client));
-        let new = Memory {
+        let new = ProcessHistory {
             actor: meta.actor,
             ceiling: meta.ceiling,
             earlier: None,
             at,
-            until_then: None,
+            previous: None,
         };
-        let memory = self.memories.entry(id).or_insert_with(|| new.clone());
-        if memory.actor == meta.actor {
-            memory.ceiling = memory.ceiling.max(meta.ceiling);
-            memory.at = new.at;
+        let history = self.histories.entry(id).or_insert_with(|| new.clone());
+        if history.actor == meta.actor {
+            history.ceiling = history.ceiling.max(meta.ceiling);
+            history.at = new.at;
             return;
         }
-        let earlier = memory.earlier.max(Some(memory.ceiling));
+        let earlier = history.earlier.max(Some(history.ceiling));
         let before =
-            memory.until_then.take().map_or_else(|| memory.at.clone(), |(before, _)| before);
-        let until_then = (before != new.at).then(|| (before, now.saturating_add(CONTEST_WITHIN)));
-        *memory = Memory { earlier, until_then, ..new };
+            history.previous.take().map_or_else(|| history.at.clone(), |(before, _)| before);
+        let previous = (before != new.at).then(|| (before, now.saturating_add(REFUTATION_TIMEOUT)));
+        *history = ProcessHistory { earlier, previous, ..new };
     }
 
     /// The members whose previous addresses are still in use although a new process has announced
     /// others.
-    pub(in crate::control) fn held(&self) -> impl Iterator<Item = (NodeId, &(Address, Address))> {
-        self.memories.iter().filter_map(|(id, memory)| Some((*id, &memory.until_then.as_ref()?.0)))
+    pub(in crate::control) fn previous_addresses(
+        &self,
+    ) -> impl Iterator<Item = (NodeId, &(Address, Address))> {
+        self.histories.iter().filter_map(|(id, history)| Some((*id, &history.previous.as_ref()?.0)))
     }
 
     /// Expires previous addresses. Returns whether any expired.
     fn release(&mut self, now: Duration) -> bool {
         let mut released = false;
-        for memory in self.memories.values_mut() {
-            released |= memory.until_then.take_if(|(_, until)| *until <= now).is_some();
+        for history in self.histories.values_mut() {
+            released |= history.previous.take_if(|(_, until)| *until <= now).is_some();
         }
         released
     }
 
     pub(in crate::control) fn forget(&mut self, id: NodeId) {
-        self.memories.remove(&id);
+        self.histories.remove(&id);
     }
 
     /// Whether the startup check is complete.
-    fn has_compared(&self, others: &[NodeId], knows_its_clock: bool, now: Duration) -> bool {
+    fn is_check_complete(&self, others: &[NodeId], is_clock_checked: bool, now: Duration) -> bool {
         let waited = now.saturating_sub(self.started);
-        let mut answers = self.answers.values();
-        let answered = answers.any(|answer| answer.remembers)
-            || others.iter().all(|id| self.answers.contains_key(id));
-        let is_quiet = self.answers.values().all(|answer| answer.is_quiet);
-        waited >= NOTES_WITHIN
-            || answered && knows_its_clock && (is_quiet || waited >= CONTEST_WITHIN)
+        let mut responses = self.responses.values();
+        let responded = responses.any(|response| response.remembers)
+            || others.iter().all(|id| self.responses.contains_key(id));
+        let is_quiet = self.responses.values().all(|response| response.is_quiet);
+        waited >= STARTUP_CHECK_TIMEOUT
+            || responded && is_clock_checked && (is_quiet || waited >= REFUTATION_TIMEOUT)
     }
 
     pub(in crate::control) fn boot(&self) -> u64 {
@@ -242,8 +244,8 @@ impl IncarnationGuard {
         let asks = |id: &NodeId| {
             let is_live = || topo.members.get(id).is_some_and(|member| member.state().is_live());
             *id != topo.me
-                && !self.answers.contains_key(id)
-                && (self.stage == Stage::Comparing || is_live())
+                && !self.responses.contains_key(id)
+                && (self.stage == Stage::Checking || is_live())
         };
         for (_, address) in topo.members.known().iter().filter(|(id, _)| asks(id)) {
             cx.send(Address::clone(address), ControlBody::Recall { actor: topo.own().actor });
@@ -257,15 +259,15 @@ impl IncarnationGuard {
         actor: ActorId,
         topo: Topology<'_>,
     ) -> Remembered {
-        let Some(memory) = self.memories.get(&id) else {
+        let Some(history) = self.histories.get(&id) else {
             return Remembered { by: actor, ceiling: None, silent_ms: None };
         };
-        if memory.actor == actor {
-            return Remembered { by: actor, ceiling: memory.earlier, silent_ms: None };
+        if history.actor == actor {
+            return Remembered { by: actor, ceiling: history.earlier, silent_ms: None };
         }
         // Heartbeats of unmonitored members arrive irregularly, so their age proves nothing.
         let is_watched = topo.members.gossip().watched().any(|watched| *watched == id);
-        let silent = topo.members.get(&id).map(|member| {
+        let heartbeat_age = topo.members.get(&id).map(|member| {
             if is_watched || !member.state().is_live() {
                 member.heartbeat_age(topo.now)
             } else {
@@ -274,8 +276,9 @@ impl IncarnationGuard {
         });
         Remembered {
             by: actor,
-            ceiling: memory.earlier.max(Some(memory.ceiling)),
-            silent_ms: silent.map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
+            ceiling: history.earlier.max(Some(history.ceiling)),
+            silent_ms: heartbeat_age
+                .map(|heartbeat_age| u64::try_from(heartbeat_age.as_millis()).unwrap_or(u64::MAX)),
         }
     }
 
@@ -292,14 +295,15 @@ impl IncarnationGuard {
         if by != members.own().actor {
             return false;
         }
-        let is_quiet =
-            silent_ms.is_some_and(|silent| Duration::from_millis(silent) >= ALIVE_WITHIN);
-        let answer = Answer {
+        let is_quiet = silent_ms.is_some_and(|heartbeat_age| {
+            Duration::from_millis(heartbeat_age) >= PRESUMED_DEAD_AFTER
+        });
+        let response = CheckResponse {
             at: now,
             remembers: ceiling.is_some(),
             is_quiet: is_quiet || ceiling.is_none(),
         };
-        self.answers.insert(from, answer);
+        self.responses.insert(from, response);
         ceiling > Some(self.floor)
     }
 
@@ -307,7 +311,7 @@ impl IncarnationGuard {
     pub(in crate::control) fn settle(
         &mut self,
         topo: Topology<'_>,
-        knows_its_clock: bool,
+        is_clock_checked: bool,
         cx: &mut Context,
     ) {
         let now = topo.now;
@@ -315,10 +319,10 @@ impl IncarnationGuard {
             cx.invalidate_view();
         }
         match self.stage {
-            stage @ (Stage::Comparing | Stage::Alone) => {
+            stage @ (Stage::Checking | Stage::Alone) => {
                 // Without a cluster state there are no peers to check with.
-                let Some(held) = topo.held() else { return };
-                let others: Vec<NodeId> = held
+                let Some(current) = topo.current() else { return };
+                let others: Vec<NodeId> = current
                     .members()
                     .iter()
                     .map(|member| member.id)
@@ -330,10 +334,10 @@ impl IncarnationGuard {
                 }
                 let next = if others.is_empty() {
                     Stage::Alone
-                } else if self.has_compared(&others, knows_its_clock, now) {
-                    Stage::Holding
+                } else if self.is_check_complete(&others, is_clock_checked, now) {
+                    Stage::Active
                 } else {
-                    Stage::Comparing
+                    Stage::Checking
                 };
                 if next != stage {
                     cx.invalidate_view();
@@ -341,24 +345,25 @@ impl IncarnationGuard {
                 self.stage = next;
             }
             Stage::Claiming { until } if now >= until => {
-                self.stage = Stage::Holding;
+                self.stage = Stage::Active;
                 cx.invalidate_view();
             }
-            Stage::Claiming { .. } | Stage::Holding | Stage::Twin => {}
+            Stage::Claiming { .. } | Stage::Active | Stage::Fenced => {}
         }
     }
 
-    /// Whether peers may know a newer state than `held`.
-    pub(in crate::control) fn may_be_behind(&self, topo: Topology<'_>, held: &Cluster) -> bool {
-        topo.members.iter().any(|(_, meta)| meta.version > held.version)
+    /// Whether peers may know a newer state than `current`.
+    pub(in crate::control) fn may_be_behind(&self, topo: Topology<'_>, current: &Cluster) -> bool {
+        topo.members.iter().any(|(_, meta)| meta.version > current.version)
             || self.awaits_versions(topo)
     }
 
     /// Whether a peer that has responded to this process has yet to gossip its cluster version.
     pub(in crate::control) fn awaits_versions(&self, topo: Topology<'_>) -> bool {
-        let has_said =
+        let has_announced =
             |id: &NodeId| topo.members.meta_of(id).is_some_and(|meta| meta.version.number > 0);
-        self.answered().any(|(id, at)| topo.now < at + SAID_WITHIN && !has_said(id))
+        self.responded()
+            .any(|(id, at)| topo.now < at + VERSION_GOSSIP_TIMEOUT && !has_announced(id))
     }
 
     /// Handles another process, live or past, that uses this node's id. Gossip has already refuted
@@ -377,22 +382,22 @@ impl IncarnationGuard {
         let mine = members.own().process();
         let is_own = other.as_ref().is_some_and(|(process, _)| process.actor == mine.actor);
         let is_younger = other.as_ref().is_some_and(|(process, _)| mine > *process);
-        let answers = foreign > self.claim && foreign.0 - self.claim.0 <= ANSWERS;
+        let is_refutation = foreign > self.claim && foreign.0 - self.claim.0 <= REFUTATION_RANGE;
         if is_own {
             return false;
         }
-        let is_unknown = other.is_none() && !matches!(self.stage, Stage::Holding | Stage::Alone);
+        let is_unknown = other.is_none() && !matches!(self.stage, Stage::Active | Stage::Alone);
         let address = other.map(|(_, address)| address);
-        if is_younger && answers {
-            self.stage = Stage::Twin;
+        if is_younger && is_refutation {
+            self.stage = Stage::Fenced;
             cx.mute();
             cx.invalidate_view();
             cx.note(Note::Twin { address: address.unwrap_or_default() });
-        } else if is_younger || is_unknown && !answers {
+        } else if is_younger || is_unknown && !is_refutation {
             self.boot += 1;
             self.claim = claim(self.boot, members.own().actor);
             members.raise_incarnation(self.claim);
-            self.stage = Stage::Claiming { until: cx.elapsed().saturating_add(CLAIM_STANDS) };
+            self.stage = Stage::Claiming { until: cx.elapsed().saturating_add(CLAIM_TIMEOUT) };
             cx.invalidate_view();
             return true;
         } else {

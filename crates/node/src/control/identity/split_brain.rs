@@ -6,20 +6,20 @@
 use core::time::Duration;
 use std::sync::Arc;
 
-use crate::control::context::{Context, PATIENCE, due};
+use crate::control::context::{Context, REPEAT_INTERVAL, due};
 use crate::control::topology::Topology;
 use crate::control::{ControlEffect, Note};
 use crate::{Address, ClusterId, ControlBody};
 
 /// Minimum interval between `Locate` requests.
-const ASK: Duration = Duration::from_millis(250);
+const LOCATE_INTERVAL: Duration = Duration::from_millis(250);
 /// How long to wait for writes in flight to finish.
-const WRITES_END: Duration = Duration::from_secs(2);
+const WRITE_DRAIN_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct SplitBrain {
     /// When a cluster was last asked whether it knows this node.
-    asked: Option<Duration>,
+    last_locate: Option<Duration>,
     /// After a split brain: the cluster that this node belongs to, and the time of detection until
     /// it has been reported to the I/O layer.
     found: Option<(ClusterId, Option<Duration>)>,
@@ -49,10 +49,10 @@ impl SplitBrain {
         cx: &mut Context,
     ) {
         self.foreign_messages += 1;
-        if due(&mut self.last_warning, topo.now, PATIENCE) {
+        if due(&mut self.last_warning, topo.now, REPEAT_INTERVAL) {
             cx.note(Note::ForeignCluster { address: Address::clone(&reply_to), theirs });
         }
-        let is_alone = topo.held().is_some_and(|held| match held.members() {
+        let is_alone = topo.current().is_some_and(|current| match current.members() {
             [] => true,
             [member] => member.id == topo.me,
             _ => false,
@@ -71,7 +71,7 @@ impl SplitBrain {
     /// stored.
     pub(in crate::control) fn settle(&mut self, now: Duration, cx: &mut Context) {
         if let Some((cluster, since)) = &mut self.found
-            && since.take_if(|since| now >= *since + WRITES_END).is_some()
+            && since.take_if(|since| now >= *since + WRITE_DRAIN_TIME).is_some()
         {
             cx.emit(ControlEffect::Strayed { cluster: *cluster });
         }
@@ -93,7 +93,7 @@ impl SplitBrain {
             return (is_seed || *name == topo.own().name)
                 && *address == *topo.members.own_address();
         }
-        if due(&mut self.asked, topo.now, ASK) {
+        if due(&mut self.last_locate, topo.now, LOCATE_INTERVAL) {
             let body = ControlBody::Locate { name: Arc::clone(&topo.own().name) };
             cx.send_as(Some(theirs), reply_to, body);
         }
@@ -110,7 +110,7 @@ pub(in crate::control) fn locate(
     is_seed: bool,
     cx: &mut Context,
 ) {
-    let members = topo.held().map(|held| held.members()).unwrap_or_default();
+    let members = topo.current().map(|current| current.members()).unwrap_or_default();
     let member = members.iter().find(|member| member.name == *name);
     let found =
         member.and_then(|member| Some((Arc::clone(name), topo.members.address_of(member.id)?)));

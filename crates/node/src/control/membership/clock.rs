@@ -23,21 +23,21 @@ use crate::control::context::Context;
 use crate::{Bar, ClockFault, Fitness, Layout, MAX_DRIFT, NodeId, Now};
 
 /// The offset above which a node stops coordinating writes.
-const BOUND_MS: i64 = MAX_DRIFT.as_millis() as i64 / 2;
+const MAX_OFFSET_MS: i64 = MAX_DRIFT.as_millis() as i64 / 2;
 /// The offset at which it resumes. The gap provides hysteresis.
-const MENDED_MS: i64 = BOUND_MS / 4 * 3;
+const RESUME_OFFSET_MS: i64 = MAX_OFFSET_MS / 4 * 3;
 /// How long a peer's last clock sample stays valid.
-const COUNTS_FOR: Duration = Duration::from_secs(10);
+const SAMPLE_TTL: Duration = Duration::from_secs(10);
 /// Within this window, a sample that makes a peer look further behind is attributed to delay.
-const DELAY: Duration = Duration::from_secs(2);
+const MAX_MESSAGE_DELAY: Duration = Duration::from_secs(2);
 /// With a single peer, it is impossible to tell which of the two clocks is wrong.
-const LEAST_PEERS: usize = 2;
+const MIN_PEERS: usize = 2;
 /// The change in offset that is worth republishing, since each update costs a new view.
-const TOLD_AGAIN_MS: i64 = 1000;
+const REPUBLISH_DELTA_MS: i64 = 1000;
 
 #[derive(Debug, Default)]
 pub(in crate::control) struct PeerClocks {
-    heard: BTreeMap<NodeId, Heard>,
+    samples: BTreeMap<NodeId, Sample>,
     fault: Option<ClockFault>,
     /// See [`Fitness::wall_at_zero_ms`].
     wall_at_zero_ms: Option<i64>,
@@ -46,7 +46,7 @@ pub(in crate::control) struct PeerClocks {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Heard {
+struct Sample {
     /// The peer's wall clock at this node's monotonic time 0, from the least delayed recent
     /// message.
     at_zero_ms: i64,
@@ -57,13 +57,16 @@ struct Heard {
 
 impl PeerClocks {
     /// Records the wall clock in a message that has just arrived from a peer.
-    pub(in crate::control) fn hear(&mut self, from: NodeId, unix_ms: u64, now: Now) {
+    pub(in crate::control) fn record(&mut self, from: NodeId, unix_ms: u64, now: Now) {
         let (at_zero_ms, at) = (Now { unix_ms, ..now }.wall_at_zero_ms(), now.elapsed);
-        let heard = self.heard.entry(from).or_insert(Heard { at_zero_ms, least_delayed: at, at });
-        heard.at = at;
+        let sample =
+            self.samples.entry(from).or_insert(Sample { at_zero_ms, least_delayed: at, at });
+        sample.at = at;
         // Network delay can only make a peer look behind, never ahead.
-        if at_zero_ms >= heard.at_zero_ms || at.saturating_sub(heard.least_delayed) > DELAY {
-            (heard.at_zero_ms, heard.least_delayed) = (at_zero_ms, at);
+        if at_zero_ms >= sample.at_zero_ms
+            || at.saturating_sub(sample.least_delayed) > MAX_MESSAGE_DELAY
+        {
+            (sample.at_zero_ms, sample.least_delayed) = (at_zero_ms, at);
         }
     }
 
@@ -71,11 +74,14 @@ impl PeerClocks {
     /// too few samples.
     pub(in crate::control) fn offset_ms(&self, now: Now) -> Option<i64> {
         let mine = now.wall_at_zero_ms();
-        let counts = |heard: &&Heard| now.elapsed.saturating_sub(heard.at) <= COUNTS_FOR;
-        let ahead =
-            self.heard.values().filter(counts).map(|heard| mine.saturating_sub(heard.at_zero_ms));
+        let counts = |sample: &&Sample| now.elapsed.saturating_sub(sample.at) <= SAMPLE_TTL;
+        let ahead = self
+            .samples
+            .values()
+            .filter(counts)
+            .map(|sample| mine.saturating_sub(sample.at_zero_ms));
         let mut ahead: Vec<i64> = ahead.collect();
-        if ahead.len() < LEAST_PEERS {
+        if ahead.len() < MIN_PEERS {
             return None;
         }
         ahead.sort_unstable();
@@ -86,21 +92,21 @@ impl PeerClocks {
     /// Whether at least one peer's clock is close to this node's.
     fn agrees_with_one(&self, now: Now) -> bool {
         let mine = now.wall_at_zero_ms();
-        self.heard
-            .values()
-            .any(|heard| mine.saturating_sub(heard.at_zero_ms).saturating_abs() <= MENDED_MS)
+        self.samples.values().any(|sample| {
+            mine.saturating_sub(sample.at_zero_ms).saturating_abs() <= RESUME_OFFSET_MS
+        })
     }
 
     /// Whether there are enough samples to judge this node's clock.
-    pub(in crate::control) fn can_judge(&self, now: Now) -> bool {
+    pub(in crate::control) fn can_evaluate(&self, now: Now) -> bool {
         self.offset_ms(now).is_some() || self.agrees_with_one(now)
     }
 
     /// Re-evaluates the clock, and returns the current fault.
-    pub(in crate::control) fn judge(&mut self, now: Now) -> Option<ClockFault> {
-        self.heard.retain(|_, heard| now.elapsed.saturating_sub(heard.at) <= COUNTS_FOR);
+    pub(in crate::control) fn evaluate(&mut self, now: Now) -> Option<ClockFault> {
+        self.samples.retain(|_, sample| now.elapsed.saturating_sub(sample.at) <= SAMPLE_TTL);
         let was_off = self.fault.is_some();
-        let bound = if was_off { MENDED_MS } else { BOUND_MS };
+        let bound = if was_off { RESUME_OFFSET_MS } else { MAX_OFFSET_MS };
         let fault = match self.offset_ms(now) {
             // With too few peers, a fault persists unless a remaining peer agrees with this clock.
             None if was_off && self.agrees_with_one(now) => None,
@@ -108,17 +114,17 @@ impl PeerClocks {
             Some(by_ms) => (by_ms.saturating_abs() > bound).then_some(ClockFault::Off { by_ms }),
         };
         let mine = now.wall_at_zero_ms();
-        let has_changed = |judged: i64| mine.abs_diff(judged) >= TOLD_AGAIN_MS.unsigned_abs();
+        let has_changed = |judged: i64| mine.abs_diff(judged) >= REPUBLISH_DELTA_MS.unsigned_abs();
         if fault.is_none() && self.wall_at_zero_ms.is_none_or(has_changed) {
             self.wall_at_zero_ms = Some(mine);
         }
-        let is_told = match (self.fault, fault) {
-            (Some(ClockFault::Off { by_ms: told }), Some(ClockFault::Off { by_ms })) => {
-                told.abs_diff(by_ms) < TOLD_AGAIN_MS.unsigned_abs()
+        let is_published = match (self.fault, fault) {
+            (Some(ClockFault::Off { by_ms: published }), Some(ClockFault::Off { by_ms })) => {
+                published.abs_diff(by_ms) < REPUBLISH_DELTA_MS.unsigned_abs()
             }
-            (told, fault) => told.is_none() && fault.is_none(),
+            (published, fault) => published.is_none() && fault.is_none(),
         };
-        if !is_told {
+        if !is_published {
             self.fault = fault;
         }
         self.fault
@@ -132,7 +138,7 @@ impl PeerClocks {
         cx: &mut Context,
     ) {
         let (before, previous) = ((self.wall_at_zero_ms, self.is_judged), self.fault);
-        let fault = self.judge(cx.now());
+        let fault = self.evaluate(cx.now());
         self.is_judged = self.is_verifiable(layout, cx.now());
         if (self.wall_at_zero_ms, self.is_judged) != before {
             cx.invalidate_view();
@@ -150,8 +156,8 @@ impl PeerClocks {
 
     /// Whether the clock can be judged, or the cluster is too small for that ever to be possible.
     pub(in crate::control) fn is_verifiable(&self, layout: Option<&Layout>, now: Now) -> bool {
-        let has_judges = layout.is_some_and(|layout| layout.members().len() > LEAST_PEERS);
-        !has_judges || self.can_judge(now)
+        let has_enough_peers = layout.is_some_and(|layout| layout.members().len() > MIN_PEERS);
+        !has_enough_peers || self.can_evaluate(now)
     }
 
     /// The node's fitness, given the reason (if any) why it must not serve.
@@ -175,17 +181,17 @@ mod tests {
         Now { elapsed: Duration::from_millis(elapsed_ms), unix_ms }
     }
 
-    fn heard(offsets: &[i64]) -> PeerClocks {
+    fn samples(offsets: &[i64]) -> PeerClocks {
         let mut clocks = PeerClocks::default();
         for (id, offset) in (0..).zip(offsets) {
-            clocks.hear(NodeId(id), WALL.saturating_add_signed(*offset), at(0, WALL));
+            clocks.record(NodeId(id), WALL.saturating_add_signed(*offset), at(0, WALL));
         }
         clocks
     }
 
     #[test]
-    fn the_offset_is_from_the_median_and_of_two_middle_ones_from_the_nearer() {
-        let offset = |offsets: &[i64]| heard(offsets).offset_ms(at(0, WALL));
+    fn the_offset_uses_the_nearer_median() {
+        let offset = |offsets: &[i64]| samples(offsets).offset_ms(at(0, WALL));
         assert_eq!(offset(&[]), None);
         assert_eq!(offset(&[60_000]), None, "one peer cannot show which clock is wrong");
         assert_eq!(offset(&[60_000, 5]), Some(-5));
@@ -195,43 +201,46 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_beyond_the_bound_is_off_until_it_is_well_within() {
-        let mut clocks = heard(&[0, 0, 0]);
-        assert_eq!(clocks.judge(at(10, WALL + 15_010)), None);
+    fn a_clock_fault_clears_with_hysteresis() {
+        let mut clocks = samples(&[0, 0, 0]);
+        assert_eq!(clocks.evaluate(at(10, WALL + 15_010)), None);
         // The local clock jumps, with no new message from a peer.
-        assert_eq!(clocks.judge(at(10, WALL + 15_011)), Some(ClockFault::Off { by_ms: 15_001 }));
+        assert_eq!(clocks.evaluate(at(10, WALL + 15_011)), Some(ClockFault::Off { by_ms: 15_001 }));
         assert_eq!(
-            clocks.judge(at(10, WALL + 15_500)),
+            clocks.evaluate(at(10, WALL + 15_500)),
             Some(ClockFault::Off { by_ms: 15_001 }),
             "small changes are not republished"
         );
-        assert_eq!(clocks.judge(at(10, WALL + 16_011)), Some(ClockFault::Off { by_ms: 16_001 }));
-        assert_eq!(clocks.judge(at(10, WALL + 12_000)), Some(ClockFault::Off { by_ms: 11_990 }));
-        assert_eq!(clocks.judge(at(10, WALL + 11_000)), None, "well within");
-        assert_eq!(clocks.judge(at(10, WALL - 20_000)), Some(ClockFault::Off { by_ms: -20_010 }));
+        assert_eq!(clocks.evaluate(at(10, WALL + 16_011)), Some(ClockFault::Off { by_ms: 16_001 }));
+        assert_eq!(clocks.evaluate(at(10, WALL + 12_000)), Some(ClockFault::Off { by_ms: 11_990 }));
+        assert_eq!(clocks.evaluate(at(10, WALL + 11_000)), None, "well within");
+        assert_eq!(
+            clocks.evaluate(at(10, WALL - 20_000)),
+            Some(ClockFault::Off { by_ms: -20_010 })
+        );
         // All samples have expired, so there is no evidence that the clock was fixed.
         assert_eq!(
-            clocks.judge(at(11_000, WALL + 11_000)),
+            clocks.evaluate(at(11_000, WALL + 11_000)),
             Some(ClockFault::Off { by_ms: -20_010 })
         );
     }
 
     #[test]
     fn a_delayed_message_does_not_make_a_peer_look_behind() {
-        let mut clocks = heard(&[0, 0]);
+        let mut clocks = samples(&[0, 0]);
         let later = at(1_500, WALL + 1_500);
         for id in 0..2 {
-            clocks.hear(NodeId(id), WALL, later);
+            clocks.record(NodeId(id), WALL, later);
         }
         assert_eq!(clocks.offset_ms(later), Some(0), "the late message is attributed to delay");
         // A lag that persists is attributed to the clock.
         let later = at(2_100, WALL + 2_100);
         for id in 0..2 {
-            clocks.hear(NodeId(id), WALL + 100, later);
+            clocks.record(NodeId(id), WALL + 100, later);
         }
         assert_eq!(clocks.offset_ms(later), Some(2_000));
         for id in 0..2 {
-            clocks.hear(NodeId(id), WALL + 2_100, later);
+            clocks.record(NodeId(id), WALL + 2_100, later);
         }
         assert_eq!(
             clocks.offset_ms(later),
@@ -251,7 +260,7 @@ mod tests {
                 let coordinates = |mine: usize| {
                     let others = clocks.iter().enumerate().filter(|(other, _)| *other != mine);
                     let offsets: Vec<i64> = others.map(|(_, clock)| clock - clocks[mine]).collect();
-                    heard(&offsets).judge(at(0, WALL)).is_none()
+                    samples(&offsets).evaluate(at(0, WALL)).is_none()
                 };
                 let able: Vec<i64> = (0..nodes as usize)
                     .filter(|node| coordinates(*node))
@@ -268,18 +277,18 @@ mod tests {
     }
 
     #[test]
-    fn with_one_peer_left_a_mended_clock_is_seen_and_a_wrong_one_stays_wrong() {
-        for mended in [true, false] {
-            let mut clocks = heard(&[0, 0]);
-            assert!(clocks.judge(at(10, WALL + 60_000)).is_some());
+    fn one_peer_can_clear_a_fault_only_if_the_clock_is_fixed() {
+        for is_fixed in [true, false] {
+            let mut clocks = samples(&[0, 0]);
+            assert!(clocks.evaluate(at(10, WALL + 60_000)).is_some());
             for second in 1..60u64 {
-                let wrong = if mended && second >= 15 { 0 } else { 60_000 };
+                let wrong = if is_fixed && second >= 15 { 0 } else { 60_000 };
                 let now = at(second * 1000, WALL + second * 1000 + wrong);
-                clocks.hear(NodeId(0), WALL + second * 1000, now);
-                clocks.judge(now);
+                clocks.record(NodeId(0), WALL + second * 1000, now);
+                clocks.evaluate(now);
             }
-            let wrong = if mended { 0 } else { 60_000 };
-            assert_eq!(clocks.judge(at(60_000, WALL + 60_000 + wrong)).is_none(), mended);
+            let wrong = if is_fixed { 0 } else { 60_000 };
+            assert_eq!(clocks.evaluate(at(60_000, WALL + 60_000 + wrong)).is_none(), is_fixed);
         }
     }
 }

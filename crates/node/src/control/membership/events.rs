@@ -8,7 +8,7 @@ use kvorum_gossip::State;
 use crate::NodeId;
 
 /// Number of events kept in the log.
-const KEPT: usize = 256;
+const MAX_EVENTS: usize = 256;
 
 /// A change in a member's status, as this node sees it.
 #[derive(Clone, Debug, PartialEq)]
@@ -112,7 +112,7 @@ impl EventLog {
         };
         self.count(kind);
         self.last += 1;
-        if self.kept.len() >= KEPT {
+        if self.kept.len() >= MAX_EVENTS {
             self.kept.pop_front();
         }
         self.kept.push_back(MemberEvent { number: self.last, at_ms, id, name, change });
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn who_watches_gets_each_event_once_and_in_order() {
+    fn a_watcher_gets_each_event_once_and_in_order() {
         let mut log = EventLog::default();
         assert_eq!((log.last(), log.after(0)), (0, Ok(Vec::new())));
         add(&mut log, 1, MemberChange::Joined);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_too_slow_is_told_how_many_it_missed() {
+    fn a_slow_watcher_learns_how_many_events_it_missed() {
         let mut log = EventLog::default();
         (0..300).for_each(|n| add(&mut log, n, MemberChange::Joined));
         assert_eq!(log.after(0), Err(44));
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_is_counted_by_itself() {
+    fn every_kind_is_counted_separately() {
         let mut log = EventLog::default();
         add(&mut log, 1, MemberChange::Joined);
         add(&mut log, 1, MemberChange::Restarted);

@@ -23,7 +23,7 @@ const CEILING: &str = "ceiling";
 const VERSION: &str = "version";
 /// The data directory's id, and the newest supported peer protocol.
 const DIRECTORY: &str = "dir";
-const DOUBT: &str = "doubt";
+const RECOVERING: &str = "doubt";
 const PULL: &str = "pull";
 const BYTES: &str = "bytes";
 const DISK_LOW: &str = "low";
@@ -33,36 +33,37 @@ const OWES: &str = "owes";
 const LOAD: &str = "load";
 
 /// Maximum accepted length of a name, data centre, rack or address.
-const MAX_WORD_BYTES: usize = 255;
+const MAX_LABEL_BYTES: usize = 255;
 /// The store size is announced again when it changes by more than one part in this many.
-const BYTES_PART: u64 = 20;
+const SIZE_CHANGE_DIVISOR: u64 = 20;
 
 /// Whether the entry with this key affects the view.
-pub(in crate::control) fn is_shown(key: &str) -> bool {
+pub(in crate::control) fn affects_view(key: &str) -> bool {
     !matches!(key, CEILING | PULL | BYTES | DISK_LOW | FAILED | CLOCK | OWES | LOAD)
 }
 
 /// Whether the store size has changed enough to be announced.
-pub(in crate::control) fn is_worth_telling(told: u64, bytes: u64) -> bool {
-    told.abs_diff(bytes) > told / BYTES_PART
+pub(in crate::control) fn size_has_changed(announced: u64, bytes: u64) -> bool {
+    announced.abs_diff(bytes) > announced / SIZE_CHANGE_DIVISOR
 }
 
 /// Whether the load has changed enough to be announced: by about a quarter, or to zero.
-pub(in crate::control) fn is_other_load(told: Load, load: Load) -> bool {
-    let differs = |told: u64, now: u64, least: u64| told.abs_diff(now) > (told / 4).max(least);
-    differs(told.operations, load.operations, 50)
-        || told.operations > 0 && load.operations == 0
-        || differs(told.queue_us, load.queue_us, 500)
-        || told.disk_permille.abs_diff(load.disk_permille) >= 10
-        || told.memory_permille.abs_diff(load.memory_permille) >= 50
-        || differs(told.disk_bytes, load.disk_bytes, 0)
+pub(in crate::control) fn load_has_changed(announced: Load, load: Load) -> bool {
+    let differs =
+        |announced: u64, now: u64, least: u64| announced.abs_diff(now) > (announced / 4).max(least);
+    differs(announced.operations, load.operations, 50)
+        || announced.operations > 0 && load.operations == 0
+        || differs(announced.queue_us, load.queue_us, 500)
+        || announced.disk_permille.abs_diff(load.disk_permille) >= 10
+        || announced.memory_permille.abs_diff(load.memory_permille) >= 50
+        || differs(announced.disk_bytes, load.disk_bytes, 0)
 }
 
 /// All gossip entries. A `None` value means that the key is absent.
 pub(in crate::control) fn entries(meta: &MemberMeta) -> [(&'static str, Option<Vec<u8>>); 16] {
     let load = meta.load;
     let (disk, memory) = (load.disk_permille.into(), load.memory_permille.into());
-    let figures = [load.operations, load.queue_us, disk, memory, load.disk_bytes];
+    let load_values = [load.operations, load.queue_us, disk, memory, load.disk_bytes];
     let some = |number: u64| (number > 0).then(|| numbers([number]));
     let ClusterVersion { recoveries, line, number } = meta.version;
     let version = (number > 0).then(|| numbers([recoveries.into(), line, number]));
@@ -82,14 +83,14 @@ pub(in crate::control) fn entries(meta: &MemberMeta) -> [(&'static str, Option<V
         (CEILING, some(meta.ceiling.to_bits())),
         (VERSION, version),
         (DIRECTORY, Some(directory)),
-        (DOUBT, meta.in_doubt.as_deref().map(text)),
+        (RECOVERING, meta.in_doubt.as_deref().map(text)),
         (PULL, (meta.to_pull > 0).then(|| numbers([meta.pulled.into(), meta.to_pull.into()]))),
         (BYTES, some(meta.bytes)),
         (DISK_LOW, some(meta.disk_low.into())),
         (FAILED, some(meta.store_failed.into())),
         (CLOCK, some(meta.clock_wrong.into())),
         (OWES, some(meta.owes_hints.into())),
-        (LOAD, (load != Load::default()).then(|| numbers(figures))),
+        (LOAD, (load != Load::default()).then(|| numbers(load_values))),
     ]
 }
 
@@ -110,21 +111,21 @@ fn text(text: &str) -> Vec<u8> {
 /// it has actor id 0 and weight 0, and its id stands for a missing name.
 pub(in crate::control) fn read(id: NodeId, record: &Record<NodeId, Address>) -> MemberMeta {
     let get = |key: &str| record.get(key).map(|value| &**value);
-    let word = |key: &str| get(key).and_then(word);
+    let label = |key: &str| get(key).and_then(label);
     let number =
         |key: &str| get(key).and_then(|value| Reader::new(value).number().ok()).unwrap_or(0);
     let about = get(ABOUT).and_then(about);
     let is_complete =
-        about.is_some() && [NAME, CLIENT, DC, RACK].iter().all(|key| word(key).is_some());
+        about.is_some() && [NAME, CLIENT, DC, RACK].iter().all(|key| label(key).is_some());
     let About { weight, joins, process: Process { since_ms, began_ms, actor } } =
         about.filter(|_| is_complete).unwrap_or_default();
     let (directory, protocol) = get(DIRECTORY).and_then(directory).unwrap_or((DirectoryId(0), 0));
     let (pulled, to_pull) = get(PULL).and_then(pull).unwrap_or_default();
     MemberMeta {
-        name: word(NAME).unwrap_or_else(|| id.to_string().into()),
-        client: word(CLIENT).unwrap_or_default(),
-        dc: word(DC).unwrap_or_default(),
-        rack: word(RACK).unwrap_or_default(),
+        name: label(NAME).unwrap_or_else(|| id.to_string().into()),
+        client: label(CLIENT).unwrap_or_default(),
+        dc: label(DC).unwrap_or_default(),
+        rack: label(RACK).unwrap_or_default(),
         weight,
         joins,
         actor,
@@ -132,7 +133,7 @@ pub(in crate::control) fn read(id: NodeId, record: &Record<NodeId, Address>) -> 
         began_ms,
         ceiling: Timestamp::from_bits(number(CEILING)),
         // The reason is only informational: the entry counts even if it is not valid UTF-8.
-        in_doubt: get(DOUBT).map(|why| String::from_utf8_lossy(why).into()),
+        in_doubt: get(RECOVERING).map(|why| String::from_utf8_lossy(why).into()),
         version: get(VERSION).and_then(version).unwrap_or_default(),
         directory,
         protocol,
@@ -223,10 +224,10 @@ fn load(value: &[u8]) -> Option<Load> {
 }
 
 /// Decodes a short string. Control characters are rejected because it appears in logs and tables.
-fn word(value: &[u8]) -> Option<Arc<str>> {
+fn label(value: &[u8]) -> Option<Arc<str>> {
     let text = core::str::from_utf8(value).ok()?;
-    let is_word = (1..=MAX_WORD_BYTES).contains(&text.len()) && !text.contains(char::is_control);
-    is_word.then(|| text.into())
+    let is_label = (1..=MAX_LABEL_BYTES).contains(&text.len()) && !text.contains(char::is_control);
+    is_label.then(|| text.into())
 }
 
 #[cfg(test)]
@@ -288,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_member_says_is_what_others_read() {
+    fn metadata_round_trips() {
         let plain = MemberMeta {
             ceiling: Timestamp::MIN,
             in_doubt: None,
@@ -310,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_makes_no_sense_counts_as_absent_whatever_its_bytes() {
+    fn an_invalid_entry_counts_as_absent() {
         let mut random = 0x2545_f491_4f6c_dd1d_u64;
         let mut byte = || {
             random ^= random << 13;
@@ -328,9 +329,9 @@ mod tests {
                 let others = present(&full()).filter(|(other, _)| *other != key);
                 let read = seen(others.chain([(key, garbage)]));
                 assert!(!read.name.is_empty(), "a member always has a name");
-                let is_whole = read.actor != ActorId(0) && read.weight > 0;
+                let is_complete = read.actor != ActorId(0) && read.weight > 0;
                 assert!(
-                    !is_whole
+                    !is_complete
                         || !read.client.is_empty() && !read.dc.is_empty() && !read.rack.is_empty()
                 );
             }
@@ -353,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_said_a_part_of_itself_takes_no_part_yet() {
+    fn a_member_with_incomplete_metadata_has_no_weight_or_actor() {
         for missing in [NAME, CLIENT, DC, RACK, ABOUT] {
             let read = seen(present(&full()).filter(|(key, _)| *key != missing));
             assert_eq!(
@@ -362,8 +363,8 @@ mod tests {
                 "without {missing}"
             );
         }
-        let nobody = seen([]);
-        assert_eq!((&*nobody.name, &*nobody.client), ("00000000000000ab", ""));
+        let unknown = seen([]);
+        assert_eq!((&*unknown.name, &*unknown.client), ("00000000000000ab", ""));
         let evil = seen(
             present(&full())
                 .map(|(key, value)| (key, if key == NAME { b"a\nb".to_vec() } else { value })),
@@ -372,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn later_versions_may_say_more_and_earlier_ones_less() {
+    fn metadata_is_forward_and_backward_compatible() {
         let later = present(&full()).map(|(key, mut value)| {
             if matches!(key, ABOUT | VERSION | DIRECTORY | PULL) {
                 value.extend([1, 2, 3]);
@@ -392,23 +393,23 @@ mod tests {
     }
 
     #[test]
-    fn long_texts_are_cut_to_what_an_entry_holds() {
+    fn long_strings_are_truncated() {
         let meta = MemberMeta { in_doubt: Some("ä".repeat(400).into()), ..full() };
         assert_eq!(seen(present(&meta)).in_doubt.map(|why| why.chars().count()), Some(256));
     }
 
     #[test]
-    fn a_small_load_is_not_told_but_its_end_is() {
+    fn a_small_load_is_not_announced_but_its_end_is() {
         let load = |operations| Load { operations, ..Load::default() };
-        assert!(!is_other_load(load(0), load(42)) && !is_other_load(load(0), load(0)));
-        assert!(is_other_load(load(42), load(0)));
+        assert!(!load_has_changed(load(0), load(42)) && !load_has_changed(load(0), load(0)));
+        assert!(load_has_changed(load(42), load(0)));
     }
 
     #[test]
-    fn the_store_s_size_is_told_when_it_has_changed_by_some_percent() {
-        assert!(is_worth_telling(0, 1));
-        assert!(!is_worth_telling(1_000_000, 1_000_000));
-        assert!(!is_worth_telling(1_000_000, 1_040_000) && !is_worth_telling(1_000_000, 960_000));
-        assert!(is_worth_telling(1_000_000, 1_060_000) && is_worth_telling(1_000_000, 900_000));
+    fn only_significant_store_size_changes_are_announced() {
+        assert!(size_has_changed(0, 1));
+        assert!(!size_has_changed(1_000_000, 1_000_000));
+        assert!(!size_has_changed(1_000_000, 1_040_000) && !size_has_changed(1_000_000, 960_000));
+        assert!(size_has_changed(1_000_000, 1_060_000) && size_has_changed(1_000_000, 900_000));
     }
 }

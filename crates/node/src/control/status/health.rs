@@ -169,7 +169,7 @@ fn member_problem(layout: &Layout, member: &MemberStatus) -> Option<Problem> {
     if layout.index_of(member.id).is_none() || layout.is_removed(member.id) {
         return None;
     }
-    let (kind, what) = match member.state {
+    let (kind, condition) = match member.state {
         MemberState::Detected(State::Left) if member.partitions == 0 => return None,
         MemberState::Detected(state) if state != State::Up => {
             (ProblemKind::NodeDown, &*format!("is {state}"))
@@ -186,7 +186,7 @@ fn member_problem(layout: &Layout, member: &MemberStatus) -> Option<Problem> {
         }
         _ => return None,
     };
-    Some(Problem::new(kind, Some(&member.name), format!("{} {what}", member.name)))
+    Some(Problem::new(kind, Some(&member.name), format!("{} {condition}", member.name)))
 }
 
 /// Removed nodes whose replicas have not been rebuilt yet.
@@ -208,18 +208,18 @@ fn missing_replicas(layout: &Layout) -> impl Iterator<Item = Problem> {
     centres.into_iter().filter_map(|dc| {
         let members = || layout.members().iter().filter(|member| &*member.dc == dc);
         let partitions = layout.partitions().count() as usize;
-        let held: usize = members().map(|member| layout.share(member.id)).sum();
+        let actual: usize = members().map(|member| layout.share(member.id)).sum();
         let target: usize = members().map(|member| layout.wanted_share(member.id)).sum();
         let factor = usize::from(layout.replication().factor(dc));
         // A whole data centre is decommissioned first, and dropped from the setting afterwards.
-        let is_leaving = target == 0 && held > 0;
-        if is_leaving || held.max(target) >= factor * partitions {
+        let is_leaving = target == 0 && actual > 0;
+        if is_leaving || actual.max(target) >= factor * partitions {
             return None;
         }
         let mut message = format!(
             "partitions have {} of {factor} replicas in {dc}, which has {} nodes: add nodes there, \
              or see `kvctl layout replicate`",
-            held / partitions,
+            actual / partitions,
             if target == 0 { "no" } else { "too few" },
         );
         if let Some(advice) = stray_advice(layout, dc) {

@@ -42,16 +42,17 @@ impl Inspector<'_> {
             };
             members.insert(*member.id(), condition);
         }
-        for (id, meta) in self.stragglers() {
+        for (id, meta) in self.lagging_members() {
             members.entry(id).and_modify(|it| it.lags_at = Some(meta.version.number));
         }
-        for placed in layout.members() {
+        for layout_member in layout.members() {
             let unheard = || Condition {
-                is_down: !self.topo.members.unheard(placed.id, self.topo.now).1.is_live(),
+                is_down: !self.topo.members.unheard(layout_member.id, self.topo.now).1.is_live(),
                 ..Condition::default()
             };
             // Commands take the name in the layout.
-            members.entry(placed.id).or_insert_with(unheard).name = placed.name.to_string();
+            members.entry(layout_member.id).or_insert_with(unheard).name =
+                layout_member.name.to_string();
         }
         let no_majority =
             why_undecidable(self.topo).map(|(why, remedy)| format!("{why}; {remedy}"));
@@ -146,9 +147,10 @@ fn blocked_moves(
 /// Decommissioned nodes that have handed off their partitions but still hold hints that counted
 /// towards W.
 fn blocked_hints(layout: &Layout, members: &BTreeMap<NodeId, Condition>) -> Vec<Problem> {
-    let placed = || layout.members().iter().map(|it| it.id).filter(|id| !layout.is_removed(*id));
+    let member_ids =
+        || layout.members().iter().map(|it| it.id).filter(|id| !layout.is_removed(*id));
     let mut stalls = Vec::new();
-    for id in placed().filter(|id| members[id].owes_hints && layout.share(*id) == 0) {
+    for id in member_ids().filter(|id| members[id].owes_hints && layout.share(*id) == 0) {
         let leaver = &members[&id];
         let name = &leaver.name;
         if let Some(fault) = leaver.fault().filter(|_| !leaver.can_send()) {
@@ -156,7 +158,7 @@ fn blocked_hints(layout: &Layout, members: &BTreeMap<NodeId, Condition>) -> Vec<
             continue;
         }
         // Gossip does not carry hint targets, so any replica that rejects writes may be one.
-        let targets = placed().filter(|id| layout.share(*id) > 0).map(|id| &members[&id]);
+        let targets = member_ids().filter(|id| layout.share(*id) > 0).map(|id| &members[&id]);
         let before = stalls.len();
         stalls.extend(targets.filter_map(|target| {
             let (other, fault) = (&target.name, target.fault()?);

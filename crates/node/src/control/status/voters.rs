@@ -40,7 +40,7 @@ impl Inspector<'_> {
     pub(in crate::control) fn cluster_status(&self) -> ClusterStatus {
         let metas: BTreeMap<NodeId, &MemberMeta> =
             self.topo.members.iter().map(|(member, meta)| (*member.id(), meta)).collect();
-        let voters = self.topo.held().map(|held| &held.voters[..]).unwrap_or_default();
+        let voters = self.topo.current().map(|current| &current.voters[..]).unwrap_or_default();
         let members = self.status(self.topo.now).members.into_iter().map(|member| {
             let meta = metas.get(&member.id);
             ClusterMember {
@@ -53,7 +53,7 @@ impl Inspector<'_> {
             }
         });
         ClusterStatus {
-            cluster: self.topo.held().cloned(),
+            cluster: self.topo.current().cloned(),
             members: members.collect(),
             undecidable: why_undecidable(self.topo).map(|(why, remedy)| format!("{why}; {remedy}")),
         }

@@ -52,7 +52,7 @@ pub(super) fn meta(n: u64) -> MemberMeta {
 }
 
 /// A new node with node 1 as its seed.
-pub(super) fn newcomer(n: u64) -> ControlConfig {
+pub(super) fn new_node(n: u64) -> ControlConfig {
     ControlConfig {
         me: NodeId(n),
         boot: 1,
@@ -84,7 +84,7 @@ pub(super) fn founding(n: u64, nodes: u32) -> Founding {
 
 /// A node that bootstraps a cluster alone, and computes the layout once `nodes` are present.
 pub(super) fn founder(n: u64, nodes: u32) -> ControlConfig {
-    ControlConfig { seeds: Vec::new(), founding: Some(founding(n, nodes)), ..newcomer(n) }
+    ControlConfig { seeds: Vec::new(), founding: Some(founding(n, nodes)), ..new_node(n) }
 }
 
 /// One control plane, with its recorded output and its disk.
@@ -118,7 +118,7 @@ impl Process {
     }
 
     /// Whether this node's layout marks node `n` as recovering.
-    pub(super) fn knows_in_doubt(&self, n: u64) -> bool {
+    pub(super) fn knows_recovering(&self, n: u64) -> bool {
         let layout = self.view().layout.as_ref().expect("there is a layout");
         layout.silent(NodeId(n)).next().is_some()
     }
@@ -133,7 +133,7 @@ pub(super) struct Bench {
     pub(super) elapsed: Duration,
     processes: BTreeMap<Address, Process>,
     /// The blocked links, as (sender, receiver).
-    cuts: BTreeSet<(Address, Address)>,
+    blocked_links: BTreeSet<(Address, Address)>,
     /// Which messages are lost.
     pub(super) loses: Option<fn(&ControlBody) -> bool>,
     /// All sent messages, as (sender, receiver, message).
@@ -207,7 +207,7 @@ impl Bench {
 
     /// A process with an empty disk.
     pub(super) fn blank(&mut self, n: u64) -> Process {
-        self.start(newcomer(n));
+        self.start(new_node(n));
         self.kill(n)
     }
 
@@ -215,24 +215,30 @@ impl Bench {
         self.processes.get_mut(&address(n)).expect("the process is running")
     }
 
-    pub(super) fn cut(&mut self, from: u64, to: u64) {
-        self.cuts.insert((address(from), address(to)));
+    pub(super) fn partition_link(&mut self, from: u64, to: u64) {
+        self.blocked_links.insert((address(from), address(to)));
     }
 
-    pub(super) fn mend(&mut self, from: u64, to: u64) {
-        self.cuts.remove(&(address(from), address(to)));
+    pub(super) fn heal(&mut self, from: u64, to: u64) {
+        self.blocked_links.remove(&(address(from), address(to)));
     }
 
-    pub(super) fn tell(&mut self, n: u64, input: ControlInput) {
+    pub(super) fn input(&mut self, n: u64, input: ControlInput) {
         self.give(address(n), input);
     }
 
     /// Delivers a message to node `n` as if node `from` of `cluster` had sent it.
-    pub(super) fn say(&mut self, n: u64, from: u64, cluster: Option<ClusterId>, body: ControlBody) {
+    pub(super) fn deliver(
+        &mut self,
+        n: u64,
+        from: u64,
+        cluster: Option<ClusterId>,
+        body: ControlBody,
+    ) {
         let clock_ms = self.now().unix_ms;
         let message =
             ControlMessage { cluster, from: NodeId(from), reply_to: address(from), clock_ms, body };
-        self.tell(n, ControlInput::Message(message));
+        self.input(n, ControlInput::Message(message));
     }
 
     pub(super) fn change_layout(&mut self, n: u64, ticket: u64, request: LayoutRequest) {
@@ -256,7 +262,7 @@ impl Bench {
                 ControlEffect::Send { to, message } => {
                     self.wire.push((Address::clone(&me), Address::clone(&to), message.clone()));
                     let is_lost = self.loses.is_some_and(|loses| loses(&message.body))
-                        || self.cuts.contains(&(Address::clone(&me), Address::clone(&to)));
+                        || self.blocked_links.contains(&(Address::clone(&me), Address::clone(&to)));
                     if !is_lost {
                         inputs.push((to, ControlInput::Message(message)));
                     }
@@ -335,19 +341,19 @@ pub(super) fn seconds(seconds: u64) -> Duration {
 }
 
 /// A bootstrapped cluster of three nodes.
-pub(super) fn founded() -> Bench {
-    founded_on(Bench::default())
+pub(super) fn bootstrapped() -> Bench {
+    bootstrap_on(Bench::default())
 }
 
 /// The same, with peer protocol 8.
 pub(super) fn upgraded() -> Bench {
-    founded_on(Bench { is_upgraded: true, ..Bench::default() })
+    bootstrap_on(Bench { is_upgraded: true, ..Bench::default() })
 }
 
-fn founded_on(mut bench: Bench) -> Bench {
+fn bootstrap_on(mut bench: Bench) -> Bench {
     bench.start(founder(1, 3));
-    bench.start(newcomer(2));
-    bench.start(newcomer(3));
+    bench.start(new_node(2));
+    bench.start(new_node(3));
     bench.run(seconds(5));
     for n in 1..=3 {
         assert!(bench.at(n).control.is_ready(), "node {n} has the layout");
@@ -359,7 +365,7 @@ fn founded_on(mut bench: Bench) -> Bench {
 /// The configuration for restarting node `n` from the disk of `left`.
 pub(super) fn again(n: u64, left: &Process) -> ControlConfig {
     let (boot, in_doubt) = left.disk_identity.clone();
-    let again = newcomer(n);
+    let again = new_node(n);
     // Each process gets a new actor id, which differs in its upper bits.
     let actor = ActorId(again.meta.actor.0 | (boot + 1) << 40);
     ControlConfig {

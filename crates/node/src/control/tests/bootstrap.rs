@@ -7,7 +7,7 @@ use crate::{Cluster, Voter};
 /// A node with the seed list `all`.
 fn one_of(n: u64, all: &[u64], nodes: u32) -> ControlConfig {
     let seeds = all.iter().map(|n| address(*n)).collect();
-    ControlConfig { seeds, founding: Some(founding(n, nodes)), ..newcomer(n) }
+    ControlConfig { seeds, founding: Some(founding(n, nodes)), ..new_node(n) }
 }
 
 fn held(bench: &mut Bench, n: u64) -> Option<Arc<Cluster>> {
@@ -24,7 +24,7 @@ fn clusters(bench: &mut Bench, nodes: &[u64]) -> Vec<Option<ClusterId>> {
 fn data_is_laid_out_when_enough_nodes_are_present_and_not_earlier() {
     let mut bench = Bench::default();
     bench.start(founder(1, 3));
-    bench.start(newcomer(2));
+    bench.start(new_node(2));
     bench.run(seconds(10));
     for n in 1..=2 {
         let process = bench.at(n);
@@ -33,7 +33,7 @@ fn data_is_laid_out_when_enough_nodes_are_present_and_not_earlier() {
         let why = process.view().not_ready_because();
         assert!(why.contains("2 of 3"), "{why}");
     }
-    bench.start(newcomer(3));
+    bench.start(new_node(3));
     bench.run(seconds(5));
     for n in 1..=3 {
         let process = bench.at(n);
@@ -52,7 +52,7 @@ fn data_is_laid_out_when_enough_nodes_are_present_and_not_earlier() {
 }
 
 #[test]
-fn who_is_ready_in_a_new_cluster_knows_all_that_hold_its_data() {
+fn a_ready_node_of_a_new_cluster_knows_all_replicas() {
     let mut bench = Bench::default();
     (1..=3).for_each(|n| bench.start(one_of(n, &[1, 2, 3], 3)));
     let mut ready = [false; 3];
@@ -72,7 +72,7 @@ fn who_is_ready_in_a_new_cluster_knows_all_that_hold_its_data() {
 }
 
 #[test]
-fn nodes_with_one_configuration_found_one_cluster_however_they_start() {
+fn identical_seeds_bootstrap_one_cluster_regardless_of_timing() {
     for pauses in [[0, 0, 0], [0, 3_000, 0], [2_500, 0, 4_000]] {
         for nodes in [1, 3] {
             let mut bench = Bench::default();
@@ -92,7 +92,7 @@ fn nodes_with_one_configuration_found_one_cluster_however_they_start() {
 }
 
 #[test]
-fn nodes_that_name_each_other_and_not_themselves_found_one_cluster_too() {
+fn seed_lists_without_the_node_itself_bootstrap_one_cluster() {
     let mut bench = Bench::default();
     for (n, others) in [(1, [2, 3]), (2, [1, 3]), (3, [1, 2])] {
         bench.start(one_of(n, &others, 3));
@@ -103,7 +103,7 @@ fn nodes_that_name_each_other_and_not_themselves_found_one_cluster_too() {
 }
 
 #[test]
-fn seeds_that_name_the_next_one_only_found_one_cluster_too() {
+fn chained_seeds_bootstrap_one_cluster() {
     let all = [1, 2, 3, 4];
     for seeds in [[vec![2], vec![3], vec![4], vec![1]], [vec![], vec![1], vec![2], vec![3]]] {
         for order in [all, [4, 3, 2, 1], [2, 4, 1, 3]] {
@@ -120,7 +120,7 @@ fn seeds_that_name_the_next_one_only_found_one_cluster_too() {
 }
 
 #[test]
-fn a_member_that_has_lost_its_directory_joins_its_cluster_and_founds_none() {
+fn a_member_that_lost_its_directory_rejoins() {
     for lost in 1..=3 {
         let mut bench = Bench::default();
         for n in 1..=3 {
@@ -141,8 +141,8 @@ fn a_member_that_has_lost_its_directory_joins_its_cluster_and_founds_none() {
 }
 
 #[test]
-fn the_founder_comes_back_without_seeds_and_directory_and_founds_no_second_cluster() {
-    let mut bench = founded();
+fn a_seedless_member_that_lost_its_directory_rejoins() {
+    let mut bench = bootstrapped();
     bench.kill(1);
     bench.run(seconds(5));
     let empty = ControlConfig { me: NodeId(70), directory: DirectoryId(0x70), ..founder(1, 3) };
@@ -153,7 +153,7 @@ fn the_founder_comes_back_without_seeds_and_directory_and_founds_no_second_clust
 }
 
 #[test]
-fn one_that_comes_back_alone_to_a_cluster_without_data_renews_no_votes() {
+fn an_isolated_node_without_a_layout_starts_no_recovery() {
     let mut bench = Bench::default();
     (1..=2).for_each(|n| bench.start(one_of(n, &[1, 2], 3)));
     bench.run(seconds(5));
@@ -161,21 +161,21 @@ fn one_that_comes_back_alone_to_a_cluster_without_data_renews_no_votes() {
         held(&mut bench, 2).expect("the cluster is bootstrapped, and waits for a third node");
     assert!(before.layout.is_none());
     let left = bench.kill(2);
-    bench.start(newcomer(3));
-    bench.start(newcomer(4));
+    bench.start(new_node(3));
+    bench.start(new_node(4));
     bench.run(seconds(15));
     // Node 2 restarts in a network partition.
     let others = [1, 3, 4];
     others.iter().for_each(|n| {
-        bench.cut(2, *n);
-        bench.cut(*n, 2);
+        bench.partition_link(2, *n);
+        bench.partition_link(*n, 2);
     });
     bench.start(again(2, &left));
     bench.run(seconds(10));
     assert_eq!(held(&mut bench, 2), Some(before));
     others.iter().for_each(|n| {
-        bench.mend(2, *n);
-        bench.mend(*n, 2);
+        bench.heal(2, *n);
+        bench.heal(*n, 2);
     });
     bench.run(seconds(10));
     assert!(held(&mut bench, 2).unwrap().layout.is_some());
@@ -183,33 +183,33 @@ fn one_that_comes_back_alone_to_a_cluster_without_data_renews_no_votes() {
 }
 
 #[test]
-fn all_seeds_come_back_without_their_directories_and_found_no_second_cluster() {
+fn seeds_that_all_lost_their_directories_rejoin() {
     let seeds = [1, 2, 3];
     let mut bench = Bench::default();
     (1..=5).for_each(|n| bench.start(one_of(n, &seeds, 5)));
     bench.run(seconds(8));
     assert_eq!(clusters(&mut bench, &[1, 2, 3, 4, 5]), [Some(CLUSTER)]);
     // A node that stopped earlier is still known to gossip.
-    bench.start(newcomer(6));
+    bench.start(new_node(6));
     bench.run(seconds(3));
-    let somebody = bench.kill(6);
+    let stopped = bench.kill(6);
     bench.run(seconds(15));
     seeds.iter().for_each(|n| drop(bench.kill(*n)));
     bench.run(seconds(5));
     for n in seeds {
-        let brings = Founding { cluster: ClusterId(0xbad), ..founding(n, 5) };
+        let parameters = Founding { cluster: ClusterId(0xbad), ..founding(n, 5) };
         bench.start(ControlConfig {
             me: NodeId(70 + n),
             directory: DirectoryId(0x70 + n),
-            founding: Some(brings),
+            founding: Some(parameters),
             ..one_of(n, &seeds, 5)
         });
         // A broken connection is retried within a second.
-        [4, 5].into_iter().for_each(|alive| bench.cut(alive, n));
+        [4, 5].into_iter().for_each(|alive| bench.partition_link(alive, n));
     }
     bench.run(seconds(1));
     for n in seeds {
-        [4, 5].into_iter().for_each(|alive| bench.mend(alive, n));
+        [4, 5].into_iter().for_each(|alive| bench.heal(alive, n));
     }
     bench.run(seconds(30));
     assert_eq!(clusters(&mut bench, &[1, 2, 3, 4, 5]), [Some(CLUSTER)]);
@@ -226,26 +226,26 @@ fn all_seeds_come_back_without_their_directories_and_found_no_second_cluster() {
     let undecidable = |bench: &mut Bench| bench.at(4).control.cluster_status().undecidable;
     let why = undecidable(&mut bench).expect("a majority of votes is lost");
     assert!(why.contains("n6 is down and may have a newer cluster state"), "{why}");
-    bench.start(again(6, &somebody));
+    bench.start(again(6, &stopped));
     bench.run(seconds(10));
     assert_eq!(undecidable(&mut bench), None, "all members are up, so recovery is automatic");
 }
 
 #[test]
-fn a_member_that_founded_a_cluster_of_its_own_finds_out_where_it_belongs() {
-    let mut bench = founded();
+fn a_member_that_bootstrapped_a_second_cluster_detects_the_split_brain() {
+    let mut bench = bootstrapped();
     bench.kill(1);
     for n in [2, 3] {
-        bench.cut(n, 1);
+        bench.partition_link(n, 1);
     }
     bench.run(seconds(5));
     let alone = ControlConfig { me: NodeId(70), directory: DirectoryId(0x70), ..founder(1, 1) };
-    let brings = Founding { cluster: ClusterId(0xbad), ..founding(1, 1) };
-    bench.start(ControlConfig { founding: Some(brings), ..alone });
+    let parameters = Founding { cluster: ClusterId(0xbad), ..founding(1, 1) };
+    bench.start(ControlConfig { founding: Some(parameters), ..alone });
     bench.run(seconds(5));
     assert!(bench.at(1).control.is_ready());
     for n in [2, 3] {
-        bench.mend(n, 1);
+        bench.heal(n, 1);
     }
     bench.run(seconds(2));
     assert!(!bench.at(1).control.is_ready(), "the node rejects writes");
@@ -256,33 +256,33 @@ fn a_member_that_founded_a_cluster_of_its_own_finds_out_where_it_belongs() {
 
 #[test]
 fn a_node_without_seeds_joins_no_cluster_that_does_not_know_it() {
-    let mut bench = founded();
+    let mut bench = bootstrapped();
     bench.kill(3);
     bench.run(seconds(5));
     // An unrelated node starts at the address of n3.
-    let stranger = founder(3, 1);
-    let meta = MemberMeta { name: "other".into(), ..stranger.meta.clone() };
-    bench.start(ControlConfig { me: NodeId(80), meta, ..stranger });
+    let unrelated = founder(3, 1);
+    let meta = MemberMeta { name: "other".into(), ..unrelated.meta.clone() };
+    bench.start(ControlConfig { me: NodeId(80), meta, ..unrelated });
     bench.run(seconds(5));
     assert!(bench.at(3).control.is_ready());
     assert_eq!(bench.at(3).view().cluster, Some(ClusterId(CLUSTER.0 + 2)));
 }
 
 #[test]
-fn members_without_a_share_and_second_ones_of_a_name_get_no_place() {
+fn the_first_layout_skips_zero_weights_and_duplicate_names() {
     let mut bench = Bench::default();
     bench.start(founder(9, 3));
-    let seeking = |n| ControlConfig { seeds: vec![address(9)], ..newcomer(n) };
+    let seeking = |n| ControlConfig { seeds: vec![address(9)], ..new_node(n) };
     let weightless = seeking(2);
     bench.start(ControlConfig {
         meta: MemberMeta { weight: 0, ..weightless.meta.clone() },
         ..weightless
     });
     // This node has the initial member's name, and a smaller id.
-    let double = seeking(3);
+    let duplicate = seeking(3);
     bench.start(ControlConfig {
-        meta: MemberMeta { name: "n9".into(), ..double.meta.clone() },
-        ..double
+        meta: MemberMeta { name: "n9".into(), ..duplicate.meta.clone() },
+        ..duplicate
     });
     bench.start(seeking(4));
     bench.run(seconds(5));
@@ -297,8 +297,8 @@ fn members_without_a_share_and_second_ones_of_a_name_get_no_place() {
 
 #[test]
 fn a_joiner_adopts_the_cluster_and_fetches_and_saves_its_state() {
-    let mut bench = founded();
-    bench.start_with(newcomer(4), true);
+    let mut bench = bootstrapped();
+    bench.start_with(new_node(4), true);
     assert!(!bench.at(4).control.is_serving(), "the node has no cluster yet");
     bench.run(seconds(5));
     assert!(bench.at(4).notes().contains(&Note::Joined { cluster: CLUSTER }));
@@ -314,46 +314,46 @@ fn a_joiner_adopts_the_cluster_and_fetches_and_saves_its_state() {
 }
 
 #[test]
-fn a_state_is_told_only_to_who_has_an_older_one() {
-    let mut bench = founded();
+fn a_state_is_sent_only_to_nodes_with_an_older_one() {
+    let mut bench = bootstrapped();
     let version = held(&mut bench, 1).unwrap().version;
     for (have, answers) in [(ClusterVersion::default(), 1), (version, 0), (version.next(), 0)] {
         bench.wire.clear();
-        bench.say(1, 77, Some(CLUSTER), ControlBody::FetchCluster { have });
-        let told = bench.wire.iter().filter(|(_, to, message)| {
+        bench.deliver(1, 77, Some(CLUSTER), ControlBody::FetchCluster { have });
+        let reported = bench.wire.iter().filter(|(_, to, message)| {
             *to == address(77) && matches!(&message.body, ControlBody::Cluster(_))
         });
-        assert_eq!(told.count(), answers);
+        assert_eq!(reported.count(), answers);
     }
 }
 
 #[test]
-fn a_state_is_asked_for_until_somebody_answers() {
-    let mut bench = founded();
+fn fetching_a_state_rotates_among_members() {
+    let mut bench = bootstrapped();
     // The first member that it would ask is known only through gossip, and unreachable.
-    bench.cut(4, 1);
-    bench.start(ControlConfig { seeds: vec![address(2), address(3)], ..newcomer(4) });
+    bench.partition_link(4, 1);
+    bench.start(ControlConfig { seeds: vec![address(2), address(3)], ..new_node(4) });
     bench.run(seconds(10));
     assert!(bench.at(4).control.is_ready(), "the state was fetched from another member");
 }
 
 #[test]
-fn nodes_of_another_cluster_are_not_listened_to() {
-    let mut bench = founded();
+fn messages_from_another_cluster_are_ignored() {
+    let mut bench = bootstrapped();
     let (theirs, have) = (ClusterId(0xbad), ClusterVersion::default());
     for _ in 0..50 {
-        bench.say(1, 66, Some(theirs), ControlBody::FetchCluster { have });
+        bench.deliver(1, 66, Some(theirs), ControlBody::FetchCluster { have });
     }
     let notes = bench.at(1).notes();
-    let told = Note::ForeignCluster { address: address(66), theirs };
-    assert_eq!(notes, [told], "the warning is logged once a second");
+    let reported = Note::ForeignCluster { address: address(66), theirs };
+    assert_eq!(notes, [reported], "the warning is logged once a second");
 }
 
 #[test]
-fn newcomers_that_nobody_names_wait() {
+fn nodes_that_are_not_seeds_do_not_bootstrap() {
     let mut bench = Bench::default();
     for n in 2..=3 {
-        bench.start(newcomer(n));
+        bench.start(new_node(n));
     }
     bench.run(seconds(5));
     for n in 2..=3 {
@@ -363,7 +363,7 @@ fn newcomers_that_nobody_names_wait() {
 }
 
 #[test]
-fn a_layout_that_cannot_be_made_is_told_once() {
+fn an_impossible_layout_is_logged_once() {
     let mut bench = Bench::default();
     let mut config = founder(1, 1);
     let elsewhere = BTreeMap::from([("elsewhere".to_owned(), 3)]);
@@ -376,7 +376,7 @@ fn a_layout_that_cannot_be_made_is_told_once() {
 }
 
 #[test]
-fn a_founder_that_forgets_its_vote_meets_one_that_does_not() {
+fn bootstrap_survives_an_initial_member_losing_its_vote() {
     let mut bench = Bench::default();
     let all = [1, 2, 3];
     bench.start_with(one_of(1, &all, 3), true);
@@ -387,7 +387,7 @@ fn a_founder_that_forgets_its_vote_meets_one_that_does_not() {
     bench.run(Duration::from_millis(1500));
     // Node 1 saves its promise but not its accepted value, while the others accept its proposal.
     while let Some((version, state)) = bench.at(1).saves.pop_front() {
-        bench.tell(1, ControlInput::Saved { version });
+        bench.input(1, ControlInput::Saved { version });
         if state.votes.is_some_and(|votes| votes.acceptor().promised().is_some()) {
             break;
         }
@@ -400,11 +400,11 @@ fn a_founder_that_forgets_its_vote_meets_one_that_does_not() {
     assert_eq!([2, 3].map(|n| accepted(bench.at(n))), [Some(CLUSTER); 2]);
     assert_eq!(clusters(&mut bench, &all), [None], "nothing is decided");
     bench.kill(1);
-    let brings = Founding { cluster: ClusterId(0xbad), ..founding(1, 3) };
+    let parameters = Founding { cluster: ClusterId(0xbad), ..founding(1, 3) };
     bench.start(ControlConfig {
         me: NodeId(0),
         directory: DirectoryId(0x70),
-        founding: Some(brings),
+        founding: Some(parameters),
         ..one_of(1, &all, 3)
     });
     bench.run(seconds(10));
@@ -412,10 +412,10 @@ fn a_founder_that_forgets_its_vote_meets_one_that_does_not() {
 }
 
 #[test]
-fn a_dead_voter_is_replaced_and_one_that_lost_its_directory_is_named_anew() {
+fn a_dead_voter_is_replaced_and_one_with_a_new_directory_is_re_elected() {
     let mut bench = Bench::default();
     bench.start(founder(1, 4));
-    (2..=4).for_each(|n| bench.start(newcomer(n)));
+    (2..=4).for_each(|n| bench.start(new_node(n)));
     bench.run(seconds(8));
     let before = held(&mut bench, 2).unwrap().voters.clone();
     assert_eq!(before.len(), 3);
@@ -439,7 +439,7 @@ fn a_dead_voter_is_replaced_and_one_that_lost_its_directory_is_named_anew() {
 }
 
 /// The saved state of a build that predates voters, with node 1 as the initial member.
-fn by_founder(left: &Process) -> SavedState {
+fn legacy_state(left: &Process) -> SavedState {
     let held = left.disk.cluster.as_ref().unwrap();
     let founder = Voter { node: NodeId(1), directory: DirectoryId(0) };
     let version = ClusterVersion { line: 0, ..held.version };
@@ -448,14 +448,14 @@ fn by_founder(left: &Process) -> SavedState {
 }
 
 #[test]
-fn what_a_founder_decided_alone_is_voted_on_from_its_next_start_on() {
+fn a_legacy_state_gets_voters_when_the_initial_member_restarts() {
     for order in [[2, 3, 1], [1, 2, 3], [3, 1, 2]] {
-        let mut bench = founded();
+        let mut bench = bootstrapped();
         let left: Vec<Process> = (1..=3).map(|n| bench.kill(n)).collect();
         let number = left[0].disk.cluster.as_ref().unwrap().version.number;
         for n in order {
             let left = &left[n as usize - 1];
-            bench.start(ControlConfig { saved: by_founder(left), ..again(n, left) });
+            bench.start(ControlConfig { saved: legacy_state(left), ..again(n, left) });
             bench.run(seconds(5));
             assert!(bench.at(n).control.is_ready(), "data is served without the initial member");
         }
@@ -469,12 +469,12 @@ fn what_a_founder_decided_alone_is_voted_on_from_its_next_start_on() {
 }
 
 #[test]
-fn a_founder_with_an_older_directory_learns_before_it_hands_over() {
-    let mut bench = founded();
+fn an_initial_member_catches_up_before_it_converts_a_legacy_state() {
+    let mut bench = bootstrapped();
     let left: Vec<Process> = (1..=3).map(|n| bench.kill(n)).collect();
     for n in [1, 2, 3] {
         let left = &left[n as usize - 1];
-        let mut saved = by_founder(left);
+        let mut saved = legacy_state(left);
         if n > 1 {
             let held = saved.cluster.as_ref().unwrap();
             let settings = crate::Settings::default();
@@ -493,10 +493,10 @@ fn a_founder_with_an_older_directory_learns_before_it_hands_over() {
 }
 
 #[test]
-fn the_only_voter_goes_on_without_its_memory_when_all_members_are_there() {
+fn the_only_voter_recovers_from_lost_votes_when_all_members_are_up() {
     let mut bench = Bench::default();
     bench.start(founder(1, 2));
-    bench.start(newcomer(2));
+    bench.start(new_node(2));
     bench.run(seconds(5));
     let before = held(&mut bench, 2).unwrap();
     assert_eq!(before.voters.len(), 1);
@@ -518,8 +518,8 @@ fn the_only_voter_goes_on_without_its_memory_when_all_members_are_there() {
 }
 
 #[test]
-fn founders_are_not_swallowed_by_a_cluster_that_remembers_one_of_their_addresses() {
-    let mut bench = founded();
+fn a_bootstrap_ignores_an_old_cluster_that_contacts_the_same_address() {
+    let mut bench = bootstrapped();
     bench.kill(3);
     bench.run(seconds(5));
     // Nodes 1 and 2 still contact this address, where an unrelated cluster is now bootstrapping.
@@ -551,7 +551,7 @@ fn a_seed_that_was_mistyped_is_forgotten_when_it_is_corrected() {
 }
 
 #[test]
-fn a_first_layout_that_cannot_be_made_says_why_and_is_tried_again_with_others() {
+fn an_impossible_first_layout_is_explained_and_retried_with_new_nodes() {
     let mut bench = Bench::default();
     let elsewhere = BTreeMap::from([("far".to_owned(), 1)]);
     for n in 1..=2 {
@@ -561,11 +561,11 @@ fn a_first_layout_that_cannot_be_made_says_why_and_is_tried_again_with_others() 
         bench.start(config);
     }
     bench.run(seconds(5));
-    bench.start(newcomer(3));
+    bench.start(new_node(3));
     bench.run(seconds(5));
     let why = bench.at(1).control.not_ready_because().unwrap();
     assert!(why.contains("--replication names"), "{why}");
-    let far = newcomer(4);
+    let far = new_node(4);
     bench.start(ControlConfig { meta: MemberMeta { dc: "far".into(), ..far.meta.clone() }, ..far });
     bench.run(seconds(5));
     assert!(bench.at(1).control.is_ready());
@@ -579,25 +579,25 @@ fn a_first_layout_that_cannot_be_made_says_why_and_is_tried_again_with_others() 
 }
 
 #[test]
-fn a_round_that_nobody_can_have_reached_does_not_end_all_decisions() {
-    let mut bench = founded();
+fn an_implausible_round_does_not_block_decisions() {
+    let mut bench = bootstrapped();
     for n in 1..=3 {
         let held = held(&mut bench, n).unwrap();
         let directory = bench.at(n).directory;
         let ballot = kvorum_paxos::Ballot { round: u64::MAX, by: ActorId(99) };
         let request = crate::VoteRequest::Prepare(ballot);
         let version = held.version.next();
-        bench.say(n, 99, Some(CLUSTER), ControlBody::AskVote { version, directory, request });
+        bench.deliver(n, 99, Some(CLUSTER), ControlBody::AskVote { version, directory, request });
     }
     let (mode, settings) = Default::default();
     let change = CatalogChange::Create { name: "carts".into(), mode, settings };
-    bench.tell(1, ControlInput::ChangeCatalog { ticket: 1, change, timeout: seconds(5) });
+    bench.input(1, ControlInput::ChangeCatalog { ticket: 1, change, timeout: seconds(5) });
     bench.run(seconds(10));
     assert!(bench.at(1).outcomes[&1].is_ok());
 }
 
 #[test]
-fn the_only_seed_finds_its_cluster_again_whatever_it_is_called() {
+fn the_only_seed_rejoins_even_under_a_new_name() {
     let mut bench = Bench::default();
     (1..=3).for_each(|n| bench.start(one_of(n, &[1], 3)));
     bench.run(seconds(5));
@@ -606,8 +606,8 @@ fn the_only_seed_finds_its_cluster_again_whatever_it_is_called() {
     bench.run(seconds(5));
     let config = one_of(1, &[1], 1);
     let meta = MemberMeta { name: "new".into(), ..config.meta.clone() };
-    let brings = Founding { cluster: ClusterId(0xbad), ..founding(1, 1) };
-    let (founding, directory) = (Some(brings), DirectoryId(0x70));
+    let parameters = Founding { cluster: ClusterId(0xbad), ..founding(1, 1) };
+    let (founding, directory) = (Some(parameters), DirectoryId(0x70));
     bench.start(ControlConfig { me: NodeId(70), meta, founding, directory, ..config });
     bench.run(seconds(5));
     assert_eq!(bench.at(1).view().cluster, Some(cluster));

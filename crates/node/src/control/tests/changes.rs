@@ -13,7 +13,7 @@ fn drop_of(name: &str) -> CatalogChange {
 }
 
 fn ask(bench: &mut Bench, n: u64, ticket: u64, change: CatalogChange) {
-    bench.tell(n, ControlInput::ChangeCatalog { ticket, change, timeout: seconds(5) });
+    bench.input(n, ControlInput::ChangeCatalog { ticket, change, timeout: seconds(5) });
 }
 
 fn outcome(bench: &mut Bench, n: u64, ticket: u64) -> Option<ChangeOutcome> {
@@ -36,8 +36,8 @@ fn names(bench: &mut Bench, n: u64) -> Vec<String> {
 }
 
 #[test]
-fn a_change_through_any_node_is_known_to_all_and_kept() {
-    let mut bench = founded();
+fn a_change_through_any_node_reaches_all_and_is_saved() {
+    let mut bench = bootstrapped();
     for (n, name) in [(1, "carts"), (2, "users"), (3, "orders")] {
         ask(&mut bench, n, 1, create(name, Mode::Causal));
         bench.run(seconds(1));
@@ -57,13 +57,13 @@ fn a_change_through_any_node_is_known_to_all_and_kept() {
 }
 
 #[test]
-fn what_cannot_be_made_is_refused_with_the_reason() {
-    let mut bench = founded();
+fn an_invalid_change_is_rejected_with_the_reason() {
+    let mut bench = bootstrapped();
     ask(&mut bench, 2, 1, create("carts", Mode::Lww));
     bench.run(seconds(1));
     let settings = Settings { min_write: 4, ..Settings::default() };
     let too_high = CatalogChange::Create { name: "users".into(), mode: Mode::Lww, settings };
-    for (ticket, change, kind, says) in [
+    for (ticket, change, kind, expected_text) in [
         (2, drop_of("default"), ChangeErrorKind::Refused, "cannot be dropped"),
         (3, drop_of("nobody"), ChangeErrorKind::Missing, "no keyspace `nobody`"),
         (4, create("carts", Mode::Causal), ChangeErrorKind::Exists, "already exists"),
@@ -73,7 +73,7 @@ fn what_cannot_be_made_is_refused_with_the_reason() {
         bench.run(seconds(1));
         let error = error(&mut bench, 3, ticket);
         assert_eq!(error.kind, kind);
-        assert!(error.message.contains(says), "{}", error.message);
+        assert!(error.message.contains(expected_text), "{}", error.message);
     }
     // Each of the two alterations is valid alone.
     let alter = |alteration| CatalogChange::Alter { name: "carts".into(), alteration };
@@ -86,8 +86,8 @@ fn what_cannot_be_made_is_refused_with_the_reason() {
 }
 
 #[test]
-fn a_vote_is_saved_before_it_is_told_and_a_state_before_it_is_used() {
-    let mut bench = founded();
+fn a_vote_is_saved_before_it_is_sent_and_a_state_before_it_is_used() {
+    let mut bench = bootstrapped();
     for n in 1..=3 {
         bench.at(n).hold_saves = true;
     }
@@ -111,8 +111,8 @@ fn a_vote_is_saved_before_it_is_told_and_a_state_before_it_is_used() {
 }
 
 #[test]
-fn without_a_majority_a_change_is_refused_and_says_who_must_be_started() {
-    let mut bench = founded();
+fn without_a_majority_the_rejection_names_the_missing_voters() {
+    let mut bench = bootstrapped();
     bench.kill(1);
     bench.run(seconds(10));
     ask(&mut bench, 2, 1, create("carts", Mode::Lww));
@@ -122,12 +122,12 @@ fn without_a_majority_a_change_is_refused_and_says_who_must_be_started() {
     bench.run(seconds(10));
     bench.wire.clear();
     ask(&mut bench, 2, 2, create("users", Mode::Lww));
-    let refused = error(&mut bench, 2, 2);
-    assert_eq!(refused.kind, ChangeErrorKind::Rejected, "the change is rejected immediately");
+    let rejected = error(&mut bench, 2, 2);
+    assert_eq!(rejected.kind, ChangeErrorKind::Rejected, "the change is rejected immediately");
     assert!(
-        refused.message.contains("2 of 3 voters must agree, and n1 and n3 are not up; start"),
+        rejected.message.contains("2 of 3 voters must agree, and n1 and n3 are not up; start"),
         "{}",
-        refused.message
+        rejected.message
     );
     let asked = |body: &ControlBody| matches!(body, ControlBody::AskVote { .. });
     assert!(
@@ -142,8 +142,8 @@ fn without_a_majority_a_change_is_refused_and_says_who_must_be_started() {
 }
 
 #[test]
-fn without_answers_nobody_knows_whether_it_was_made() {
-    let mut bench = founded();
+fn a_timeout_is_indeterminate_only_after_the_proposal() {
+    let mut bench = bootstrapped();
     // One change succeeds; then two voters stop saving, so they send no promises.
     ask(&mut bench, 1, 1, create("carts", Mode::Lww));
     bench.run(seconds(1));
@@ -152,9 +152,13 @@ fn without_answers_nobody_knows_whether_it_was_made() {
     }
     ask(&mut bench, 2, 1, create("users", Mode::Lww));
     bench.run(seconds(6));
-    let refused = error(&mut bench, 2, 1);
-    assert_eq!(refused.kind, ChangeErrorKind::Rejected, "no voter has promised");
-    assert!(refused.message.contains("no response from n1 and n3 in time"), "{}", refused.message);
+    let rejected = error(&mut bench, 2, 1);
+    assert_eq!(rejected.kind, ChangeErrorKind::Rejected, "no voter has promised");
+    assert!(
+        rejected.message.contains("no response from n1 and n3 in time"),
+        "{}",
+        rejected.message
+    );
     for n in [1, 3] {
         bench.at(n).hold_saves = false;
         bench.finish_saves(n);
@@ -164,12 +168,12 @@ fn without_answers_nobody_knows_whether_it_was_made() {
     bench.at(2).hold_saves = true;
     ask(&mut bench, 2, 2, create("users", Mode::Lww));
     for n in [1, 3] {
-        bench.cut(n, 2);
+        bench.partition_link(n, 2);
     }
     bench.run(seconds(6));
     assert_eq!(error(&mut bench, 2, 2).kind, ChangeErrorKind::Indeterminate);
     for n in [1, 3] {
-        bench.mend(n, 2);
+        bench.heal(n, 2);
     }
     bench.at(2).hold_saves = false;
     bench.finish_saves(2);
@@ -179,8 +183,8 @@ fn without_answers_nobody_knows_whether_it_was_made() {
 }
 
 #[test]
-fn changes_at_the_same_time_end_in_one_order() {
-    let mut bench = founded();
+fn concurrent_changes_are_serialised() {
+    let mut bench = bootstrapped();
     for ticket in 0..10 {
         for n in 1..=3 {
             let mode = if n == 3 { Mode::Lww } else { Mode::Causal };
@@ -194,8 +198,8 @@ fn changes_at_the_same_time_end_in_one_order() {
         let ids: Vec<KeyspaceId> =
             made.iter().flatten().flat_map(|it| &it.keyspace).map(|it| it.id).collect();
         assert!(!ids.is_empty() && ids.iter().all(|id| *id == ids[0]), "{made:?}");
-        let refused = made.iter().filter_map(|made| made.as_ref().err());
-        assert!(refused.into_iter().all(|error| error.kind == ChangeErrorKind::Exists));
+        let rejected = made.iter().filter_map(|made| made.as_ref().err());
+        assert!(rejected.into_iter().all(|error| error.kind == ChangeErrorKind::Exists));
     }
     bench.run(seconds(2));
     let held = [1, 2, 3].map(|n| bench.at(n).disk.cluster.clone().unwrap());
@@ -204,8 +208,8 @@ fn changes_at_the_same_time_end_in_one_order() {
 }
 
 #[test]
-fn keyspaces_survive_the_death_of_all_and_numbers_are_not_given_away_again() {
-    let mut bench = founded();
+fn keyspaces_survive_a_full_restart_and_ids_are_not_reused() {
+    let mut bench = bootstrapped();
     for (ticket, change) in
         [create("carts", Mode::Causal), create("users", Mode::Lww), drop_of("users")]
             .into_iter()
@@ -226,8 +230,8 @@ fn keyspaces_survive_the_death_of_all_and_numbers_are_not_given_away_again() {
 }
 
 #[test]
-fn an_older_state_never_replaces_a_newer_one_nor_does_another_cluster_s() {
-    let mut bench = founded();
+fn older_and_foreign_states_are_ignored() {
+    let mut bench = bootstrapped();
     let old = bench.at(1).disk.cluster.clone().unwrap();
     ask(&mut bench, 1, 1, create("carts", Mode::Causal));
     bench.run(seconds(3));
@@ -238,7 +242,7 @@ fn an_older_state_never_replaces_a_newer_one_nor_does_another_cluster_s() {
         ..crate::Cluster::clone(&old)
     });
     for stale in [old, other] {
-        bench.say(2, 3, Some(CLUSTER), ControlBody::Cluster(stale));
+        bench.deliver(2, 3, Some(CLUSTER), ControlBody::Cluster(stale));
         bench.run(seconds(1));
         assert_eq!(bench.at(2).disk.cluster, newest);
     }
@@ -247,19 +251,19 @@ fn an_older_state_never_replaces_a_newer_one_nor_does_another_cluster_s() {
 /// Nodes 1 and 2 decide a change. Node 1 then goes down, and node 2 restarts on `directory` without
 /// its votes. Returns the decided version, and the outcome of a new change on node 3.
 fn decided_without_memory(directory: DirectoryId) -> (ClusterVersion, Option<ChangeOutcome>) {
-    let mut bench = founded();
+    let mut bench = bootstrapped();
     let before = bench.at(2).disk.clone();
     for n in [1, 2] {
-        bench.cut(n, 3);
-        bench.cut(3, n);
+        bench.partition_link(n, 3);
+        bench.partition_link(3, n);
     }
     ask(&mut bench, 1, 1, create("carts", Mode::Lww));
     bench.run(Duration::from_millis(300));
     assert_eq!(id_of(&mut bench, 1, 1), 2);
     let decided = bench.kill(1).disk.cluster.unwrap().version;
     let left = bench.kill(2);
-    bench.mend(2, 3);
-    bench.mend(3, 2);
+    bench.heal(2, 3);
+    bench.heal(3, 2);
     let saved = SavedState { votes: None, ..before };
     bench.start(ControlConfig { saved, directory, ..again(2, &left) });
     bench.run(seconds(10));
@@ -269,7 +273,7 @@ fn decided_without_memory(directory: DirectoryId) -> (ClusterVersion, Option<Cha
 }
 
 #[test]
-fn a_voter_without_its_memory_must_not_vote() {
+fn a_voter_that_lost_its_votes_must_not_vote() {
     let (decided, outcome) = decided_without_memory(DirectoryId(0xabc));
     assert!(outcome.unwrap().is_err(), "the only voter that remembers the vote is down");
     // If it votes under its old directory id, the same version is decided twice.
@@ -278,16 +282,16 @@ fn a_voter_without_its_memory_must_not_vote() {
 }
 
 #[test]
-fn strangers_learn_no_secret_and_have_no_vote() {
-    let mut bench = founded();
+fn non_members_learn_no_secret_and_have_no_vote() {
+    let mut bench = bootstrapped();
     bench.wire.clear();
     for cluster in [None, Some(ClusterId(0xbad))] {
         let have = ClusterVersion::default();
-        bench.say(1, 66, cluster, ControlBody::FetchCluster { have });
-        bench.say(1, 66, cluster, ControlBody::Greet { at: address(1) });
+        bench.deliver(1, 66, cluster, ControlBody::FetchCluster { have });
+        bench.deliver(1, 66, cluster, ControlBody::Greet { at: address(1) });
     }
-    let told = |body: &ControlBody| matches!(body, ControlBody::Cluster(_));
-    assert!(bench.wire.iter().all(|(_, _, message)| !told(&message.body)));
+    let reported = |body: &ControlBody| matches!(body, ControlBody::Cluster(_));
+    assert!(bench.wire.iter().all(|(_, _, message)| !reported(&message.body)));
     // A voter ignores requests addressed to a different directory id.
     let version = bench.at(1).disk.cluster.as_ref().unwrap().version.next();
     let ballot = kvorum_paxos::Ballot { round: 1, by: ActorId(9) };
@@ -295,7 +299,7 @@ fn strangers_learn_no_secret_and_have_no_vote() {
     for (directory, votes) in [(DirectoryId(0xbad), 0), (DirectoryId(0xd1), 1)] {
         bench.wire.clear();
         let request = request.clone();
-        bench.say(1, 2, Some(CLUSTER), ControlBody::AskVote { version, directory, request });
+        bench.deliver(1, 2, Some(CLUSTER), ControlBody::AskVote { version, directory, request });
         let voted = |body: &ControlBody| matches!(body, ControlBody::Vote { .. });
         let count = bench.wire.iter().filter(|(_, _, message)| voted(&message.body)).count();
         assert_eq!(count, votes);
@@ -303,15 +307,17 @@ fn strangers_learn_no_secret_and_have_no_vote() {
 }
 
 #[test]
-fn what_was_learned_and_could_not_be_saved_is_saved_again() {
-    let mut bench = founded();
+fn a_failed_save_of_a_learned_state_is_retried() {
+    let mut bench = bootstrapped();
     bench.at(3).hold_saves = true;
     ask(&mut bench, 1, 1, create("carts", Mode::Lww));
     bench.run(seconds(2));
     assert_eq!(names(&mut bench, 3), ["default"]);
     let (version, _) = bench.at(3).saves.pop_front().unwrap();
-    bench
-        .tell(3, ControlInput::SaveFailed { version: Some(version), error: "no space".to_owned() });
+    bench.input(
+        3,
+        ControlInput::SaveFailed { version: Some(version), error: "no space".to_owned() },
+    );
     bench.at(3).hold_saves = false;
     bench.finish_saves(3);
     bench.run(seconds(2));
@@ -319,8 +325,8 @@ fn what_was_learned_and_could_not_be_saved_is_saved_again() {
 }
 
 #[test]
-fn a_node_with_an_older_copy_of_its_data_gives_no_number_twice() {
-    let mut bench = founded();
+fn a_node_on_an_older_copy_reuses_no_keyspace_id() {
+    let mut bench = bootstrapped();
     let left = bench.kill(1);
     let (old, old_ceiling) = (left.disk.clone(), left.disk_ceiling);
     bench.resume(1, left);
@@ -328,7 +334,7 @@ fn a_node_with_an_older_copy_of_its_data_gives_no_number_twice() {
     bench.run(seconds(3));
     bench.kill(1);
     let (two, three) = (bench.kill(2), bench.kill(3));
-    let config = ControlConfig { saved: old, clock_floor: old_ceiling, ..newcomer(1) };
+    let config = ControlConfig { saved: old, clock_floor: old_ceiling, ..new_node(1) };
     bench.start(ControlConfig { boot: 2, seeds: vec![], ..config });
     bench.run(seconds(5));
     ask(&mut bench, 1, 11, create("orders", Mode::Lww));
@@ -346,10 +352,10 @@ fn a_node_with_an_older_copy_of_its_data_gives_no_number_twice() {
 }
 
 #[test]
-fn before_there_is_a_layout_nothing_can_be_changed() {
+fn changes_are_rejected_before_the_first_layout() {
     let mut bench = Bench::default();
     bench.start(founder(1, 3));
-    bench.start(newcomer(2));
+    bench.start(new_node(2));
     bench.run(seconds(3));
     for n in 1..=2 {
         ask(&mut bench, n, 1, create("carts", Mode::Lww));
@@ -358,11 +364,11 @@ fn before_there_is_a_layout_nothing_can_be_changed() {
 }
 
 #[test]
-fn a_newcomer_has_the_default_keyspace_until_it_learns_the_others() {
-    let mut bench = founded();
+fn a_new_node_has_only_the_default_keyspace_until_it_adopts_the_state() {
+    let mut bench = bootstrapped();
     ask(&mut bench, 1, 1, create("carts", Mode::Lww));
     bench.run(seconds(3));
-    bench.start_with(newcomer(4), true);
+    bench.start_with(new_node(4), true);
     bench.run(seconds(3));
     assert_eq!(names(&mut bench, 4), ["default"], "the state is not saved yet");
     bench.at(4).hold_saves = false;
@@ -375,10 +381,10 @@ fn a_newcomer_has_the_default_keyspace_until_it_learns_the_others() {
 }
 
 #[test]
-fn only_so_many_changes_may_be_under_way() {
-    let mut bench = founded();
+fn pending_changes_are_limited() {
+    let mut bench = bootstrapped();
     for n in [1, 3] {
-        bench.cut(2, n);
+        bench.partition_link(2, n);
     }
     for ticket in 0..64 {
         ask(&mut bench, 2, ticket, create(&format!("k{ticket}"), Mode::Lww));
@@ -390,13 +396,13 @@ fn only_so_many_changes_may_be_under_way() {
 
 /// The copy is newer than the last raise of the clock high-water mark, so peers cannot detect it.
 #[test]
-fn a_young_copy_of_the_only_voter_decides_nothing_before_it_has_caught_up() {
+fn a_recent_copy_of_the_only_voter_catches_up_before_it_votes() {
     let gossip: fn(&ControlBody) -> bool = |body| matches!(body, ControlBody::Gossip(_));
     let state: fn(&ControlBody) -> bool = |body| matches!(body, ControlBody::Cluster(_));
     for (cut_ms, is_late) in [(0, gossip), (0, state), (2500, gossip)] {
         let mut bench = Bench::default();
         bench.start(founder(1, 2));
-        bench.start(newcomer(2));
+        bench.start(new_node(2));
         bench.run(seconds(4));
         let copy = bench.at(1).disk.clone();
         ask(&mut bench, 1, 1, create("carts", Mode::Causal));

@@ -8,8 +8,8 @@ fn fault(bench: &mut Bench, n: u64) -> Option<ClockFault> {
 }
 
 #[test]
-fn a_clock_beyond_the_bound_is_noticed_told_and_mended() {
-    let mut bench = founded();
+fn a_clock_fault_is_detected_logged_and_cleared() {
+    let mut bench = bootstrapped();
     bench.skews.insert(address(2), 60_000);
     bench.run(seconds(1));
     assert!(matches!(fault(&mut bench, 2), Some(ClockFault::Off { by_ms: 59_000..61_000 })));
@@ -29,7 +29,7 @@ fn a_clock_beyond_the_bound_is_noticed_told_and_mended() {
         warnings[0].starts_with("n2's clock is 60.0 s ahead of its peers' median"),
         "{warnings:?}"
     );
-    bench.tell(2, ControlInput::Reported(Report::WriteRefused));
+    bench.input(2, ControlInput::Reported(Report::WriteRefused));
     assert_eq!(bench.at(2).control.figures().clock_refusals, 1);
 
     bench.skews.clear();
@@ -39,9 +39,9 @@ fn a_clock_beyond_the_bound_is_noticed_told_and_mended() {
 }
 
 #[test]
-fn a_node_that_starts_again_is_ready_only_when_its_clock_is_judged() {
+fn a_restarted_node_is_ready_only_after_its_clock_is_checked() {
     for (skew, is_wrong) in [(60_000, true), (100, false)] {
-        let mut bench = founded();
+        let mut bench = bootstrapped();
         let left = bench.kill(2);
         bench.skews.insert(address(2), skew);
         bench.start(again(2, &left));
@@ -56,8 +56,8 @@ fn a_node_that_starts_again_is_ready_only_when_its_clock_is_judged() {
 }
 
 #[test]
-fn a_clock_that_is_set_is_judged_anew_and_shards_are_told() {
-    let mut bench = founded();
+fn a_clock_jump_is_rechecked_and_published() {
+    let mut bench = bootstrapped();
     let judged = |bench: &mut Bench| bench.at(1).view().fitness().wall_at_zero_ms.unwrap();
     let before = judged(&mut bench);
     bench.skews.insert(address(1), 12_000);
@@ -66,10 +66,10 @@ fn a_clock_that_is_set_is_judged_anew_and_shards_are_told() {
 }
 
 #[test]
-fn with_two_nodes_nobody_can_tell_whose_clock_is_wrong() {
+fn two_nodes_cannot_detect_a_wrong_clock() {
     let mut bench = Bench::default();
     bench.start(founder(1, 2));
-    bench.start(newcomer(2));
+    bench.start(new_node(2));
     bench.run(seconds(5));
     bench.skews.insert(address(2), 60_000);
     bench.run(seconds(20));

@@ -22,13 +22,13 @@ fn assert_stuck(bench: &mut Bench, node: Option<&str>, cause: &str) {
 
 fn change(bench: &mut Bench, change: NodeChange) {
     let ticket = bench.at(1).outcomes.len() as u64 + 1;
-    bench.tell(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
+    bench.input(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
     bench.run(seconds(2));
     bench.at(1).outcomes[&ticket].clone().unwrap();
 }
 
 fn add_n4(bench: &mut Bench) {
-    bench.start(newcomer(4));
+    bench.start(new_node(4));
     bench.run(seconds(3));
     assert_eq!(problems(bench), [], "a node may wait for `node add`");
     change(bench, NodeChange::Add { name: "n4".into(), weight: None });
@@ -36,7 +36,7 @@ fn add_n4(bench: &mut Bench) {
 
 /// A cluster of three that n4 is joining.
 fn joining() -> Bench {
-    let mut bench = founded();
+    let mut bench = bootstrapped();
     add_n4(&mut bench);
     assert!(bench.at(1).control.health().moves > 0);
     assert_eq!(problems(&mut bench), []);
@@ -71,11 +71,11 @@ fn a_dead_participant_is_named_with_its_role() {
 #[test]
 fn a_full_disk_blocks_only_a_receiver_and_a_failed_store_also_a_source() {
     let mut bench = joining();
-    bench.tell(2, ControlInput::DiskLow(true));
+    bench.input(2, ControlInput::DiskLow(true));
     bench.run(seconds(3));
     assert_eq!(problems(&mut bench), [("disk_full", "n2".into())]);
-    bench.tell(4, ControlInput::DiskLow(true));
-    bench.tell(3, ControlInput::Reported(Report::StoreFailed(StoreError::Io("broken".into()))));
+    bench.input(4, ControlInput::DiskLow(true));
+    bench.input(3, ControlInput::Reported(Report::StoreFailed(StoreError::Io("broken".into()))));
     bench.run(seconds(3));
     assert_stuck(&mut bench, Some("n4"), "the disk of n4 is almost full; free some space");
     assert_stuck(&mut bench, Some("n3"), "the store of n3 has failed");
@@ -92,7 +92,7 @@ fn moves_need_a_majority_of_voters() {
 
 #[test]
 fn a_member_that_does_not_adopt_the_move_blocks_it() {
-    let mut bench = founded();
+    let mut bench = bootstrapped();
     bench.at(3).hold_saves = true;
     add_n4(&mut bench);
     bench.run(seconds(15));
@@ -105,7 +105,7 @@ fn a_slow_transfer_is_healthy_and_a_motionless_one_is_stuck() {
     let report = |bench: &mut Bench, bytes| {
         let progress = PullProgress { pulled: 0, of: 3, bytes };
         let report = Report::Pull { shard: ShardIndex(0), progress, filled: Vec::new() };
-        bench.tell(4, ControlInput::Reported(report));
+        bench.input(4, ControlInput::Reported(report));
         bench.run(seconds(5));
     };
     for bytes in 1..20 {
@@ -123,7 +123,7 @@ fn hints_that_a_leaver_cannot_deliver_are_reported() {
     let mut bench = leaving();
     let queue = HintQueue { target: NodeId(2), count: 1, bytes: 9, owed: 1, oldest_unix_ms: WALL };
     let hints = |queues| ControlInput::Reported(Report::Hints { shard: ShardIndex(0), queues });
-    bench.tell(4, hints(vec![queue]));
+    bench.input(4, hints(vec![queue]));
     (1..=3).for_each(|n| fill(&mut bench, n));
     assert_eq!(bench.at(1).control.health().moves, 0);
     bench.run(seconds(40));
@@ -132,7 +132,7 @@ fn hints_that_a_leaver_cannot_deliver_are_reported() {
     bench.run(seconds(8));
     assert_stuck(&mut bench, Some("n2"), "n4 must deliver hints to n2 before it leaves");
     bench.resume(2, process);
-    bench.tell(4, hints(Vec::new()));
+    bench.input(4, hints(Vec::new()));
     bench.run(seconds(5));
     assert_eq!(problems(&mut bench), [], "a decommissioned node may keep running");
 }
@@ -156,7 +156,7 @@ fn a_node_in_a_data_centre_without_replicas_is_a_problem() {
     let mut first = founder(1, 2);
     first.founding.as_mut().unwrap().plan.replication = "dc=1".parse().unwrap();
     bench.start(first);
-    bench.start(ControlConfig { meta: MemberMeta { dc: "rome".into(), ..meta(2) }, ..newcomer(2) });
+    bench.start(ControlConfig { meta: MemberMeta { dc: "rome".into(), ..meta(2) }, ..new_node(2) });
     bench.run(seconds(5));
     assert_eq!(problems(&mut bench), [("unused_node", "n2".into())]);
 }
@@ -167,14 +167,14 @@ fn warnings(bench: &mut Bench) -> String {
 }
 
 fn in_rome(n: u64) -> ControlConfig {
-    ControlConfig { meta: MemberMeta { dc: "rome".into(), ..meta(n) }, ..newcomer(n) }
+    ControlConfig { meta: MemberMeta { dc: "rome".into(), ..meta(n) }, ..new_node(n) }
 }
 
 #[test]
 fn an_initial_node_alone_in_its_data_centre_is_named_with_the_fix() {
     let mut bench = Bench::default();
     bench.start(founder(1, 3));
-    bench.start(newcomer(2));
+    bench.start(new_node(2));
     bench.start(in_rome(3));
     bench.run(seconds(5));
     let fix = "`kvctl node set n3 --dc dc --force`";
@@ -185,7 +185,7 @@ fn an_initial_node_alone_in_its_data_centre_is_named_with_the_fix() {
 
 #[test]
 fn adding_a_manual_node_is_not_suggested_without_naming_its_unknown_data_centre() {
-    let mut bench = founded();
+    let mut bench = bootstrapped();
     bench.start(in_rome(4));
     bench.run(seconds(3));
     let warnings = warnings(&mut bench);
@@ -193,7 +193,7 @@ fn adding_a_manual_node_is_not_suggested_without_naming_its_unknown_data_centre(
 }
 
 #[test]
-fn health_says_why_there_is_no_layout() {
+fn health_reports_why_there_is_no_layout() {
     let mut bench = Bench::default();
     let mut first = founder(1, 1);
     first.founding.as_mut().unwrap().plan.replication = "cd=1".parse().unwrap();
@@ -205,14 +205,14 @@ fn health_says_why_there_is_no_layout() {
 
 #[test]
 fn a_shared_client_address_is_a_warning_and_a_shared_peer_address_a_problem() {
-    let mut bench = founded();
+    let mut bench = bootstrapped();
     let copied = MemberMeta { client: meta(2).client, ..meta(4) };
-    bench.start(ControlConfig { meta: copied, ..newcomer(4) });
+    bench.start(ControlConfig { meta: copied, ..new_node(4) });
     bench.run(seconds(3));
     assert!(warnings(&mut bench).contains("n2 and n4 advertise the same client address host2:2"));
     assert_eq!(problems(&mut bench), [], "the address may be a load balancer's");
 
-    bench.start(ControlConfig { peer: address(3), ..newcomer(5) });
+    bench.start(ControlConfig { peer: address(3), ..new_node(5) });
     let is_reported = (0..50).any(|_| {
         bench.run(core::time::Duration::from_millis(100));
         problems(&mut bench).iter().any(|(kind, _)| *kind == "duplicate_address")

@@ -16,7 +16,7 @@ fn copy_of_2(left: &Process, since_ms: u64) -> ControlConfig {
     ControlConfig { peer: address(22), meta, ..copy }
 }
 
-fn what_2_leaves(bench: &mut Bench) -> Process {
+fn snapshot_of_2(bench: &mut Bench) -> Process {
     let left = bench.kill(2);
     let disk = left.disk.clone();
     let (disk_ceiling, disk_identity) = (left.disk_ceiling, left.disk_identity.clone());
@@ -27,9 +27,9 @@ fn what_2_leaves(bench: &mut Bench) -> Process {
 }
 
 #[test]
-fn a_copy_of_a_running_node_gives_way_and_the_original_goes_on() {
-    let mut bench = founded();
-    let left = what_2_leaves(&mut bench);
+fn a_copy_of_a_running_node_is_fenced_and_the_original_keeps_serving() {
+    let mut bench = bootstrapped();
+    let left = snapshot_of_2(&mut bench);
     bench.start(copy_of_2(&left, WALL + 9_000));
     for _ in 0..50 {
         bench.run(Duration::from_millis(100));
@@ -61,7 +61,12 @@ fn a_copy_of_a_running_node_gives_way_and_the_original_goes_on() {
     );
     // The fenced copy sends no more messages, even in response to requests.
     bench.wire.clear();
-    bench.say(22, 1, Some(CLUSTER), ControlBody::FetchCluster { have: ClusterVersion::default() });
+    bench.deliver(
+        22,
+        1,
+        Some(CLUSTER),
+        ControlBody::FetchCluster { have: ClusterVersion::default() },
+    );
     bench.run(seconds(5));
     assert!(bench.wire.iter().all(|(from, ..)| *from != address(22)));
     let status = bench.at(22).control.status(seconds(9));
@@ -72,9 +77,9 @@ fn a_copy_of_a_running_node_gives_way_and_the_original_goes_on() {
 }
 
 #[test]
-fn the_original_starts_again_without_doubt_after_it_has_outranked_a_copy() {
-    let mut bench = founded();
-    let left = what_2_leaves(&mut bench);
+fn the_original_restarts_without_recovery_after_refuting_a_copy() {
+    let mut bench = bootstrapped();
+    let left = snapshot_of_2(&mut bench);
     bench.start(copy_of_2(&left, WALL + 9_000));
     bench.run(seconds(5));
     bench.kill(22);
@@ -86,9 +91,9 @@ fn the_original_starts_again_without_doubt_after_it_has_outranked_a_copy() {
 }
 
 #[test]
-fn an_older_boot_than_its_peers_remember_is_claimed_above_and_in_doubt() {
-    let mut bench = founded();
-    let old = what_2_leaves(&mut bench);
+fn an_older_boot_claims_a_higher_incarnation_and_recovers() {
+    let mut bench = bootstrapped();
+    let old = snapshot_of_2(&mut bench);
     // The node starts twice more, and dies.
     for _ in 0..2 {
         let left = bench.kill(2);
@@ -106,13 +111,13 @@ fn an_older_boot_than_its_peers_remember_is_claimed_above_and_in_doubt() {
     assert!(bench.at(2).control.is_ready());
     assert!(bench.at(2).control.figures().in_doubt);
     assert!(bench.at(2).disk_identity.0 > 3);
-    assert!(bench.at(1).knows_in_doubt(2), "peers know that n2 is recovering");
+    assert!(bench.at(1).knows_recovering(2), "peers know that n2 is recovering");
 }
 
 #[test]
-fn a_copy_older_than_the_clock_ceiling_that_peers_remember_is_in_doubt() {
-    let mut bench = founded();
-    let old = what_2_leaves(&mut bench);
+fn a_copy_with_an_older_high_water_mark_recovers() {
+    let mut bench = bootstrapped();
+    let old = snapshot_of_2(&mut bench);
     bench.run(seconds(12));
     bench.kill(2);
     bench.run(seconds(1));
@@ -123,20 +128,20 @@ fn a_copy_older_than_the_clock_ceiling_that_peers_remember_is_in_doubt() {
 }
 
 #[test]
-fn an_answer_to_a_process_that_is_no_more_says_nothing() {
-    let mut bench = founded();
+fn a_response_to_an_earlier_process_is_ignored() {
+    let mut bench = bootstrapped();
     let left = bench.kill(2);
     bench.start(again(2, &left));
     bench.run(seconds(1));
     let mine = bench.at(2).disk_ceiling;
     let late = Remembered { by: ActorId(2), ceiling: Some(mine), silent_ms: None };
-    bench.say(2, 1, Some(CLUSTER), ControlBody::Recalled(late));
+    bench.deliver(2, 1, Some(CLUSTER), ControlBody::Recalled(late));
     assert!(!bench.at(2).control.figures().in_doubt);
 }
 
 #[test]
-fn a_node_whose_peers_are_all_down_serves_when_it_has_waited_long_enough() {
-    let mut bench = founded();
+fn the_startup_check_times_out_if_all_peers_are_down() {
+    let mut bench = bootstrapped();
     let left = bench.kill(2);
     bench.kill(1);
     bench.kill(3);
@@ -149,8 +154,8 @@ fn a_node_whose_peers_are_all_down_serves_when_it_has_waited_long_enough() {
 }
 
 #[test]
-fn nodes_that_all_start_again_do_not_wait_for_a_memory_that_nobody_has() {
-    let mut bench = founded();
+fn a_full_cluster_restart_does_not_wait_for_the_startup_timeout() {
+    let mut bench = bootstrapped();
     let left: Vec<Process> = (1..=3).map(|n| bench.kill(n)).collect();
     for (n, left) in (1..).zip(&left) {
         bench.start(again(n, left));
@@ -163,12 +168,12 @@ fn nodes_that_all_start_again_do_not_wait_for_a_memory_that_nobody_has() {
 }
 
 #[test]
-fn a_new_node_with_the_name_of_one_that_is_down_takes_its_place() {
-    let mut bench = founded();
+fn a_new_node_takes_over_a_down_member_with_its_name() {
+    let mut bench = bootstrapped();
     bench.kill(2);
     let named_2 = || ControlConfig {
-        meta: MemberMeta { name: "n2".into(), ..newcomer(7).meta },
-        ..newcomer(7)
+        meta: MemberMeta { name: "n2".into(), ..new_node(7).meta },
+        ..new_node(7)
     };
     bench.start(named_2());
     bench.run(Duration::from_millis(1_500));
@@ -201,19 +206,19 @@ fn a_new_node_with_the_name_of_one_that_is_down_takes_its_place() {
     assert!(bench.at(7).control.is_ready() && bench.at(7).control.figures().in_doubt);
     let member = bench.at(1).view().members[&NodeId(2)].clone();
     assert_eq!((member.peer, member.state), (address(7), State::Up));
-    assert!(bench.at(1).knows_in_doubt(2));
+    assert!(bench.at(1).knows_recovering(2));
 }
 
 fn duplicate_of_2() -> ControlConfig {
-    ControlConfig { meta: MemberMeta { name: "n2".into(), ..newcomer(7).meta }, ..newcomer(7) }
+    ControlConfig { meta: MemberMeta { name: "n2".into(), ..new_node(7).meta }, ..new_node(7) }
 }
 
 #[test]
 fn a_duplicate_never_takes_over_even_if_it_saw_the_member_only_through_gossip() {
     for is_cut_off in [false, true] {
-        let mut bench = founded();
+        let mut bench = bootstrapped();
         if is_cut_off {
-            bench.cut(2, 7);
+            bench.partition_link(2, 7);
         }
         bench.start(duplicate_of_2());
         bench.run(seconds(if is_cut_off { 10 } else { 1 }));
@@ -226,10 +231,10 @@ fn a_duplicate_never_takes_over_even_if_it_saw_the_member_only_through_gossip() 
 }
 
 #[test]
-fn with_the_name_of_one_that_is_not_down_it_waits() {
-    let mut bench = founded();
+fn a_new_node_with_the_name_of_a_live_member_waits() {
+    let mut bench = bootstrapped();
     let named_2 =
-        ControlConfig { meta: MemberMeta { name: "n2".into(), ..newcomer(7).meta }, ..newcomer(7) };
+        ControlConfig { meta: MemberMeta { name: "n2".into(), ..new_node(7).meta }, ..new_node(7) };
     bench.start(named_2);
     bench.run(seconds(20));
     assert_eq!(bench.at(7).taken_over, None);
@@ -237,22 +242,22 @@ fn with_the_name_of_one_that_is_not_down_it_waits() {
 }
 
 #[test]
-fn an_older_copy_whose_peers_could_not_be_reached_at_its_start_is_in_doubt_when_they_can() {
-    let mut bench = founded();
-    let old = what_2_leaves(&mut bench);
+fn an_older_copy_recovers_once_its_peers_are_reachable() {
+    let mut bench = bootstrapped();
+    let old = snapshot_of_2(&mut bench);
     bench.run(seconds(12));
     bench.kill(2);
     for n in [1, 3] {
-        bench.cut(2, n);
-        bench.cut(n, 2);
+        bench.partition_link(2, n);
+        bench.partition_link(n, 2);
     }
     bench.run(seconds(1));
     bench.start(again(2, &old));
     bench.run(seconds(4));
     assert!(bench.at(2).control.is_ready(), "no peer was reachable");
     for n in [1, 3] {
-        bench.mend(2, n);
-        bench.mend(n, 2);
+        bench.heal(2, n);
+        bench.heal(n, 2);
     }
     bench.run(seconds(20));
     assert!(
@@ -262,7 +267,7 @@ fn an_older_copy_whose_peers_could_not_be_reached_at_its_start_is_in_doubt_when_
 }
 
 #[test]
-fn a_copy_from_before_the_others_joined_is_in_doubt_when_it_hears_of_them() {
+fn a_copy_from_before_the_others_joined_recovers() {
     let mut bench = Bench::default();
     bench.start(founder(1, 1));
     bench.run(seconds(2));
@@ -270,7 +275,7 @@ fn a_copy_from_before_the_others_joined_is_in_doubt_when_it_hears_of_them() {
     let copy = (first.disk.clone(), first.disk_ceiling, first.disk_identity.clone());
     bench.start(again(1, &first));
     for n in [2, 3] {
-        let config = newcomer(n);
+        let config = new_node(n);
         let meta = MemberMeta { joins: true, ..config.meta.clone() };
         bench.start(ControlConfig { meta, ..config });
     }
@@ -295,11 +300,11 @@ fn a_copy_from_before_the_others_joined_is_in_doubt_when_it_hears_of_them() {
 
 /// The copy knows its peers' addresses, and gets their startup responses before their versions.
 #[test]
-fn a_copy_from_before_others_got_places_is_in_doubt_too() {
+fn a_copy_from_before_the_others_got_replicas_recovers() {
     let mut bench = Bench::default();
     bench.start(founder(1, 1));
-    bench.start(newcomer(2));
-    bench.start(newcomer(3));
+    bench.start(new_node(2));
+    bench.start(new_node(3));
     bench.run(seconds(10));
     let first = bench.kill(1);
     let copy = (first.disk.clone(), first.disk_ceiling, first.disk_identity.clone());
@@ -307,7 +312,7 @@ fn a_copy_from_before_others_got_places_is_in_doubt_too() {
     bench.run(seconds(12));
     for (ticket, name) in [(1, "n2"), (2, "n3")] {
         let change = NodeChange::Add { name: name.into(), weight: None };
-        bench.tell(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
+        bench.input(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
         bench.run(seconds(2));
     }
     fill(&mut bench, 2);
@@ -323,12 +328,12 @@ fn a_copy_from_before_others_got_places_is_in_doubt_too() {
 }
 
 #[test]
-fn a_process_that_has_not_compared_raises_no_ceiling() {
-    let mut bench = founded();
+fn the_high_water_mark_is_not_raised_before_the_startup_check() {
+    let mut bench = bootstrapped();
     let left = bench.kill(2);
     for n in [1, 3] {
-        bench.cut(2, n);
-        bench.cut(n, 2);
+        bench.partition_link(2, n);
+        bench.partition_link(n, 2);
     }
     bench.run(seconds(30));
     let before = left.disk_ceiling;

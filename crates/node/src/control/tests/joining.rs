@@ -5,7 +5,7 @@ use super::bench::*;
 use super::layout_requests::{ask, fill, layout, leave};
 
 fn joiner(n: u64, dc: &str) -> ControlConfig {
-    let config = newcomer(n);
+    let config = new_node(n);
     let meta = MemberMeta { joins: true, dc: dc.into(), ..config.meta.clone() };
     ControlConfig { meta, ..config }
 }
@@ -170,10 +170,10 @@ fn the_transfer_rate_is_part_of_the_cluster_state_and_outlasts_other_changes() {
 
 #[test]
 fn options_that_old_nodes_would_drop_wait_for_the_upgrade() {
-    let mut bench = founded();
+    let mut bench = bootstrapped();
     let keep_out = LayoutRequest::from(leave(&["n2"])).forced().keeping_out();
-    for (ticket, refused) in [(1, keep_out), (2, LayoutRequest::transfer_rate(1))] {
-        let error = request(&mut bench, ticket, refused).unwrap_err();
+    for (ticket, rejected) in [(1, keep_out), (2, LayoutRequest::transfer_rate(1))] {
+        let error = request(&mut bench, ticket, rejected).unwrap_err();
         assert!(error.message.contains("upgrade all nodes"), "{}", error.message);
     }
 }

@@ -7,8 +7,8 @@ use super::bench::*;
 use crate::Layout;
 
 /// A node that joins automatically.
-fn comer(n: u64) -> ControlConfig {
-    let config = newcomer(n);
+fn auto_joining(n: u64) -> ControlConfig {
+    let config = new_node(n);
     ControlConfig { meta: MemberMeta { joins: true, ..config.meta.clone() }, ..config }
 }
 
@@ -28,7 +28,7 @@ pub(super) fn leave(names: &[&str]) -> NodeChange {
 }
 
 pub(super) fn ask(bench: &mut Bench, ticket: u64, change: NodeChange) -> ChangeOutcome {
-    bench.tell(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
+    bench.input(1, ControlInput::ChangeNodes { ticket, change, timeout: seconds(5) });
     bench.run(seconds(2));
     bench.at(1).outcomes.get(&ticket).cloned().expect("the change has completed")
 }
@@ -40,7 +40,7 @@ fn has_fetched(bench: &mut Bench, n: u64) -> bool {
         let mine = filled.iter().filter(|(partition, _)| partition.0 % 2 == shard).copied();
         let (shard, progress) = (ShardIndex(shard), crate::PullProgress::default());
         let report = Report::Pull { shard, progress, filled: mine.collect() };
-        bench.tell(n, ControlInput::Reported(report));
+        bench.input(n, ControlInput::Reported(report));
     }
     !filled.is_empty()
 }
@@ -56,10 +56,10 @@ pub(super) fn fill(bench: &mut Bench, n: u64) {
 }
 
 #[test]
-fn nodes_that_come_together_take_their_share_together() {
-    let mut bench = founded();
-    bench.start(comer(4));
-    bench.start(comer(5));
+fn nodes_started_together_join_in_one_change() {
+    let mut bench = bootstrapped();
+    bench.start(auto_joining(4));
+    bench.start(auto_joining(5));
     bench.run(seconds(5));
     assert_eq!(shares(&mut bench, 1..=5).iter().map(|(_, wanted)| wanted).sum::<usize>(), 24);
     assert!(shares(&mut bench, 4..=5).iter().all(|(has, wanted)| *has == 0 && *wanted >= 4));
@@ -71,13 +71,13 @@ fn nodes_that_come_together_take_their_share_together() {
 }
 
 #[test]
-fn while_there_are_requests_rows_change_seldom_and_those_of_all_nodes_at_the_same_time() {
-    let mut bench = founded();
-    bench.start(comer(4));
-    bench.start(comer(5));
+fn under_load_moves_are_committed_rarely_and_together() {
+    let mut bench = bootstrapped();
+    bench.start(auto_joining(4));
+    bench.start(auto_joining(5));
     bench.run(seconds(10));
     let load = Load { operations: 1000, ..Load::default() };
-    bench.tell(1, ControlInput::Load(load));
+    bench.input(1, ControlInput::Load(load));
     bench.run(seconds(1));
     let rack = Some("r7".into());
     let change = NodeChange::Set { name: "n1".into(), weight: None, dc: None, rack };
@@ -91,9 +91,9 @@ fn while_there_are_requests_rows_change_seldom_and_those_of_all_nodes_at_the_sam
 }
 
 #[test]
-fn a_node_that_was_started_to_wait_gets_its_share_when_an_operator_says_so() {
-    let mut bench = founded();
-    bench.start(newcomer(4));
+fn a_manual_node_joins_when_an_operator_adds_it() {
+    let mut bench = bootstrapped();
+    bench.start(new_node(4));
     bench.run(seconds(5));
     assert_eq!(shares(&mut bench, 4..=4), [(0, 0)]);
     let add = |name: &str| NodeChange::Add { name: name.into(), weight: Some(2) };
@@ -105,9 +105,9 @@ fn a_node_that_was_started_to_wait_gets_its_share_when_an_operator_says_so() {
 }
 
 #[test]
-fn a_node_that_has_handed_on_all_it_held_is_a_member_until_it_is_stopped() {
-    let mut bench = founded();
-    bench.start(comer(4));
+fn a_decommissioned_node_is_a_member_until_it_is_stopped() {
+    let mut bench = bootstrapped();
+    bench.start(auto_joining(4));
     bench.run(seconds(5));
     fill(&mut bench, 4);
     let left = ask(&mut bench, 1, leave(&["n2"]));
@@ -145,11 +145,11 @@ fn troubled(bench: &mut Bench) -> Vec<(String, MemberState)> {
 }
 
 #[test]
-fn a_node_that_never_got_a_place_is_not_missed() {
-    let mut bench = founded();
-    bench.start(newcomer(4));
+fn a_node_outside_the_layout_is_not_reported_as_down() {
+    let mut bench = bootstrapped();
+    bench.start(new_node(4));
     // Its name is taken, so it gets no share.
-    let config = comer(5);
+    let config = auto_joining(5);
     let meta = MemberMeta { name: "n2".into(), ..config.meta.clone() };
     bench.start(ControlConfig { meta, ..config });
     bench.run(seconds(5));
@@ -170,10 +170,10 @@ fn a_node_that_never_got_a_place_is_not_missed() {
 }
 
 #[test]
-fn settings_that_do_not_count_are_told_once() {
-    let mut bench = founded();
+fn ignored_settings_are_logged_once() {
+    let mut bench = bootstrapped();
     bench.run(seconds(1));
-    let told = |bench: &mut Bench, n| -> Vec<Vec<String>> {
+    let reported = |bench: &mut Bench, n| -> Vec<Vec<String>> {
         let notes = bench.at(n).notes().into_iter();
         notes
             .filter_map(|it| match it {
@@ -182,32 +182,32 @@ fn settings_that_do_not_count_are_told_once() {
             })
             .collect()
     };
-    assert_eq!(told(&mut bench, 2), [[""; 0]; 0], "the settings match the layout");
+    assert_eq!(reported(&mut bench, 2), [[""; 0]; 0], "the settings match the layout");
     let left = bench.kill(2);
     let config = again(2, &left);
     let meta = MemberMeta { rack: "r7".into(), weight: 9, ..config.meta.clone() };
     bench.start(ControlConfig { meta, ..config });
     bench.run(seconds(5));
-    let [differences] = &told(&mut bench, 2)[..] else { panic!("expected exactly one note") };
+    let [differences] = &reported(&mut bench, 2)[..] else { panic!("expected exactly one note") };
     assert!(differences[0].ends_with("not r7") && differences[1] == "weight: 1, not 9");
 }
 
 #[test]
-fn who_is_up_is_not_given_up_and_who_is_down_hands_nothing_on() {
-    let mut bench = founded();
+fn removal_needs_a_down_node_and_decommission_a_live_one() {
+    let mut bench = bootstrapped();
     let remove = || NodeChange::Remove { name: "n3".into(), is_forced: false };
-    let refused = ask(&mut bench, 1, remove()).unwrap_err();
-    assert!(refused.message.contains("n3 is up"), "{}", refused.message);
+    let rejected = ask(&mut bench, 1, remove()).unwrap_err();
+    assert!(rejected.message.contains("n3 is up"), "{}", rejected.message);
     bench.kill(3);
     bench.run(seconds(20));
-    let refused = ask(&mut bench, 2, leave(&["n3"])).unwrap_err();
-    assert!(refused.message.contains("n3 is down"), "{}", refused.message);
+    let rejected = ask(&mut bench, 2, leave(&["n3"])).unwrap_err();
+    assert!(rejected.message.contains("n3 is down"), "{}", rejected.message);
     assert!(ask(&mut bench, 3, remove()).is_ok());
     assert!(layout(&mut bench, 2).is_removed(NodeId(3)));
     // A new node that reuses the name is a different member.
     bench.start(ControlConfig {
-        meta: MemberMeta { name: "n3".into(), ..comer(7).meta },
-        ..comer(7)
+        meta: MemberMeta { name: "n3".into(), ..auto_joining(7).meta },
+        ..auto_joining(7)
     });
     bench.run(seconds(15));
     assert_eq!(bench.at(7).taken_over, None);
@@ -215,9 +215,9 @@ fn who_is_up_is_not_given_up_and_who_is_down_hands_nothing_on() {
 }
 
 #[test]
-fn a_change_is_planned_without_being_made() {
-    let mut bench = founded();
-    bench.start(newcomer(4));
+fn planning_a_change_does_not_apply_it() {
+    let mut bench = bootstrapped();
+    bench.start(new_node(4));
     bench.run(seconds(2));
     let before = layout(&mut bench, 1);
     let add = NodeChange::Add { name: "n4".into(), weight: None };
@@ -228,29 +228,29 @@ fn a_change_is_planned_without_being_made() {
     let thinning = leave(&["n3"]);
     assert_eq!(bench.at(1).control.plan(&thinning).err(), ask(&mut bench, 1, thinning).err());
     let last = leave(&["n1", "n2", "n3"]);
-    let refused = bench.at(1).control.plan(&last).unwrap_err();
-    assert!(refused.message.contains("no other node can hold the data"), "{}", refused.message);
+    let rejected = bench.at(1).control.plan(&last).unwrap_err();
+    assert!(rejected.message.contains("no other node can hold the data"), "{}", rejected.message);
 }
 
 #[test]
-fn a_node_that_can_get_no_share_says_so_once_and_does_not_ask_all_the_time() {
-    let mut bench = founded();
-    let mut alone = comer(4);
+fn a_failed_join_is_logged_once_and_not_retried_in_a_loop() {
+    let mut bench = bootstrapped();
+    let mut alone = auto_joining(4);
     alone.meta.weight = kvorum_ring::MAX_WEIGHT + 1;
     bench.start(alone);
     bench.run(seconds(5));
     let notes = bench.at(4).notes();
-    let refused = notes.iter().filter(|note| matches!(note, Note::BadLayout { .. })).count();
-    assert_eq!(refused, 1, "{notes:?}");
+    let rejected = notes.iter().filter(|note| matches!(note, Note::BadLayout { .. })).count();
+    assert_eq!(rejected, 1, "{notes:?}");
 }
 
 #[test]
-fn a_node_does_not_take_its_own_place_and_one_that_owes_hints_may_not_be_stopped() {
-    let mut bench = founded();
+fn a_node_cannot_replace_itself_or_leave_with_counted_hints() {
+    let mut bench = bootstrapped();
     let itself = NodeChange::Replace { old: "n3".into(), new: "n3".into() };
     assert!(ask(&mut bench, 1, itself).is_err());
 
-    bench.start(newcomer(4));
+    bench.start(new_node(4));
     bench.run(seconds(3));
     let owed = |owed| {
         let (target, count, bytes, oldest_unix_ms) = (NodeId(1), owed, owed, 0);
@@ -259,7 +259,7 @@ fn a_node_does_not_take_its_own_place_and_one_that_owes_hints_may_not_be_stopped
     };
     let replace = NodeChange::Replace { old: "n3".into(), new: "n4".into() };
     assert!(ask(&mut bench, 2, replace).is_ok());
-    bench.tell(3, owed(1));
+    bench.input(3, owed(1));
     fill(&mut bench, 4);
     let state = |bench: &mut Bench| {
         let now = bench.now().elapsed;
@@ -267,33 +267,33 @@ fn a_node_does_not_take_its_own_place_and_one_that_owes_hints_may_not_be_stopped
         members.into_iter().find(|member| member.name == "n3").expect("it is up").state.to_string()
     };
     assert_eq!((shares(&mut bench, 3..=3), state(&mut bench)), (vec![(0, 0)], "leaving".into()));
-    bench.tell(3, owed(0));
+    bench.input(3, owed(0));
     bench.run(seconds(2));
     assert_eq!(state(&mut bench), "left");
 }
 
 #[test]
-fn a_node_with_a_share_replaces_nobody() {
-    let mut bench = founded();
+fn a_node_with_a_share_cannot_be_a_replacement() {
+    let mut bench = bootstrapped();
     let before = layout(&mut bench, 1);
-    let refused = ask(&mut bench, 1, NodeChange::Replace { old: "n3".into(), new: "n2".into() });
-    assert!(refused.unwrap_err().message.starts_with("n2 already has a share of the data"));
+    let rejected = ask(&mut bench, 1, NodeChange::Replace { old: "n3".into(), new: "n2".into() });
+    assert!(rejected.unwrap_err().message.starts_with("n2 already has a share of the data"));
     assert_eq!(layout(&mut bench, 1), before);
 }
 
 #[test]
-fn a_data_centre_keeps_its_replicas_or_goes_as_a_whole_unless_that_is_forced() {
-    let mut bench = founded();
+fn shrinking_a_data_centre_needs_force_unless_all_of_it_leaves() {
+    let mut bench = bootstrapped();
     assert!(ask(&mut bench, 6, NodeChange::Replicate("dc=3,far=3".parse().unwrap())).is_ok());
     for n in [4, 5] {
-        let far = comer(n);
+        let far = auto_joining(n);
         let meta = MemberMeta { dc: "far".into(), ..far.meta.clone() };
         bench.start(ControlConfig { meta, ..far });
     }
     bench.run(seconds(5));
-    let refused = ask(&mut bench, 1, leave(&["n4"])).unwrap_err();
+    let rejected = ask(&mut bench, 1, leave(&["n4"])).unwrap_err();
     let why = "the replicas of each partition in far would drop from 2 to 1";
-    assert!(refused.message.starts_with(why), "{}", refused.message);
+    assert!(rejected.message.starts_with(why), "{}", rejected.message);
     let set = |weight| NodeChange::Set { name: "n4".into(), weight, dc: None, rack: None };
     assert!(ask(&mut bench, 5, set(Some(0))).is_err(), "weight 0 is equivalent to a decommission");
     assert!(ask(&mut bench, 2, leave(&["n4", "n5"])).is_ok(), "a whole data centre may leave");

@@ -29,8 +29,8 @@ fn until(bench: &mut Bench, n: u64, other: u64, state: State) -> Duration {
 }
 
 #[test]
-fn what_becomes_of_a_member_is_logged_in_order_and_counted() {
-    let mut bench = founded();
+fn membership_events_are_logged_in_order_and_counted() {
+    let mut bench = bootstrapped();
     let left = bench.kill(3);
     until(&mut bench, 1, 3, State::Down);
     assert_eq!((in_state(&mut bench, 1, State::Up), in_state(&mut bench, 1, State::Down)), (2, 1));
@@ -62,8 +62,8 @@ fn what_becomes_of_a_member_is_logged_in_order_and_counted() {
 }
 
 #[test]
-fn a_restart_is_up_at_once() {
-    let mut bench = founded();
+fn a_restarted_member_is_up_immediately() {
+    let mut bench = bootstrapped();
     let left = bench.kill(3);
     until(&mut bench, 1, 3, State::Down);
     bench.start(again(3, &left));
@@ -76,10 +76,10 @@ fn failures_change_no_layout_and_forget_no_member_of_it() {
     let with = |it: ControlConfig| ControlConfig { gossip: config.clone(), ..it };
     let mut bench = Bench::default();
     bench.start(with(founder(1, 3)));
-    (2..=3).for_each(|n| bench.start(with(newcomer(n))));
+    (2..=3).for_each(|n| bench.start(with(new_node(n))));
     bench.run(seconds(5));
     // This node starts after the bootstrap, and is not in the layout.
-    bench.start(with(newcomer(4)));
+    bench.start(with(new_node(4)));
     bench.run(seconds(3));
     let layout = bench.at(1).view().layout.clone();
     bench.kill(3);
@@ -102,13 +102,13 @@ fn failures_change_no_layout_and_forget_no_member_of_it() {
 }
 
 #[test]
-fn a_broken_lane_hastens_the_verdict() {
-    let waited = [false, true].map(|is_told| {
-        let mut bench = founded();
+fn a_broken_connection_speeds_up_failure_detection() {
+    let waited = [false, true].map(|is_reported| {
+        let mut bench = bootstrapped();
         bench.kill(3);
         for n in [1, 2] {
-            if is_told {
-                bench.tell(n, ControlInput::LaneDown(address(3)));
+            if is_reported {
+                bench.input(n, ControlInput::LaneDown(address(3)));
             }
         }
         until(&mut bench, 1, 3, State::Down)
@@ -117,12 +117,12 @@ fn a_broken_lane_hastens_the_verdict() {
 }
 
 #[test]
-fn a_lane_that_breaks_though_its_member_lives_condemns_nobody() {
-    let mut bench = founded();
+fn a_flapping_connection_does_not_mark_a_live_member_down() {
+    let mut bench = bootstrapped();
     for _ in 0..50 {
         for n in [1, 2] {
-            bench.tell(n, ControlInput::LaneDown(address(3)));
-            bench.tell(n, ControlInput::LaneUp(address(3)));
+            bench.input(n, ControlInput::LaneDown(address(3)));
+            bench.input(n, ControlInput::LaneUp(address(3)));
         }
         bench.run(Duration::from_millis(100));
     }
@@ -131,39 +131,39 @@ fn a_lane_that_breaks_though_its_member_lives_condemns_nobody() {
 }
 
 #[test]
-fn a_member_that_was_down_is_contacted_at_once_when_its_lane_is_there_again() {
-    let mut bench = founded();
+fn a_down_member_is_contacted_as_soon_as_its_connection_returns() {
+    let mut bench = bootstrapped();
     bench.kill(3);
     until(&mut bench, 1, 3, State::Down);
-    for (lane, contacts) in [(address(2), 0), (address(77), 0), (address(3), 1)] {
+    for (connection, contacts) in [(address(2), 0), (address(77), 0), (address(3), 1)] {
         bench.wire.clear();
-        bench.tell(1, ControlInput::LaneUp(lane));
+        bench.input(1, ControlInput::LaneUp(connection));
         let to_3 = bench.wire.iter().filter(|(_, to, _)| *to == address(3)).count();
         assert_eq!(to_3, contacts, "only a member that was down is contacted");
     }
 }
 
 #[test]
-fn a_store_that_grows_a_little_is_not_told_each_time() {
-    let mut bench = founded();
-    let told = |bench: &mut Bench| {
+fn small_store_growth_is_not_announced() {
+    let mut bench = bootstrapped();
+    let reported = |bench: &mut Bench| {
         bench.run(seconds(2));
         let now = bench.elapsed;
         bench.at(1).control.status(now).members[1].bytes
     };
-    bench.tell(2, ControlInput::StoreSize(1_000_000));
-    assert_eq!(told(&mut bench), 1_000_000);
-    bench.tell(2, ControlInput::StoreSize(1_020_000));
-    assert_eq!(told(&mut bench), 1_000_000);
-    bench.tell(2, ControlInput::StoreSize(1_100_000));
-    assert_eq!(told(&mut bench), 1_100_000);
+    bench.input(2, ControlInput::StoreSize(1_000_000));
+    assert_eq!(reported(&mut bench), 1_000_000);
+    bench.input(2, ControlInput::StoreSize(1_020_000));
+    assert_eq!(reported(&mut bench), 1_000_000);
+    bench.input(2, ControlInput::StoreSize(1_100_000));
+    assert_eq!(reported(&mut bench), 1_100_000);
 }
 
 #[test]
 fn messages_of_another_cluster_are_counted() {
-    let mut bench = founded();
+    let mut bench = bootstrapped();
     for _ in 0..5 {
-        bench.say(
+        bench.deliver(
             1,
             66,
             Some(ClusterId(0xbad)),

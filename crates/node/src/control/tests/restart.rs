@@ -6,8 +6,8 @@ use super::super::*;
 use super::bench::*;
 
 #[test]
-fn a_node_that_starts_again_serves_soon_and_finds_the_others_where_they_were() {
-    let mut bench = founded();
+fn a_restarted_node_serves_soon_and_contacts_saved_addresses() {
+    let mut bench = bootstrapped();
     bench.run(seconds(1));
     let left = bench.kill(2);
     bench.wire.clear();
@@ -34,8 +34,8 @@ fn a_node_that_starts_again_serves_soon_and_finds_the_others_where_they_were() {
 }
 
 #[test]
-fn members_of_the_layout_that_are_not_heard_of_get_a_grace_and_are_then_down() {
-    let mut bench = founded();
+fn unknown_layout_members_are_down_after_the_grace_period() {
+    let mut bench = bootstrapped();
     let left = bench.kill(2);
     bench.kill(1);
     bench.kill(3);
@@ -62,8 +62,8 @@ fn members_of_the_layout_that_are_not_heard_of_get_a_grace_and_are_then_down() {
 }
 
 #[test]
-fn a_member_that_stops_is_found_down_and_up_again() {
-    let mut bench = founded();
+fn a_stopped_member_is_marked_down_and_up_after_a_restart() {
+    let mut bench = bootstrapped();
     let left = bench.kill(3);
     bench.run(seconds(10));
     for n in 1..=2 {
@@ -83,16 +83,16 @@ fn a_member_that_stops_is_found_down_and_up_again() {
 }
 
 #[test]
-fn a_failed_request_hastens_the_verdict() {
+fn a_failed_request_speeds_up_failure_detection() {
     let down_after = |report: bool| {
-        let mut bench = founded();
+        let mut bench = bootstrapped();
         bench.kill(3);
         let start = bench.elapsed;
         while bench.at(1).view().members[&NodeId(3)].state != State::Down {
             assert!(bench.elapsed - start < seconds(20));
             if report {
                 for n in 1..=2 {
-                    bench.tell(n, ControlInput::Reported(Report::PeerFailed(NodeId(3))));
+                    bench.input(n, ControlInput::Reported(Report::PeerFailed(NodeId(3))));
                 }
             }
             bench.run(Duration::from_millis(100));
@@ -103,14 +103,14 @@ fn a_failed_request_hastens_the_verdict() {
 }
 
 #[test]
-fn a_node_that_leaves_is_not_taken_for_failed() {
-    let mut bench = founded();
+fn a_node_that_leaves_is_not_marked_down() {
+    let mut bench = bootstrapped();
     let (now, mut effects) = (bench.now(), Vec::new());
     bench.at(3).control.leave(now, &mut effects);
     for effect in effects {
         if let ControlEffect::Send { to, message } = effect {
             let n = if to == address(1) { 1 } else { 2 };
-            bench.tell(n, ControlInput::Message(message));
+            bench.input(n, ControlInput::Message(message));
         }
     }
     bench.kill(3);

@@ -4,8 +4,8 @@ use super::super::*;
 use super::bench::*;
 
 #[test]
-fn peers_hear_of_a_ceiling_when_it_is_on_disk_and_it_goes_on_rising() {
-    let mut bench = founded();
+fn the_high_water_mark_is_announced_only_once_durable() {
+    let mut bench = bootstrapped();
     let heard = |bench: &mut Bench| {
         let mut members = bench.at(2).control.members.iter();
         members.find(|(member, _)| *member.id() == NodeId(1)).unwrap().1.ceiling
@@ -24,7 +24,7 @@ fn peers_hear_of_a_ceiling_when_it_is_on_disk_and_it_goes_on_rising() {
 }
 
 #[test]
-fn what_could_not_be_saved_is_tried_again() {
+fn failed_saves_are_retried() {
     let mut bench = Bench::default();
     bench.start_with(founder(1, 1), true);
     for try_number in 1..=3 {
@@ -32,7 +32,7 @@ fn what_could_not_be_saved_is_tried_again() {
         bench.at(1).ceiling_saves.clear();
         bench.at(1).notes();
         for version in [None, Some(try_number)] {
-            bench.tell(1, ControlInput::SaveFailed { version, error: "no space".to_owned() });
+            bench.input(1, ControlInput::SaveFailed { version, error: "no space".to_owned() });
             assert_eq!(bench.at(1).notes(), [Note::SaveFailed { error: "no space".to_owned() }]);
         }
         assert!(bench.at(1).saves.is_empty(), "no immediate retry: the disk may still be full");
@@ -46,26 +46,26 @@ fn what_could_not_be_saved_is_tried_again() {
 }
 
 #[test]
-fn an_older_save_says_nothing_of_a_state_that_came_later() {
-    let mut bench = founded();
+fn an_older_save_does_not_apply_a_newer_state() {
+    let mut bench = bootstrapped();
     let cluster = bench.at(1).disk.cluster.clone().unwrap();
-    bench.start_with(newcomer(4), true);
+    bench.start_with(new_node(4), true);
     bench.run(seconds(1));
     let (first, state) =
         bench.at(4).saves.pop_front().expect("the peers' addresses are being saved");
     assert_eq!(state.cluster, None);
-    bench.say(4, 1, Some(CLUSTER), ControlBody::Cluster(cluster));
-    bench.tell(4, ControlInput::Saved { version: first });
+    bench.deliver(4, 1, Some(CLUSTER), ControlBody::Cluster(cluster));
+    bench.input(4, ControlInput::Saved { version: first });
     assert!(!bench.at(4).control.is_ready(), "that save did not contain the state");
     let (second, state) = bench.at(4).saves.pop_front().expect("the state is being saved");
     assert!(second > first && state.cluster.is_some());
-    bench.tell(4, ControlInput::Saved { version: second });
+    bench.input(4, ControlInput::Saved { version: second });
     assert!(bench.at(4).control.is_ready());
 }
 
 #[test]
 fn nothing_is_saved_or_published_again_while_nothing_changes() {
-    let mut bench = founded();
+    let mut bench = bootstrapped();
     bench.run(seconds(5));
     bench.at(1).hold_saves = true;
     let views = bench.at(1).views.len();

@@ -8,7 +8,7 @@ use crate::{Mode, Settings};
 fn before_there_is_a_layout_members_are_joining() {
     let mut bench = Bench::default();
     bench.start(founder(1, 3));
-    bench.start(newcomer(2));
+    bench.start(new_node(2));
     bench.run(seconds(3));
     let now = bench.elapsed;
     let status = bench.at(1).control.status(now);
@@ -23,15 +23,15 @@ fn before_there_is_a_layout_members_are_joining() {
 }
 
 #[test]
-fn a_member_that_cannot_take_over_what_was_agreed_on_is_named() {
-    let mut bench = founded();
+fn a_member_that_does_not_adopt_the_state_is_named() {
+    let mut bench = bootstrapped();
     bench.at(3).hold_saves = true;
     let change = CatalogChange::Create {
         name: "new".into(),
         mode: Mode::Lww,
         settings: Settings::default(),
     };
-    bench.tell(1, ControlInput::ChangeCatalog { ticket: 1, change, timeout: seconds(5) });
+    bench.input(1, ControlInput::ChangeCatalog { ticket: 1, change, timeout: seconds(5) });
     let is_named = |bench: &mut Bench| {
         let now = bench.elapsed;
         let warnings = bench.at(1).control.status(now).warnings;
@@ -48,9 +48,9 @@ fn a_member_that_cannot_take_over_what_was_agreed_on_is_named() {
 }
 
 #[test]
-fn members_are_shown_with_what_they_say_of_themselves() {
-    let mut bench = founded();
-    bench.tell(2, ControlInput::StoreSize(4711));
+fn members_are_shown_with_their_metadata() {
+    let mut bench = bootstrapped();
+    bench.input(2, ControlInput::StoreSize(4711));
     bench.run(seconds(3));
     let now = bench.elapsed;
     let status = bench.at(1).control.status(now);
@@ -72,9 +72,9 @@ fn members_are_shown_with_what_they_say_of_themselves() {
 fn too_few_replicas_and_members_without_a_share_are_warned_of() {
     let mut bench = Bench::default();
     bench.start(founder(1, 2));
-    bench.start(newcomer(2));
+    bench.start(new_node(2));
     bench.run(seconds(5));
-    bench.start(newcomer(3));
+    bench.start(new_node(3));
     bench.run(seconds(5));
     let now = bench.elapsed;
     let warnings = bench.at(2).control.status(now).warnings;
@@ -87,8 +87,8 @@ fn too_few_replicas_and_members_without_a_share_are_warned_of() {
 }
 
 #[test]
-fn who_is_behind_is_named_until_all_speak_the_newest_protocol() {
-    let mut bench = founded();
+fn members_with_an_older_protocol_are_named() {
+    let mut bench = bootstrapped();
     let behind = |bench: &mut Bench| {
         let now = bench.elapsed;
         let warnings = bench.at(1).control.status(now).warnings;
@@ -106,10 +106,10 @@ fn who_is_behind_is_named_until_all_speak_the_newest_protocol() {
 }
 
 #[test]
-fn a_node_whose_store_failed_is_not_ready_and_says_so() {
-    let mut bench = founded();
+fn a_node_whose_store_failed_reports_that_it_is_not_ready() {
+    let mut bench = bootstrapped();
     let error = StoreError::Io("no space left".to_owned());
-    bench.tell(1, ControlInput::Reported(Report::StoreFailed(error.clone())));
+    bench.input(1, ControlInput::Reported(Report::StoreFailed(error.clone())));
     assert_eq!(bench.at(1).notes(), [Note::StoreFailed { error }]);
     let control = &bench.at(1).control;
     assert_eq!((control.is_ready(), control.is_serving(), control.epoch()), (false, false, 1));
@@ -125,12 +125,12 @@ fn a_node_whose_store_failed_is_not_ready_and_says_so() {
 }
 
 #[test]
-fn a_node_that_serves_nothing_though_its_store_is_well_says_the_true_reason() {
-    let mut bench = founded();
-    let double = newcomer(4);
+fn a_fenced_node_does_not_blame_its_store() {
+    let mut bench = bootstrapped();
+    let duplicate = new_node(4);
     bench.start(ControlConfig {
-        meta: MemberMeta { name: "n2".into(), ..double.meta.clone() },
-        ..double
+        meta: MemberMeta { name: "n2".into(), ..duplicate.meta.clone() },
+        ..duplicate
     });
     bench.run(seconds(3));
     let control = &bench.at(4).control;
@@ -140,40 +140,42 @@ fn a_node_that_serves_nothing_though_its_store_is_well_says_the_true_reason() {
 }
 
 #[test]
-fn a_drifting_clock_is_told_once_a_second() {
-    let mut bench = founded();
+fn clock_drift_is_logged_once_a_second() {
+    let mut bench = bootstrapped();
     for _ in 0..100 {
-        bench
-            .tell(1, ControlInput::Reported(Report::ClockDrift { from: NodeId(3), ahead_ms: 700 }));
+        bench.input(
+            1,
+            ControlInput::Reported(Report::ClockDrift { from: NodeId(3), ahead_ms: 700 }),
+        );
     }
     let drift = Note::ClockDrift { name: "n3".into(), ahead_ms: 700 };
     assert_eq!(bench.at(1).notes(), core::slice::from_ref(&drift));
     bench.run(seconds(1));
-    bench.tell(1, ControlInput::Reported(Report::ClockDrift { from: NodeId(3), ahead_ms: 700 }));
+    bench.input(1, ControlInput::Reported(Report::ClockDrift { from: NodeId(3), ahead_ms: 700 }));
     assert!(bench.at(1).notes().contains(&drift));
 }
 
 #[test]
-fn a_taken_name_is_told_even_while_foreigners_knock() {
-    let mut bench = founded();
-    let double = newcomer(4);
+fn a_name_conflict_is_logged_despite_foreign_messages() {
+    let mut bench = bootstrapped();
+    let duplicate = new_node(4);
     bench.start(ControlConfig {
-        meta: MemberMeta { name: "n2".into(), ..double.meta.clone() },
-        ..double
+        meta: MemberMeta { name: "n2".into(), ..duplicate.meta.clone() },
+        ..duplicate
     });
-    let mut told = 0;
+    let mut reported = 0;
     for _ in 0..100 {
         bench.run(Duration::from_millis(100));
-        bench.say(
+        bench.deliver(
             4,
             66,
             Some(ClusterId(0xbad)),
             ControlBody::FetchCluster { have: ClusterVersion::default() },
         );
         let taken = Note::NameTaken { name: "n2".into(), by: NodeId(2), address: address(2) };
-        told += bench.at(4).notes().iter().filter(|note| **note == taken).count();
+        reported += bench.at(4).notes().iter().filter(|note| **note == taken).count();
     }
-    assert!((2..=3).contains(&told), "expected a warning every 5 s, got {told} in 10 s");
+    assert!((2..=3).contains(&reported), "expected a warning every 5 s, got {reported} in 10 s");
     assert!(
         !bench.at(2).notes().iter().any(|note| matches!(note, Note::NameTaken { .. })),
         "the name's owner logs no warning"
@@ -181,37 +183,38 @@ fn a_taken_name_is_told_even_while_foreigners_knock() {
 }
 
 #[test]
-fn everybody_can_tell_whose_disk_is_almost_full_and_when_it_is_not_any_more() {
-    let mut bench = founded();
+fn low_disk_space_is_reported_by_other_nodes_until_it_ends() {
+    let mut bench = bootstrapped();
     for is_low in [true, false] {
-        bench.tell(2, ControlInput::DiskLow(is_low));
+        bench.input(2, ControlInput::DiskLow(is_low));
         bench.run(seconds(3));
         let now = bench.elapsed;
         let status = bench.at(1).control.status(now);
         let low: Vec<bool> = status.members.iter().map(|member| member.disk_low).collect();
         assert_eq!(low, [false, is_low, false]);
-        let told = status
+        let reported = status
             .warnings
             .iter()
             .any(|warning| warning.starts_with("n2: its disk is almost full"));
-        assert_eq!(told, is_low, "{:?}", status.warnings);
+        assert_eq!(reported, is_low, "{:?}", status.warnings);
         assert!(bench.at(2).control.is_ready(), "reads are served");
     }
 }
 
 #[test]
-fn a_failed_store_is_told_by_all_nodes() {
-    let mut bench = founded();
+fn a_failed_store_is_reported_by_other_nodes() {
+    let mut bench = bootstrapped();
     let failed = crate::StoreError::Io("no such device".into());
-    bench.tell(3, ControlInput::Reported(crate::Report::StoreFailed(failed)));
+    bench.input(3, ControlInput::Reported(crate::Report::StoreFailed(failed)));
     bench.run(seconds(2));
     let now = bench.elapsed;
     let status = bench.at(1).control.status(now);
     let member = status.members.iter().find(|member| member.name == "n3").unwrap();
     assert!(member.store_failed);
-    let is_told = |warning: &String| warning.contains("n3 serves no data: its store has failed");
-    assert!(status.warnings.iter().any(is_told), "{:?}", status.warnings);
+    let is_reported =
+        |warning: &String| warning.contains("n3 serves no data: its store has failed");
+    assert!(status.warnings.iter().any(is_reported), "{:?}", status.warnings);
     let lost = NodeChange::Remove { name: "n3".into(), is_forced: false };
-    let refused = bench.at(1).control.plan(&lost).unwrap_err().message;
-    assert!(refused.contains("stop it"), "{refused}");
+    let rejected = bench.at(1).control.plan(&lost).unwrap_err().message;
+    assert!(rejected.contains("stop it"), "{rejected}");
 }

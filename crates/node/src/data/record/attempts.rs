@@ -18,12 +18,12 @@ use crate::ActorId;
 
 pub(super) const ATTEMPTED: u8 = 4;
 /// Maximum number of attempts in a record.
-pub(super) const ATTEMPTS: usize = 32;
+pub(super) const MAX_ATTEMPTS: usize = 32;
 /// Attempts this much older than the record's newest version are dropped.
 pub(super) const ATTEMPTS_KEPT_MS: u64 = 10 * 60 * 1000;
 
 const HEADER: usize = 2;
-const PAIR: usize = 3 * 8;
+const ENTRY_BYTES: usize = 3 * 8;
 
 /// The id of a retryable write, and the dot that was issued for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,18 +34,18 @@ pub(crate) struct Attempted {
 
 /// The offset of the inner record.
 pub(super) fn body(bytes: &[u8]) -> usize {
-    if bytes[0] == ATTEMPTED { HEADER + usize::from(bytes[1]) * PAIR } else { 0 }
+    if bytes[0] == ATTEMPTED { HEADER + usize::from(bytes[1]) * ENTRY_BYTES } else { 0 }
 }
 
 /// Validates the list of attempts in untrusted bytes, and returns the offset of the inner record.
 pub(super) fn check(bytes: &[u8]) -> Result<usize, BadRecord> {
     let truncated = BadRecord::Truncated { len: bytes.len() };
     let count = *bytes.get(1).ok_or(truncated)?;
-    let start = HEADER + usize::from(count) * PAIR;
+    let start = HEADER + usize::from(count) * ENTRY_BYTES;
     match bytes.get(start) {
         None => Err(truncated),
         Some(&ATTEMPTED) => Err(BadRecord::UnknownKind { kind: ATTEMPTED }),
-        Some(_) if count == 0 || usize::from(count) > ATTEMPTS => {
+        Some(_) if count == 0 || usize::from(count) > MAX_ATTEMPTS => {
             Err(BadRecord::BadFlags { flags: count })
         }
         Some(_) => Ok(start),
@@ -55,10 +55,10 @@ pub(super) fn check(bytes: &[u8]) -> Result<usize, BadRecord> {
 impl Record {
     /// The stored attempts, newest first.
     pub(crate) fn attempts(&self) -> impl Iterator<Item = Attempted> + '_ {
-        let pairs = if self.0[0] == ATTEMPTED { &self.0[HEADER..body(&self.0)] } else { &[] };
-        pairs.chunks_exact(PAIR).map(|pair| {
+        let entries = if self.0[0] == ATTEMPTED { &self.0[HEADER..body(&self.0)] } else { &[] };
+        entries.chunks_exact(ENTRY_BYTES).map(|entry| {
             let word = |at: usize| {
-                u64::from_be_bytes(pair[at..at + 8].try_into().expect("the slice has eight bytes"))
+                u64::from_be_bytes(entry[at..at + 8].try_into().expect("the slice has eight bytes"))
             };
             Attempted {
                 id: word(0),
@@ -76,11 +76,11 @@ impl Record {
         let newest =
             kept.first().map_or(self.dot(), |first| first.dot.max(self.dot())).time.millis();
         kept.retain(|attempt| attempt.dot.time.millis().saturating_add(ATTEMPTS_KEPT_MS) >= newest);
-        kept.truncate(ATTEMPTS);
+        kept.truncate(MAX_ATTEMPTS);
         if kept.is_empty() {
             return Self(self.0.slice_ref(record));
         }
-        let mut bytes = BytesMut::with_capacity(HEADER + kept.len() * PAIR + record.len());
+        let mut bytes = BytesMut::with_capacity(HEADER + kept.len() * ENTRY_BYTES + record.len());
         bytes.put_u8(ATTEMPTED);
         bytes.put_u8(kept.len() as u8);
         for Attempted { dot, id } in kept {

@@ -29,7 +29,7 @@ pub enum Unwritable {
     /// The write would exceed the limit on the number or total size of siblings.
     #[error(
         "the key has {count} siblings ({bytes} bytes) and accepts no more without a context: read \
-         the key, then write with that read's context to replace them"
+         the key, and write with the context of that read to replace them"
     )]
     TooManySiblings {
         /// The current number of siblings.
@@ -69,8 +69,8 @@ fn encode_cell(cell: Cell<'_>) -> Vec<u8> {
     bytes
 }
 
-fn encode<V: AsRef<[u8]>>(siblings: &Siblings<u64, V>, room: usize) -> Record {
-    let mut bytes = Vec::with_capacity(room);
+fn encode<V: AsRef<[u8]>>(siblings: &Siblings<u64, V>, capacity: usize) -> Record {
+    let mut bytes = Vec::with_capacity(capacity);
     bytes.push(CAUSAL);
     siblings.encode(&mut bytes);
     Record(Bytes::from(bytes))
@@ -173,8 +173,8 @@ impl Record {
         after.put(context, dot, &cell[..])?;
         let pruned = prune(&mut after);
         let record = encode(&after, bytes + cell.len() + 32);
-        let is_too_much = after.len() > MAX_SIBLINGS || record.0.len() > max_bytes;
-        if is_too_much && after.len() > count {
+        let exceeds_limits = after.len() > MAX_SIBLINGS || record.0.len() > max_bytes;
+        if exceeds_limits && after.len() > count {
             return Err(Unwritable::TooManySiblings { count, bytes });
         }
         Ok((record, pruned))

@@ -85,7 +85,7 @@ fn histories() -> impl Strategy<Value = Vec<Record>> {
 }
 
 #[test]
-fn the_encoding_of_a_causal_record_begins_with_its_kind() {
+fn a_causal_record_starts_with_its_kind() {
     let dot = Dot { time: Timestamp::from_bits(300), actor: ActorId(9) };
     let (record, pruned) =
         Record::causal(None, &Context::new(), dot, Some(b"v"), Some(5), usize::MAX).unwrap();
@@ -140,7 +140,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_encoded_is_read_back(
+    fn encoding_round_trips(
         time: u64,
         actor: u64,
         value: Option<Vec<u8>>,
@@ -157,7 +157,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_refused_or_read_without_panic(
+    fn arbitrary_bytes_never_panic(
         bytes in prop::collection::vec(
             prop_oneof![Just(1u8), Just(2), Just(3), any::<u8>()],
             0..40,

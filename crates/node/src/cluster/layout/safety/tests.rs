@@ -36,7 +36,7 @@ const THREE_RACKS: (&str, &str) = ("3", "dc/a dc/a dc/b dc/b dc/c dc/c");
 const ODD_RACK: (&str, &str) = ("3", "dc/a dc/a dc/a dc/b dc/b dc/b dc/rack1");
 
 #[test]
-fn changes_that_reduce_the_number_or_spread_of_replicas_are_refused() {
+fn changes_that_reduce_the_number_or_spread_of_replicas_are_rejected() {
     for ((replication, locations), change, why) in [
         (TWO_CENTRES, replicate("paris=2,roma=2"), "rome would lose all its replicas"),
         (TWO_CENTRES, replicate("paris=2"), "rome would lose all its replicas"),

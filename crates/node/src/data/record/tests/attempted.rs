@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::data::record::attempts::{ATTEMPTS, ATTEMPTS_KEPT_MS};
+use crate::data::record::attempts::{ATTEMPTS_KEPT_MS, MAX_ATTEMPTS};
 use crate::data::record::*;
 
 fn dot(ms: u64, actor: u64) -> Dot<ActorId> {
@@ -22,12 +22,12 @@ fn kept(ms: u64, attempts: &[Attempted]) -> Vec<Attempted> {
 }
 
 /// Calls every accessor of `record`, and merges it with `other`.
-fn look_at(record: &Record, other: &Record) {
+fn exercise(record: &Record, other: &Record) {
     let versions: Vec<Version> = record.versions().collect();
     assert!(record.live_versions(5).count() <= versions.len());
     assert_eq!(record.is_live(5), record.live_versions(5).next().is_some());
     assert_eq!(record.dot().time, record.time());
-    assert!(record.attempts().count() <= ATTEMPTS);
+    assert!(record.attempts().count() <= MAX_ATTEMPTS);
     assert_eq!(record.detached(), *record);
     assert_eq!(record.digest(), record.detached().digest());
     assert_eq!(record.without_values().versions().count(), versions.len());
@@ -35,10 +35,10 @@ fn look_at(record: &Record, other: &Record) {
     if let Some(stripped) = record.without_expired(5) {
         assert_eq!(stripped.without_expired(5), None);
     }
-    let forgetful = record.remembering(core::iter::empty());
-    assert_eq!((forgetful.attempts().count(), forgetful.dot()), (0, record.dot()));
+    let without_attempts = record.remembering(core::iter::empty());
+    assert_eq!((without_attempts.attempts().count(), without_attempts.dot()), (0, record.dot()));
     if let Some(merged) = merge(Some(record.clone()), Some(other.clone())) {
-        assert!(merged.attempts().count() <= ATTEMPTS);
+        assert!(merged.attempts().count() <= MAX_ATTEMPTS);
         assert_eq!(Record::parse(merged.as_bytes().clone()), Ok(merged));
     }
 }
@@ -57,7 +57,7 @@ fn the_encoding_is_pinned() {
 }
 
 #[test]
-fn a_damaged_list_of_attempts_is_refused() {
+fn a_corrupt_list_of_attempts_is_rejected() {
     let plain = Record::lww(dot(1, 9), Some(b"v"), None);
     let good = plain.remembering((0..3).map(|id| attempted(1, id, id))).as_bytes().to_vec();
     let parse = |bytes: &[u8]| Record::parse(Bytes::copy_from_slice(bytes));
@@ -76,7 +76,7 @@ fn a_damaged_list_of_attempts_is_refused() {
 }
 
 #[test]
-fn the_newest_attempts_are_kept_and_none_that_is_long_over() {
+fn attempts_are_limited_by_count_and_age() {
     let many: Vec<Attempted> = (0..40).map(|n| attempted(1000 + n, 1, n)).collect();
     let newest: Vec<Attempted> = many[8..].iter().rev().copied().collect();
     assert_eq!(kept(1000, &many), newest);
@@ -120,7 +120,7 @@ fn attempts_survive_expiry_merging_and_being_replaced() {
 }
 
 /// Records whose versions and attempts lie up to half an hour apart.
-fn remembered() -> impl Strategy<Value = Record> {
+fn records_with_attempts() -> impl Strategy<Value = Record> {
     let ms = || (0u64..4).prop_map(|n| n * ATTEMPTS_KEPT_MS / 2);
     let attempt = (ms(), 0u64..3, 0u64..3).prop_map(|(ms, actor, id)| attempted(ms, actor, id));
     let attempts = prop_oneof![
@@ -150,7 +150,7 @@ fn siblings() -> impl Strategy<Value = Vec<Record>> {
 fn hostile() -> impl Strategy<Value = Vec<u8>> {
     let change = prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..3);
     let any_record = prop_oneof![
-        remembered().boxed(),
+        records_with_attempts().boxed(),
         siblings().prop_map(|mut replicas| replicas.remove(0)).boxed()
     ];
     let changed = (any_record, change, any::<prop::sample::Index>(), any::<bool>()).prop_map(
@@ -184,16 +184,16 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn merging_what_is_remembered_is_a_join(
-        a in remembered(),
-        b in remembered(),
-        c in remembered(),
+    fn merging_records_with_attempts_is_a_join(
+        a in records_with_attempts(),
+        b in records_with_attempts(),
+        c in records_with_attempts(),
     ) {
         assert_join(&a, &b, &c);
     }
 
     #[test]
-    fn merging_siblings_that_remember_is_a_join(replicas in siblings()) {
+    fn merging_siblings_with_attempts_is_a_join(replicas in siblings()) {
         for (a, b, c) in [(0, 1, 2), (2, 0, 1), (1, 1, 0)] {
             let of = |n: usize| &replicas[n % replicas.len()];
             assert_join(of(a), of(b), of(c));
@@ -201,17 +201,17 @@ proptest! {
     }
 
     #[test]
-    fn whatever_bytes_are_taken_can_be_looked_at(bytes in hostile(), other in remembered()) {
+    fn every_accepted_input_is_usable(bytes in hostile(), other in records_with_attempts()) {
         if let Ok(record) = Record::parse(bytes.clone().into()) {
             prop_assert_eq!(record.as_bytes().as_ref(), &bytes[..]);
-            look_at(&record, &other);
-            look_at(&other, &record);
+            exercise(&record, &other);
+            exercise(&other, &record);
         }
     }
 }
 
 #[test]
-fn the_hostile_bytes_are_often_enough_a_record() {
+fn hostile_input_often_parses() {
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let mut kinds = [0; 5];
     for _ in 0..2000 {
