@@ -1,5 +1,4 @@
-//! Owns the command line: names, flags, help, and their validated values. The flags of each command
-//! are in a file of their own.
+//! Command-line parsing and help. Each command's flags are in a submodule.
 
 mod check;
 mod cluster;
@@ -24,8 +23,8 @@ pub(crate) use plot::PlotArgs;
 pub(crate) use run::RunArgs;
 pub(crate) use verify::VerifyArgs;
 
-/// Measures a Kvorum cluster: loads records, and runs a workload against them. Verifies that it
-/// loses nothing, and checks recorded histories.
+/// Benchmarks a Kvorum cluster, tests it for lost writes and stale reads, and checks recorded
+/// histories for linearizability.
 #[derive(Debug, Parser)]
 #[command(
     name = "kvbench",
@@ -36,9 +35,9 @@ pub(crate) use verify::VerifyArgs;
   kvbench verify --duration 60s
   kvbench check history.jsonl --model register
 
-Exit codes: 0 done, clean, or linearizable; 1 most operations failed or nothing was found, a
-violation, or not linearizable; 2 usage, or a history that cannot be read; 3 the cluster cannot be
-reached or is unavailable, 4 refused (limits), 5 anything else."
+Exit codes: 0 success, clean, or linearizable; 1 most operations failed, all reads missed, a check
+failed, or not linearizable; 2 usage error or unreadable history; 3 cluster unreachable or
+unavailable; 4 request rejected (limits); 5 any other error."
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -52,11 +51,11 @@ pub(crate) enum Command {
   kvbench load --records 100000 --value-size 100
   kvbench load -e n1:7400,n2:7400 --records 10000000 --value-size 1KiB --clients 256 -w all
 
-The keys are user000000000000, user000000000001 and so on; the values are random bytes and a
-checksum, which `run` verifies. What an overloaded cluster refuses is tried again after a pause,
-for as long as --timeout.")]
+Keys are user000000000000, user000000000001 and so on. Values are random bytes with a checksum,
+which `run` verifies. If an overloaded cluster rejects a write, it is retried with backoff until
+--timeout has passed.")]
     Load(LoadArgs),
-    /// Run a workload and measure it
+    /// Run a workload and measure throughput and latency
     #[command(after_help = "Examples:
   kvbench run        loads 10000 records of 100 bytes, then runs workload a for 10s
   kvbench run --workload a --records 100000 --value-size 100 --clients 64 --duration 30s
@@ -70,81 +69,81 @@ for as long as --timeout.")]
 --assert and --find-rate take conditions on throughput, errors, outage (the longest time without a
 success), mean, p50, p95, p99, p99.9 and max, with < or >.
 
-Without --rate each client sends its next operation when the last is answered (closed loop), and
-latency counts from there. With --rate operations begin at fixed times (open loop) and latency
-counts from the time at which an operation was to begin, so that a stalled cluster is charged for
-everything that had to wait; at most --clients are outstanding.
+Closed loop (without --rate): each client sends its next operation when the previous one completes,
+so latencies are subject to coordinated omission. Open loop (--rate): operations start on a fixed
+schedule and latency is measured from the scheduled start, so it includes the queueing that a stall
+causes. At most --clients operations are in flight.
 
-By default the clients share the connections of one client library: one to each node, requests go to
-a replica of their key. With --connections or --own-connections each connection is to one of the
-endpoints, in turn, and carries the requests of its clients whatever the key: name every node with
--e.")]
+By default all clients share one connection to each node, and each request is routed to a replica of
+its key. With --connections or --own-connections, connections are assigned to the endpoints
+round-robin, and each carries its clients' requests regardless of their keys. In that case, list
+every node with -e.")]
     Run(Box<RunArgs>),
-    /// Compare two runs, or two settings with several runs each
+    /// Compare two runs, or two configurations with several runs each
     #[command(after_help = "Examples:
   kvbench run --workload a --records 100000 --value-size 100 --clients 64 --duration 10s \\
               --repeat 5 --report before.json
   kvbench compare before.json after.json
 
-With several runs on each side it tells whether a difference is more than chance, and how large it
-is: from the logarithms of the runs' figures, by Welch's t-test with 99 % confidence. A
-figure is inconclusive if the runs show no difference but cannot rule out one of 10 %.")]
+With several runs on each side, reports whether a difference is statistically significant and how
+large it is (Welch's t-test on the logarithms of each metric, 99% confidence). A metric is
+inconclusive if the runs show no difference but cannot rule out one of 10%.")]
     Compare(CompareArgs),
-    /// Add up what several load testers measured at the same time
+    /// Merge the results of several load generators that ran concurrently
     #[command(after_help = "Examples:
   kvbench run --workload a --records 100000 --value-size 100 --clients 64 --duration 1m \\
               --hdr-log a.hlog                         on each machine
   kvbench merge a.hlog b.hlog c.hlog --report all.json
 
-The logs hold whole histograms, so that the percentiles are exact. The clocks of the machines tell
-what happened at the same time.")]
+The logs contain full histograms, so the merged percentiles are exact. Intervals are aligned by the
+wall clocks of the machines.")]
     Merge(MergeArgs),
-    /// Draw one run, or two, over time
+    /// Plot one or two runs over time
     #[command(after_help = "Examples:
   kvbench run --workload a --records 100000 --value-size 100 --clients 64 --duration 1h \\
               --report hour.json
   kvbench plot hour.json
   kvbench plot before.json after.json --html compared.html
 
-The page holds everything it needs. It shows throughput, latency and errors, and when nodes went
-down and came back. A run that still goes on can be drawn, too.")]
+The HTML page is self-contained. It shows throughput, latency, errors and node outages. A run that
+is still in progress can be plotted too.")]
     Plot(PlotArgs),
-    /// Write and read while you break the cluster, and tell whether it lost or hid anything
+    /// Test a cluster for lost writes and stale reads while you inject faults
     #[command(after_help = "Examples:
   kvbench verify -e n1:7400,n2:7400,n3:7400 --duration 60s
   kvbench verify --mode set --duration 10m --record history.jsonl
-  kvbench verify -r one        finds stale reads: one replica may not know the last write
+  kvbench verify -r one        finds stale reads: a single replica may miss the latest write
 
-Kill, pause or cut off nodes meanwhile. Every read must find what was acknowledged or read before
-it began, and at the end everything that was acknowledged must be there. Requests are strict,
-except with --sloppy, and reads with `-r one`. The keys begin with kvbench-verify/ and vanish an
-hour after the run.
+Kill, pause or partition nodes during the run. Each read must reflect all writes that were
+acknowledged or read before it started, and all acknowledged writes must be present at the end.
+Requests use strict consistency, except with --sloppy and for reads with `-r one`. Keys start with
+kvbench-verify/ and expire an hour after the run.
 
-Exit codes: 0 clean, 1 something was lost, stale or invented, 3 the cluster could not be asked, or
-not to the end.")]
+Exit codes: 0 clean; 1 lost write, stale read or impossible read; 3 the cluster was unavailable, or
+the verification could not be completed.")]
     Verify(VerifyArgs),
-    /// Tell whether a recorded history is linearizable
+    /// Check a recorded history for linearizability
     #[command(after_help = "Examples:
   kvbench check history.jsonl --model register
   gunzip -c history.jsonl.gz | kvbench check - --model set -o json
 
-The history has one event on each line, in the order in which they happened:
+The history has one event per line, in real-time order:
   {\"process\":3,\"type\":\"invoke\",\"f\":\"write\",\"key\":\"k\",\"value\":7}
   {\"process\":3,\"type\":\"ok\",\"f\":\"write\"}
 
-  process  a number; a process does one thing at a time
-  type     invoke, and how it ended: ok; fail, certainly without effect; info, or no end at all:
-           outcome unknown
+  process  a number; each process runs one operation at a time
+  type     invoke, then the outcome: ok; fail (definitely no effect); or info (indeterminate, as is
+           an operation that never completes)
   f        --model register: read, write, cas (value [old,new]; its ok has \"swapped\":true or
-                             false); at first null
-           --model set:      add one element, read the array of all
-           --model string:   write, append, read all; at first \"\"
-  key      a string or a number; each key is an object of its own
-  value    what is written, in invoke; what was read, in ok; any JSON, equal if written alike (1 and
-           1.0 are not)
+                             false); initially null
+           --model set:      add (one element), read (an array of all elements)
+           --model string:   write, append, read; initially \"\"
+  key      a string or a number; each key is an independent object
+  value    the value written (in invoke) or read (in ok); any JSON, compared by its representation
+           (1 and 1.0 differ)
 
-Exit codes: 0 linearizable, 1 not linearizable, 2 usage, unreadable or empty, 5 anything else, such
-as a history too concurrent to decide.")]
+Exit codes: 0 linearizable; 1 not linearizable; 2 usage error, or unreadable or empty history; 5 any
+other error, such as a history too concurrent to decide.")]
     Check(CheckArgs),
 }
 
@@ -163,10 +162,10 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
     let missing = |message| Err(Args::command().error(ErrorKind::MissingRequiredArgument, message));
     match &args.command {
         Command::Load(load) if load.target.value_size.is_none() => {
-            missing("say with --value-size how long the values are, such as 100 or 4KiB")
+            missing("--value-size is required, such as 100 or 4KiB")
         }
         Command::Run(run) if run.duration.is_none() && run.rate.is_some_and(Rate::is_ramp) => {
-            missing("say with --duration over which time --rate changes")
+            missing("a --rate ramp requires --duration")
         }
         _ => Ok(args),
     }

@@ -1,4 +1,4 @@
-//! One file for each command: it turns arguments into a library call, and prints the result.
+//! One module per command. Each turns arguments into a library call and prints the result.
 
 pub(crate) mod check;
 pub(crate) mod compare;

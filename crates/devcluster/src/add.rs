@@ -63,7 +63,7 @@ impl Directory {
         while let Some(reason) = not_ready(&node.client, 1).await {
             if start.elapsed() > JOIN_TIMEOUT {
                 return Err(Error::State(format!(
-                    "{} is not up yet: {reason}; look at {}",
+                    "{} is not up yet: {reason}; see {}",
                     node.name,
                     node.log_file().display()
                 )));
@@ -82,7 +82,7 @@ impl Directory {
     fn not_running(&self, advice: &str) -> Error {
         let kvnode = shell_command("kvnode");
         Error::State(format!(
-            "no cluster runs in {}: {advice} with {kvnode} dev",
+            "no cluster is running in {}: {advice} with {kvnode} dev",
             self.path.display()
         ))
     }

@@ -40,7 +40,8 @@ struct Member {
     process: Option<Child>,
 }
 
-/// Something that happened to a node. `Display` gives one line for the user.
+/// A change in the state of the cluster or of a node. `Display` formats it as one line for the
+/// user.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Event<'a> {
@@ -114,7 +115,7 @@ impl Cluster {
                 None => waiting -= 1,
                 Some(reason) if Instant::now() > deadline => {
                     return Err(Error::State(format!(
-                        "the cluster was not complete after {} s: {}: {reason}; look at {}",
+                        "the cluster did not form within {} s: {}: {reason}; see {}",
                         START_TIMEOUT.as_secs(),
                         node.name,
                         node.log_file().display()
@@ -150,7 +151,7 @@ impl Cluster {
         }
         on_event(Event::AllExited);
         if has_failed {
-            return Err(Error::State("a node ended with a failure; its log says why".into()));
+            return Err(Error::State("a node exited with an error; see its log".into()));
         }
         Ok(())
     }
@@ -232,9 +233,9 @@ impl fmt::Display for Event<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Event::Ready => f.write_str("cluster ready"),
-            Event::AllExited => f.write_str("no node is left"),
-            Event::Added(node) => write!(f, "{} is started", node.name),
-            Event::Restarted(node) => write!(f, "{} is started again", node.name),
+            Event::AllExited => f.write_str("all nodes have exited"),
+            Event::Added(node) => write!(f, "{} started", node.name),
+            Event::Restarted(node) => write!(f, "{} restarted", node.name),
             Event::Exited(node, status) => write!(
                 f,
                 "{} has stopped ({status}); to start it again: {} run --config {}",
@@ -244,7 +245,7 @@ impl fmt::Display for Event<'_> {
             ),
             Event::StopTimedOut(node) => {
                 let seconds = STOP_TIMEOUT.as_secs();
-                write!(f, "{} did not stop within {seconds} s and is killed", node.name)
+                write!(f, "{} did not stop within {seconds} s; killing it", node.name)
             }
             Event::StartFailed(error) | Event::KillFailed(error) => write!(f, "{error:#}"),
         }

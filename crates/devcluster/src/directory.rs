@@ -44,8 +44,8 @@ impl Directory {
             let data_dir = self.path.join(&name);
             if data_dir.exists() && is_locked(&data_dir) {
                 return Err(Error::State(format!(
-                    "{name} runs in {} already: stop that cluster, add a node to it with {} dev \
-                     --add, or name another --dir",
+                    "{name} is already running in {}: stop that cluster, add a node to it with {} \
+                     dev --add, or use another --dir",
                     self.path.display(),
                     shell_command("kvnode")
                 )));
@@ -54,15 +54,17 @@ impl Directory {
         Ok(())
     }
 
-    /// Creates the directory and assigns addresses to `count` nodes. The first has the client, peer
-    /// and HTTP ports from `base_port` on, and each further node those 10 higher. With `base_port`
+    /// Creates the directory and assigns addresses to `count` nodes. The first node's client, peer
+    /// and HTTP ports start at `base_port`, and each further node's are 10 higher. With `base_port`
     /// 0, free ports are chosen. The caller then writes each node's settings.
     ///
     /// # Errors
     /// `count` is not from 1 to 100, the directory is unusable, or there are not enough ports.
     pub fn plan(&self, count: u16, base_port: u16) -> Result<Vec<Node>, Error> {
         if !(1..=MAX_NODES).contains(&count) {
-            return Err(Error::Invalid(format!("a local cluster has 1 to {MAX_NODES} nodes")));
+            return Err(Error::Invalid(format!(
+                "a local cluster must have 1 to {MAX_NODES} nodes"
+            )));
         }
         std::fs::create_dir_all(&self.path)
             .map_err(Error::io(format!("cannot create {}", self.path.display())))?;
@@ -81,7 +83,7 @@ impl Directory {
             .map_err(Error::io(format!("cannot use {}", self.path.display())))?;
         let data_dir = absolute.join(&name).into_os_string().into_string();
         let data_dir = data_dir
-            .map_err(|path| Error::Invalid(format!("{} is not UTF-8 text", path.display())))?;
+            .map_err(|path| Error::Invalid(format!("{} is not valid UTF-8", path.display())))?;
         let [client, peer, http] = ports.map(|port| format!("127.0.0.1:{port}"));
         Ok(Node { name, data_dir, client, peer, http, settings_file: self.settings_file(number) })
     }
@@ -101,7 +103,7 @@ pub(crate) fn ports(base_port: u16, number: u16) -> Result<[u16; 3], Error> {
     Ok([last - 2, last - 1, last])
 }
 
-/// All listeners are open at once, so that no port is returned twice.
+/// Keeps all listeners open until the end, so that no port is returned twice.
 fn free_ports(nodes: u16) -> Result<Vec<[u16; 3]>, Error> {
     let bind = |_| {
         let listener = TcpListener::bind("127.0.0.1:0")?;

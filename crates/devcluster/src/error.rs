@@ -9,14 +9,15 @@ pub enum Error {
     /// A system call on a file, a socket or a process failed.
     #[non_exhaustive]
     Io {
-        /// What failed, such as `cannot write n1.toml`.
+        /// The failed action, such as `cannot write n1.toml`.
         context: String,
         /// The system's error.
         source: io::Error,
     },
     /// A port, a path, a node name or a settings file is invalid.
     Invalid(String),
-    /// A node or the cluster is not in the required state: it is down, not ready, or already runs.
+    /// A node or the cluster is not in the required state: it is down, not ready, or already
+    /// running.
     State(String),
 }
 

@@ -26,7 +26,7 @@ pub struct Paused(Pid);
 
 impl Drop for Paused {
     fn drop(&mut self) {
-        // It may have been killed meanwhile.
+        // The node may have been killed in the meantime.
         let _ = kill_process(self.0, Signal::CONT);
     }
 }
@@ -46,15 +46,16 @@ impl FaultInjector {
             let Some(member) = members.iter().find(|member| member.name == name) else {
                 let known: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
                 let known = known.join(", ");
-                return Err(Error::Invalid(format!("there is no node {name}, only {known}")));
+                return Err(Error::Invalid(format!("unknown node {name}; the nodes are {known}")));
             };
-            // One that does not run yet has its file beside those of the others.
+            // A stopped node has no process, but its settings file is next to those of the others.
             let beside =
                 running.iter().map(|(_, settings)| settings.with_file_name(format!("{name}.toml")));
             let settings = beside.into_iter().find(|file| listens(file, &member.client));
             let settings = settings.ok_or_else(|| {
                 Error::Invalid(format!(
-                    "{name} is no node of `kvnode dev` on this machine; break it by hand"
+                    "{name} is not a node of `kvnode dev` on this machine; inject its faults \
+                     manually"
                 ))
             })?;
             nodes.insert(name.to_owned(), settings);
@@ -88,11 +89,11 @@ impl FaultInjector {
             .get(name)
             .ok_or_else(|| Error::Invalid(format!("cannot start {name}: unknown node")))?;
         if self.process(name).is_some() {
-            return Err(Error::State(format!("cannot start {name}: it runs")));
+            return Err(Error::State(format!("cannot start {name}: it is already running")));
         }
         let request = start_request(settings);
         fs::write(&request, "")
-            .map_err(Error::io(format!("cannot start {name} by {}", request.display())))
+            .map_err(Error::io(format!("cannot start {name}: cannot write {}", request.display())))
     }
 
     /// Checks the outcome of [`FaultInjector::start`].
@@ -100,14 +101,15 @@ impl FaultInjector {
     /// # Errors
     /// The node is not running.
     pub fn check_started(&self, name: &str) -> Result<(), Error> {
-        let missing = || Error::State(format!("{name} did not start; see what `kvnode dev` says"));
+        let missing =
+            || Error::State(format!("{name} did not start; see the output of `kvnode dev`"));
         self.process(name).map(drop).ok_or_else(missing)
     }
 
     fn signal(&self, name: &str, signal: Signal) -> Result<Pid, Error> {
-        let down = || Error::State(format!("cannot break {name}: it is down"));
+        let down = || Error::State(format!("cannot signal {name}: it is down"));
         let pid = self.process(name).ok_or_else(down)?;
-        kill_process(pid, signal).map_err(Error::io(format!("cannot break {name}")))?;
+        kill_process(pid, signal).map_err(Error::io(format!("cannot signal {name}")))?;
         Ok(pid)
     }
 
@@ -117,7 +119,7 @@ impl FaultInjector {
     }
 }
 
-/// Whether the node with these settings serves its clients there.
+/// Whether the settings file has `client` as its client address.
 fn listens(settings: &Path, client: &str) -> bool {
     let text = fs::read_to_string(settings).unwrap_or_default();
     let table: toml::Table = text.parse().unwrap_or_default();

@@ -8,8 +8,7 @@ use crate::Error;
 /// The size limit of a settings file.
 const MAX_SETTINGS_BYTES: u64 = 1 << 20;
 
-/// The name, addresses and files of a node, whether it runs or not. `Display` gives them on one
-/// line.
+/// The name, addresses and files of a node, running or not. `Display` formats them on one line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     pub(crate) name: String,

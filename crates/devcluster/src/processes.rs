@@ -6,7 +6,7 @@ use std::process::Command;
 
 use rustix::process::Pid;
 
-/// All processes of this machine that run `kvnode run --config FILE`, with the file.
+/// The PID and settings file of every local `kvnode run --config FILE` process.
 pub(crate) fn running() -> Vec<(Pid, PathBuf)> {
     if cfg!(target_os = "linux") { from_proc() } else { from_ps() }
 }
@@ -20,12 +20,12 @@ fn node(process: &Path) -> Option<(Pid, PathBuf)> {
     let pid = process.file_name()?.to_str()?.parse().ok().and_then(Pid::from_raw)?;
     let line = fs::read(process.join("cmdline")).ok()?;
     let settings = settings(&line)?;
-    // It may be told from where the process stands.
+    // The path may be relative to the process's working directory.
     let settings = fs::read_link(process.join("cwd")).ok()?.join(settings);
     Some((pid, settings.canonicalize().ok()?))
 }
 
-/// The settings file that a command line names, if it is that of a node.
+/// Extracts the settings file from a `kvnode run` command line.
 fn settings(line: &[u8]) -> Option<PathBuf> {
     let words: Vec<&str> = line.split(|byte| *byte == 0).flat_map(str::from_utf8).collect();
     let is_node =
@@ -43,7 +43,7 @@ fn from_ps() -> Vec<(Pid, PathBuf)> {
     table.lines().filter_map(ps_line).filter_map(resolve).collect()
 }
 
-/// `ps` joins arguments with spaces, so the path ends where the next flag begins.
+/// `ps` joins arguments with spaces, so the path ends where the next flag starts.
 fn ps_line(line: &str) -> Option<(Pid, &Path)> {
     let (pid, rest) = line.trim().split_once(' ')?;
     let (_, rest) = rest.trim_start().strip_prefix("kvnode ")?.split_once("kvnode run ")?;

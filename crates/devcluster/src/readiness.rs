@@ -7,7 +7,7 @@ use kvorum_client::{Client, Route};
 /// The pause between two checks.
 pub(crate) const POLL: Duration = Duration::from_millis(50);
 
-/// Why the node at `endpoint` is not ready yet. It must see at least `nodes` nodes up.
+/// Returns the reason if the node at `endpoint` is not ready, or sees fewer than `nodes` nodes up.
 pub(crate) async fn not_ready(endpoint: &str, nodes: usize) -> Option<String> {
     let config = kvorum_client::Config::new([endpoint])
         .route(Route::Endpoints)
@@ -23,7 +23,7 @@ pub(crate) async fn not_ready(endpoint: &str, nodes: usize) -> Option<String> {
         ),
         Ok(status) => {
             let up = status.members.iter().filter(|member| member.state == "up").count();
-            let starting = || format!("{} does not serve yet", status.answered_by);
+            let starting = || format!("{} is not serving yet", status.answered_by);
             if up < nodes {
                 Some(format!("{up} of {nodes} nodes are up"))
             } else {

@@ -16,7 +16,7 @@ pub fn shell_command(program: &str) -> String {
     circumstances.call(program)
 }
 
-/// A path as a shell takes it, which may hold anything.
+/// Quotes a path for the shell, if necessary.
 pub(crate) fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     let is_plain = |c: char| c.is_alphanumeric() || "/._-+,=:@%".contains(c);
@@ -44,15 +44,14 @@ impl Circumstances {
         if is_on_path {
             program.to_owned()
         } else if beside.is_file() {
-            // A path below this directory is short, and has a slash, without which the shell
-            // would look elsewhere.
+            // Prefer the shorter relative path. It needs a slash, or the shell would search `PATH`.
             match beside.strip_prefix(&self.here) {
                 Ok(below) if below.components().count() > 1 => quoted(below),
                 Ok(below) => quoted(&Path::new(".").join(below)),
                 Err(_) => quoted(&beside),
             }
         } else if self.by_cargo {
-            // It has not been built yet; cargo says so while it does.
+            // The program is not built yet, and `cargo run` will build it.
             let release = if directory.file_name() == Some(OsStr::new("release")) {
                 "--release "
             } else {
@@ -79,9 +78,13 @@ mod tests {
         let this = built.join("kvnode");
         let mut it = Circumstances { path: "/nowhere".into(), here, this, by_cargo: true };
         assert_eq!(it.call("kvnode"), "target/release/kvnode");
-        assert_eq!(it.call("kvctl"), "cargo run --release --bin kvctl --", "it is not built yet");
+        assert_eq!(
+            it.call("kvctl"),
+            "cargo run --release --bin kvctl --",
+            "kvctl is not built yet"
+        );
         it.by_cargo = false;
-        assert_eq!(it.call("kvctl"), "kvctl", "nobody knows where it is");
+        assert_eq!(it.call("kvctl"), "kvctl", "falls back to the bare name");
         it.here = built.clone();
         assert_eq!(it.call("kvnode"), "./kvnode");
         it.here = "/elsewhere".into();

@@ -12,7 +12,7 @@ pub enum Error {
     #[error("cannot {action}")]
     #[non_exhaustive]
     Client {
-        /// What was attempted, such as `connect to db1:7400`.
+        /// The attempted action, such as `connect to db1:7400`.
         action: String,
         /// The client's error.
         source: kvorum_client::Error,

@@ -3,7 +3,7 @@
 /// Receives progress and warnings. The methods run on the threads that generate load or write
 /// reports, so they should return quickly. `()` ignores everything.
 pub trait Observer: Send + Sync {
-    /// Something the user should see: a failed operation, a node that went down, a violation.
+    /// A message for the user, such as a failed operation, a node that went down, or a violation.
     fn warn(&self, _message: &str) {}
 
     /// A load, a run or a verification starts. `total` is its number of steps, if known.

@@ -9,12 +9,12 @@ pub(crate) mod recorder;
 
 use std::time::Duration;
 
-/// What part of the whole, from 0 to 1; of nothing, none.
+/// `part / whole`, or 0 if `whole` is 0.
 pub(crate) fn share(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 / whole as f64 }
 }
 
-/// So many per second.
+/// The rate of `count` events in `time`, or 0 if `time` is zero.
 pub(crate) fn per_second(count: u64, time: Duration) -> f64 {
     if time.is_zero() { 0.0 } else { count as f64 / time.as_secs_f64() }
 }

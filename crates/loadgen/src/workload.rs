@@ -1,8 +1,8 @@
-//! What the clients do: the mix of operations, the choice of records, and their keys and values.
+//! Workloads: the mix of operations, the choice of records, and their keys and values.
 //!
 //! A mix is one of YCSB's core workloads (Cooper et al., "Benchmarking cloud serving systems with
-//! YCSB", 2010, table 2), a single operation, or the content of a file. Everything random follows
-//! from a seed.
+//! YCSB", 2010, table 2), a single operation, or defined in a file. All randomness derives from a
+//! seed.
 
 mod dataset;
 mod distribution;
@@ -38,7 +38,7 @@ pub(crate) enum Operation {
 }
 
 impl Operation {
-    /// All of them, each at the place of its number.
+    /// All operations, indexed by discriminant.
     pub(crate) const ALL: [Operation; 6] = [
         Operation::Read,
         Operation::Update,
@@ -64,15 +64,15 @@ impl Operation {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Workload {
     pub(crate) name: String,
-    /// The share of each operation, in percent, at the place of its number.
+    /// The percentage of each operation, indexed by discriminant.
     mix: [u8; Operation::ALL.len()],
-    /// Which records are chosen, unless the command line says.
+    /// The key distribution, unless the command line overrides it.
     pub(crate) distribution: Distribution,
-    /// How many records a scan reads at most.
+    /// The maximum number of records per scan.
     pub(crate) longest_scan: u64,
-    /// How long the values are, unless the command line says.
+    /// The value size, unless the command line overrides it.
     value_size: Option<ValueSize>,
-    /// How long values live; for ever, if none is given.
+    /// The TTL of written values; `None` if they never expire.
     pub(crate) ttl: Option<Duration>,
 }
 
@@ -119,7 +119,7 @@ impl Workload {
                 None => return operation,
             }
         }
-        unreachable!("the shares of a mix are 100 percent")
+        unreachable!("the shares of a mix add up to 100")
     }
 }
 
@@ -137,7 +137,7 @@ impl Workload {
             return Ok(named);
         }
         if !text.contains(['.', '/']) {
-            return Err("name one of a b c d e f put get, or a file such as mine.toml".into());
+            return Err("expected one of a b c d e f put get, or a file such as mine.toml".into());
         }
         let content = kvorum_textfile::read_to_string(text.as_ref(), LONGEST_FILE)
             .map_err(|error| error.to_string())?;

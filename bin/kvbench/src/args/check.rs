@@ -8,24 +8,24 @@ use super::Output;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CheckArgs {
-    /// The history; - is standard input
+    /// History file, or - for standard input
     #[arg(value_name = "HISTORY.jsonl")]
     pub(crate) history: PathBuf,
-    /// What each key holds
+    /// Data type of each key
     #[arg(long, value_enum)]
     pub(crate) model: Model,
-    /// text for people, json for programs
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     pub(crate) output: Output,
 }
 
-/// What a key may be.
+/// The values of `--model`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Model {
     /// Read, write and compare-and-set a value
     Register,
-    /// Add elements, read all
+    /// Add elements to a set, and read the whole set
     Set,
-    /// Write, append to and read a text
+    /// Write, append to and read a string
     String,
 }

@@ -1,4 +1,4 @@
-//! The flags by which a cluster and the records in it are named.
+//! Flags that select a cluster and a dataset.
 
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use kvorum_client::{Consistency, Level};
 use kvorum_loadgen::target::{self, Backend};
 use kvorum_loadgen::workload::{Dataset, ValueSize};
 
-/// The cluster, and how it is asked.
+/// Connection and request options.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Cluster {
-    /// Nodes of the cluster
+    /// Addresses of cluster nodes
     #[arg(
         short,
         long = "endpoint",
@@ -22,10 +22,10 @@ pub(crate) struct Cluster {
         value_delimiter = ','
     )]
     pub(crate) endpoints: Vec<String>,
-    /// The keyspace
+    /// Keyspace to use
     #[arg(short, long, value_name = "NAME", default_value = "default")]
     pub(crate) keyspace: String,
-    /// How long each operation may take, retries included
+    /// Timeout for each operation, including retries
     #[arg(
         long,
         value_name = "DURATION",
@@ -33,37 +33,36 @@ pub(crate) struct Cluster {
         default_value = "5s"
     )]
     pub(crate) timeout: Duration,
-    /// How many replicas must hold each write: one two three quorum all local_quorum each_quorum or
-    /// a number
+    /// Write consistency level: one, two, three, quorum, all, local_quorum, each_quorum or a number
     #[arg(short, long = "write-level", value_name = "LEVEL")]
     pub(crate) write: Option<Level>,
-    /// Try writes again whose answer was lost: each takes effect at most once
+    /// Retry indeterminate writes; each write takes effect at most once
     #[arg(long)]
     pub(crate) retry: bool,
 }
 
-/// The records in it.
+/// A cluster and the dataset in it.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Target {
     #[command(flatten)]
     pub(crate) cluster: Cluster,
-    /// What the endpoints are
+    /// Type of store at the endpoints
     #[arg(long = "target", value_enum, default_value_t = Kind::Kvorum)]
     pub(crate) kind: Kind,
-    /// How many records there are
+    /// Number of records in the dataset
     #[arg(
         long,
         value_name = "N",
         value_parser = clap::value_parser!(u64).range(1..=Dataset::MAX_RECORDS)
     )]
     pub(crate) records: u64,
-    /// The length of each value, such as 100 or 4KiB, or between two, such as 100..4KiB
+    /// Value size, such as 100 or 4KiB, or a range, such as 100..4KiB
     #[arg(long, value_name = "SIZE")]
     pub(crate) value_size: Option<ValueSize>,
-    /// Only replicas count, nobody stands in for them
+    /// Use strict consistency: only replicas count towards a quorum, never fallback nodes
     #[arg(long)]
     pub(crate) strict: bool,
-    /// What keys and values are drawn from; the same seed draws the same
+    /// Random seed for keys and values
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub(crate) seed: u64,
 }
@@ -72,7 +71,7 @@ pub(crate) struct Target {
 pub(crate) struct LoadArgs {
     #[command(flatten)]
     pub(crate) target: Target,
-    /// How many clients write at a time
+    /// Number of concurrent clients
     #[arg(long, value_name = "C", default_value = "64")]
     pub(crate) clients: NonZeroUsize,
 }
@@ -80,9 +79,9 @@ pub(crate) struct LoadArgs {
 /// The values of `--target`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Kind {
-    /// Nodes of Kvorum
+    /// Kvorum nodes
     Kvorum,
-    /// Redis servers, each by itself
+    /// Independent Redis servers
     Redis,
     /// Members of an etcd cluster
     Etcd,

@@ -6,13 +6,13 @@ use super::Output;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CompareArgs {
-    /// The report of a run, or of several
+    /// Baseline report, of one run or several
     #[arg(value_name = "A.json")]
     pub(crate) first: PathBuf,
-    /// That with which it is compared
+    /// Report to compare with the baseline
     #[arg(value_name = "B.json")]
     pub(crate) second: PathBuf,
-    /// text for people, json for programs
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     pub(crate) output: Output,
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct MergeArgs {
-    /// What each load tester wrote with --hdr-log
+    /// Histogram logs written by `kvbench run --hdr-log`
     #[arg(value_name = "A.hlog", required = true)]
     pub(crate) logs: Vec<PathBuf>,
     /// Also write a report, for `plot` and `compare`

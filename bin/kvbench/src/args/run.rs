@@ -20,42 +20,42 @@ use super::Target;
 pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) target: Target,
-    /// How many replicas must answer each read
+    /// Read consistency level
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
-    /// What the clients do: YCSB's a b c d e f, put, get, or a file such as mine.toml
+    /// Workload: YCSB's a to f, put, get, or a file such as mine.toml
     #[arg(long, value_name = "NAME|FILE", default_value = "a")]
     pub(crate) workload: Workload,
-    /// Which records they choose [default: zipfian; latest for d; or what the file says]
+    /// Key distribution [default: zipfian; latest for d; or as set in the workload file]
     #[arg(long, value_enum)]
     pub(crate) distribution: Option<Distribution>,
-    /// How many clients there are, each with one operation at a time
+    /// Number of concurrent clients, each with at most one operation in flight
     #[arg(long, value_name = "C", default_value = "64")]
     pub(crate) clients: NonZeroUsize,
     /// How long to measure [default: 10s, unless --ops is given]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) duration: Option<Duration>,
-    /// How many operations to measure
+    /// Number of operations to measure
     #[arg(long, value_name = "N")]
     pub(crate) ops: Option<NonZeroU64>,
-    /// How long to run before that
+    /// How long to run before measuring
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "1s")]
     pub(crate) warm_up: Duration,
-    /// Open loop: so many operations per second, whether the cluster keeps up or not; 1000..5000
-    /// rises evenly over --duration
+    /// Open loop: start this many operations per second, whether or not the cluster keeps up;
+    /// 1000..5000 ramps linearly over --duration
     #[arg(long, value_name = "OPS")]
     pub(crate) rate: Option<Rate>,
     /// Write the records first, as `kvbench load` does; implied if --records is not given
     #[arg(long)]
     pub(crate) load: bool,
-    /// Compare it with the report of an earlier run, as `kvbench compare` does
+    /// Compare the result with an earlier report, as `kvbench compare` does
     #[arg(long, value_name = "FILE.json", conflicts_with = "find_rate")]
     pub(crate) against: Option<PathBuf>,
-    /// How many times to run, for `kvbench compare`; the report is that of the run with the median
+    /// Number of runs, for `kvbench compare`; the report describes the run with the median
     /// throughput
     #[arg(long, value_name = "N", default_value = "1", conflicts_with = "record")]
     pub(crate) repeat: NonZeroUsize,
-    /// Open loop: find the highest rate at which this holds, such as 'p99<10ms'; each rate is tried
+    /// Open loop: find the highest rate that meets a condition, such as 'p99<10ms'; each rate runs
     /// for --duration
     #[arg(
         long,
@@ -63,32 +63,32 @@ pub(crate) struct RunArgs {
         conflicts_with_all = ["rate", "ops", "record", "assert", "repeat"]
     )]
     pub(crate) find_rate: Option<Condition>,
-    /// End with exit code 1 unless all of these hold, such as 'p99<10ms,errors<0.1%'
+    /// Exit with code 1 unless all conditions hold, such as 'p99<10ms,errors<0.1%'
     #[arg(long, value_name = "CONDITIONS", value_delimiter = ',')]
     pub(crate) assert: Vec<Condition>,
-    /// Break a `kvnode dev` cluster meanwhile, such as 'kill n2 at 10s; start n2 at 20s' or 'pause
-    /// n3 at 30s for 5s'
+    /// Inject faults into a `kvnode dev` cluster, such as 'kill n2 at 10s; start n2 at 20s' or
+    /// 'pause n3 at 30s for 5s'
     #[arg(long, value_name = "PLAN", conflicts_with = "find_rate")]
     pub(crate) chaos: Option<ChaosPlan>,
-    /// Report the first error of each operation; by default it is retried as by any client
+    /// Fail each operation on its first error, instead of retrying as a default client does
     #[arg(long, conflicts_with = "retry")]
     pub(crate) no_retries: bool,
-    /// The clients share so many connections
+    /// Number of connections that the clients share
     #[arg(long, value_name = "N")]
     pub(crate) connections: Option<NonZeroUsize>,
-    /// Each client has a connection of its own
+    /// Give each client its own connection
     #[arg(long)]
     pub(crate) own_connections: bool,
-    /// Also write what was measured as JSON
+    /// Also write the results as JSON
     #[arg(long, value_name = "FILE.json")]
     pub(crate) report: Option<PathBuf>,
-    /// Also draw it, as a page for a browser
+    /// Also plot the run as an HTML page
     #[arg(long, value_name = "FILE.html", conflicts_with = "find_rate")]
     pub(crate) html: Option<PathBuf>,
     /// Also write the histograms of all intervals, for `kvbench merge` and HdrHistogram's tools
     #[arg(long, value_name = "FILE.hlog", conflicts_with_all = ["find_rate", "repeat"])]
     pub(crate) hdr_log: Option<PathBuf>,
-    /// Also write what was asked and answered, for `kvbench check --model register`
+    /// Also record the history of operations, for `kvbench check --model register`
     #[arg(long, value_name = "FILE.jsonl")]
     pub(crate) record: Option<PathBuf>,
 }
@@ -107,11 +107,11 @@ impl RunArgs {
 /// The values of `--distribution`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Distribution {
-    /// All alike
+    /// All records are equally likely
     Uniform,
-    /// Few are chosen often, as in YCSB: constant 0.99, the popular ones scattered over the records
+    /// A few hot records, scattered over the dataset, as in YCSB (constant 0.99)
     Zipfian,
-    /// The newest are chosen most often, with the same constant
+    /// Zipfian by recency: the newest records are the hottest
     Latest,
 }
 

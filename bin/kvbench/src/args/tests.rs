@@ -1,4 +1,4 @@
-//! Command lines, and what is understood.
+//! Tests of command-line parsing.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,7 +23,9 @@ fn the_flags_of_a_run_are_understood() {
                 64 --duration 5s --warm-up 0s --rate 5000 --distribution uniform -r one -w all \
                 --own-connections --report x.json";
     let words: Vec<&str> = line.split_whitespace().collect();
-    let Command::Run(run) = parse(&words.join(" ")).unwrap().command else { panic!("it is a run") };
+    let Command::Run(run) = parse(&words.join("expected the run command")).unwrap().command else {
+        panic!("it is a run")
+    };
     assert_eq!(run.target.cluster.endpoints, ["a:1", "b:2"]);
     assert_eq!(
         (run.target.records, run.target.to_dataset().value_size, run.clients.get()),

@@ -16,10 +16,10 @@ use super::{Cluster, Output};
 pub(crate) struct VerifyArgs {
     #[command(flatten)]
     pub(crate) cluster: Cluster,
-    /// How many replicas must answer each read
+    /// Read consistency level
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
-    /// What the clients write
+    /// Write pattern
     #[arg(long, value_enum, default_value_t = Mode::Register)]
     pub(crate) mode: Mode,
     /// How long to write
@@ -30,35 +30,35 @@ pub(crate) struct VerifyArgs {
         default_value = "30s"
     )]
     pub(crate) duration: Duration,
-    /// How many clients there are; each has a connection of its own, to one node after the other
+    /// Number of clients; each has its own connection, assigned to the nodes round-robin
     #[arg(long, value_name = "C", default_value = "8")]
     pub(crate) clients: NonZeroUsize,
-    /// Nodes may stand in for replicas; then a read may miss a write
+    /// Allow sloppy quorums (fallback nodes); reads may then be stale
     #[arg(long)]
     pub(crate) sloppy: bool,
-    /// Break a `kvnode dev` cluster meanwhile, such as 'kill n2 at 10s; start n2 at 20s' or 'pause
-    /// n3 at 30s for 5s'
+    /// Inject faults into a `kvnode dev` cluster, such as 'kill n2 at 10s; start n2 at 20s' or
+    /// 'pause n3 at 30s for 5s'
     #[arg(long, value_name = "PLAN")]
     pub(crate) chaos: Option<ChaosPlan>,
-    /// What the clients choose is drawn from this; the same seed draws the same
+    /// Random seed for the clients' choices
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub(crate) seed: u64,
-    /// Also write what was asked and answered, for `kvbench check --model register`
+    /// Also record the history of operations, for `kvbench check --model register`
     #[arg(long, value_name = "FILE.jsonl")]
     pub(crate) record: Option<PathBuf>,
-    /// text for people, json for programs
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Text)]
     pub(crate) output: Output,
 }
 
-/// What the clients write, and so what may go wrong.
+/// The values of `--mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Mode {
-    /// Each client overwrites a key of its own, and reads those of all
+    /// Each client overwrites its own key, and reads the keys of all clients
     Register,
-    /// Each write adds a new key, and all must be there at the end
+    /// Each write adds a new key, and all keys must be present at the end
     Set,
-    /// Each client counts in a key of its own, and a read adds up all of them
+    /// Each client increments its own key, and a read sums all of the keys
     Counter,
 }
 

@@ -1,4 +1,4 @@
-//! `kvbench merge`: adds up the histogram logs of several load generators.
+//! `kvbench merge`: merges the histogram logs of several load generators.
 
 use kvorum_loadgen::report;
 

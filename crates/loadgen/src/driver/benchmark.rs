@@ -32,7 +32,7 @@ use crate::workload::records::Records;
 use crate::workload::values::Values;
 use crate::{Error, Observer};
 
-/// A benchmark that is ready to run: once, repeatedly, or in search of the highest rate.
+/// A benchmark that is ready to run: once, repeatedly, or as a search for the highest rate.
 pub struct Benchmark {
     options: RunOptions,
     observer: Arc<dyn Observer>,
@@ -138,7 +138,8 @@ impl Benchmark {
         Ok(())
     }
 
-    /// One run, at `rate` or in a closed loop, after the runs in `repeats`. Updates `file`.
+    /// Performs one run, at `rate` or in a closed loop, and keeps `file` updated. `repeats` lists
+    /// the earlier runs.
     pub(super) async fn measure(
         &mut self,
         rate: Option<Rate>,
@@ -185,7 +186,7 @@ impl fmt::Debug for Benchmark {
     }
 }
 
-/// A history needs to know what the first reads may find.
+/// Records the initial value of every key, which the checker needs to explain the first reads.
 async fn record_what_is_there(
     callers: impl Iterator<Item = Caller>,
     options: &RunOptions,
@@ -206,7 +207,7 @@ async fn record_what_is_there(
 
 fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Result<Job> {
     let consistency = options.target.consistency;
-    // A rate that changes does so over the duration of the run.
+    // A ramp spans the duration of the run.
     let length = options.duration.unwrap_or_default();
     let schedule =
         options.rate.map(|rate| Schedule::ramp(Instant::now(), rate, options.warm_up, length));
@@ -234,7 +235,7 @@ fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Re
     })
 }
 
-/// What only Kvorum has cannot be asked of another store.
+/// Rejects options that a target other than Kvorum does not support.
 fn check_other(options: &RunOptions, observer: &dyn Observer) -> Result<(), Error> {
     let target = &options.target;
     let is_levelled = target.read_level.or(target.write_level).is_some()
@@ -242,24 +243,25 @@ fn check_other(options: &RunOptions, observer: &dyn Observer) -> Result<(), Erro
         || target.retry_indeterminate;
     let is_split = options.target.backend == Backend::Redis && target.endpoints.len() > 1;
     if is_split && options.workload.has(Operation::Insert) {
-        observer.warn("note: an insert reaches one Redis server; reads from the others miss it");
+        observer.warn(
+            "note: each insert goes to one Redis server, so reads from the others will miss it",
+        );
     }
     let lacks = match options.target.backend {
         _ if options.chaos.is_some() => "--chaos",
-        _ if is_levelled => "levels, --strict and --retry",
-        Backend::Redis if options.workload.has(Operation::Scan) => "scans in the order of keys",
-        Backend::Etcd if options.workload.ttl.is_some() => "lifetimes without leases",
+        _ if is_levelled => "consistency levels, --strict or --retry",
+        Backend::Redis if options.workload.has(Operation::Scan) => "ordered scans",
+        Backend::Etcd if options.workload.ttl.is_some() => "TTLs without leases",
         _ => return Ok(()),
     };
-    let message =
-        format!("--target {} knows no {lacks}; leave them away", options.target.backend.name());
+    let message = format!("--target {} does not support {lacks}", options.target.backend.name());
     Err(Error::Invalid(message))
 }
 
-/// How many partitions there are, for scans to begin in.
+/// Returns the number of partitions. Each scan starts in a random one.
 async fn count_partitions(client: &Client) -> Result<u32, Error> {
     let status = client.status().await;
     status
         .map(|status| status.partitions)
-        .map_err(|error| Error::client("ask for the status", &error))
+        .map_err(|error| Error::client("get the cluster status", &error))
 }

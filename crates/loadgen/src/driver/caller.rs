@@ -1,5 +1,5 @@
-//! Owns how one client asks the store for an operation: the call, the check of what comes back,
-//! and both in the history, if one is recorded.
+//! Executes one client's operations: calls the store, validates the response, and records both in
+//! the history, if enabled.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::workload::keys::Keys;
 use crate::workload::random::Random;
 use crate::workload::values::{Finding, identity};
 
-/// One client, and what it asks with.
+/// One client and its connection to the store.
 pub(crate) struct Caller {
     pub(crate) job: Arc<Job>,
     pub(crate) store: Store,
@@ -24,9 +24,9 @@ pub(crate) struct Caller {
 /// Why an operation failed.
 pub(crate) enum Problem {
     Error(Error),
-    /// The value of this key is not what was written.
+    /// The value of this key failed its checksum.
     Damaged(Bytes),
-    /// Nobody waits for it any more.
+    /// The run ended before the operation completed.
     GivenUp,
 }
 
@@ -49,7 +49,7 @@ impl Caller {
         }
     }
 
-    /// Reads some records, from somewhere on.
+    /// Scans a random number of records, starting at `key`.
     async fn scan(&self, key: Bytes, random: &mut Random) -> Result<Finding, Problem> {
         let most = 1 + random.below(self.job.workload.longest_scan);
         let found = self.store.scan(key, most, &self.job.manner, random).await;
@@ -91,8 +91,8 @@ impl Caller {
         written.map(|()| Finding::Sound).map_err(Problem::Error)
     }
 
-    /// Records what was there before the run as if it were written now: this client's share of the
-    /// records.
+    /// Reads this client's share of the records, and adds each existing value to the history as a
+    /// completed write.
     pub(crate) async fn record_what_is_there(
         &self,
         records: u64,
@@ -119,7 +119,7 @@ impl Caller {
     }
 }
 
-/// What is known of a write.
+/// Classifies the result of a write for the history.
 fn end(written: &Result<(), Error>) -> End {
     match written {
         Ok(_) => End::Done,
@@ -132,7 +132,7 @@ fn text(key: &Bytes) -> &str {
     str::from_utf8(key).expect("keys are letters and digits")
 }
 
-/// What a read found, as JSON.
+/// The result of a read, as JSON.
 fn found(value: Option<&Bytes>) -> String {
     value.map_or("null".into(), |value| identity(value))
 }

@@ -14,7 +14,7 @@ use crate::{Error, Observer};
 pub use plan::ChaosPlan;
 use plan::{Action, Step};
 
-/// A plan, and the nodes that it concerns.
+/// A chaos plan and the nodes that it targets.
 #[derive(Debug, Clone)]
 pub(crate) struct Chaos {
     plan: ChaosPlan,
@@ -22,7 +22,7 @@ pub(crate) struct Chaos {
 }
 
 impl Chaos {
-    /// Makes sure that the plan can be carried out in a run of that length, if it has one.
+    /// Finds the plan's nodes, and warns about steps scheduled after the end of a run of `length`.
     pub(crate) async fn prepare(
         plan: &ChaosPlan,
         client: &Client,
@@ -33,21 +33,21 @@ impl Chaos {
             observer.warn(&note);
         }
         let status = client.status().await;
-        let status = status.map_err(|error| Error::client("ask for the nodes", &error))?;
+        let status = status.map_err(|error| Error::client("list the nodes", &error))?;
         let names = plan.steps().iter().map(|step| step.node.as_str());
         let nodes = FaultInjector::find(&status.members, names)
             .map_err(|error| Error::Invalid(format!("--chaos: {error}")))?;
         Ok(Chaos { plan: plan.clone(), nodes })
     }
 
-    /// Carries it out from now on. What is paused goes on when this is dropped.
+    /// Executes the plan, timed from now. Dropping the future resumes any paused nodes.
     pub(crate) async fn carry_out(&self, members: &Members, progress: &dyn Observer) {
         let (begin, mut paused) = (Instant::now(), BTreeMap::new());
         for Step { at, node, action } in self.plan.steps() {
             sleep_until(begin + *at).await;
             let done = match action {
                 Action::Kill => self.nodes.kill(node).map(|()| Some("killed")),
-                // It is up when the others say so.
+                // The `up` event is recorded later, when the cluster reports it.
                 Action::Start => self.nodes.start(node).map(|()| None),
                 Action::Check => self.nodes.check_started(node).map(|()| None),
                 Action::Pause => self.nodes.pause(node).map(|process| {

@@ -53,8 +53,8 @@ impl Benchmark {
                 best = Some(run);
             }
         }
-        let mut best = best
-            .ok_or_else(|| Error::Failed(format!("{condition} holds at no rate, however low")))?;
+        let mut best =
+            best.ok_or_else(|| Error::Failed(format!("{condition} does not hold at any rate")))?;
         best.file = self.report;
         best.history = self.history;
         let rate = grouped(search.best().unwrap_or_default());

@@ -1,5 +1,5 @@
-//! Owns how late this program itself is. Latency is measured here, so whatever keeps this program
-//! from running counts as the cluster's unless it is known.
+//! Measures the load generator's own scheduling lag. Latency is measured in this process, so its
+//! stalls would otherwise be attributed to the cluster.
 
 use std::io;
 use std::time::Instant;
@@ -8,12 +8,11 @@ use crate::driver::live::Live;
 use crate::driver::schedule::Schedule;
 use crate::driver::timer::Timer;
 
-/// How often it is looked, per second.
+/// Lag samples per second.
 const LOOKS: u64 = 100;
 
-/// Records how late something happens that was to happen now, again and again. Looks that were
-/// missed are made up for, each with its own time, so that a long stop counts for as long as it
-/// took.
+/// Wakes on a fixed schedule and records the lag of each wake-up. Missed samples are taken
+/// afterwards, each against its own scheduled time, so a long stall is weighted by its length.
 pub(crate) async fn watch(live: &Live) -> io::Result<()> {
     let timer = Timer::new()?;
     let looks = Schedule::new(Instant::now(), LOOKS);

@@ -1,5 +1,5 @@
-//! Owns how far a run is: what counts, when it is over, and what has been recorded. The clients ask
-//! it before and tell it after each operation.
+//! The shared state of a run: whether warm-up is over, whether the run has stopped, and the results
+//! of the current interval. Clients use it before and after each operation.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
@@ -13,12 +13,12 @@ pub(crate) struct Live(Mutex<State>);
 
 #[derive(Debug)]
 struct State {
-    /// Absent while warming up.
+    /// `None` during warm-up.
     counting: Option<Counting>,
-    /// How many operations may still begin and count, where there is a number of them.
+    /// Number of measured operations that may still start, if the run has an operation limit.
     left: Option<u64>,
     stopped: bool,
-    /// Since the last tick.
+    /// Results since the last tick.
     interval: Recorder,
 }
 
@@ -28,12 +28,12 @@ struct Counting {
     silence: Silence,
 }
 
-/// An operation may begin.
+/// Permission to start one operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Turn {
-    /// It was to begin after the warm-up.
+    /// Whether the operation is measured: it was scheduled after the warm-up.
     pub(crate) counts: bool,
-    /// None begins after it.
+    /// Whether this is the last operation of the run.
     pub(crate) is_last: bool,
 }
 
@@ -43,7 +43,7 @@ impl Live {
         Live(Mutex::new(state))
     }
 
-    /// The warm-up is over: operations that begin from now on count.
+    /// Ends the warm-up. Operations scheduled from `now` on are measured.
     pub(crate) fn start_counting(&self, now: Instant) {
         let mut state = self.lock();
         state.counting = Some(Counting { since: now, silence: Silence::new(now) });
@@ -54,7 +54,7 @@ impl Live {
         self.lock().stopped = true;
     }
 
-    /// For an operation that was to begin at `start`; nothing if it is not to begin any more.
+    /// Admits an operation scheduled for `start`. Returns `None` if the run has stopped.
     pub(crate) fn begin(&self, start: Instant) -> Option<Turn> {
         let mut state = self.lock();
         if state.stopped {
@@ -68,8 +68,8 @@ impl Live {
         Some(Turn { counts, is_last: state.stopped })
     }
 
-    /// An operation has succeeded. One that began while warming up shows as well that the cluster
-    /// answers.
+    /// Records a success for outage tracking. Operations that started during warm-up count too,
+    /// because they also show that the cluster is responding.
     pub(crate) fn success(&self, at: Instant) {
         if let Some(counting) = &mut self.lock().counting {
             counting.silence.success(at);
@@ -81,7 +81,7 @@ impl Live {
         self.lock().counting.as_ref().map(|counting| counting.silence.until(now))
     }
 
-    /// Hands out what has been recorded in this interval: to add to it, or to take it all.
+    /// Calls `with` on the current interval's recorder, to add results or to drain them.
     pub(crate) fn recorded<T>(&self, with: impl FnOnce(&mut Recorder) -> T) -> T {
         with(&mut self.lock().interval)
     }
@@ -109,7 +109,7 @@ mod tests {
         let start = Instant::now();
         assert_eq!(live.begin(start), turn(false, false));
         live.start_counting(start + MILLI);
-        assert_eq!(live.begin(start), turn(false, false), "it was to begin before");
+        assert_eq!(live.begin(start), turn(false, false), "scheduled during warm-up");
         assert_eq!(live.begin(start + MILLI), turn(true, false));
         live.success(start + 5 * MILLI);
         assert_eq!(live.silence(start + 6 * MILLI).unwrap().length, 4 * MILLI);

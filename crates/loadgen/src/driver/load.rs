@@ -25,15 +25,15 @@ use crate::{Error, Observer};
 const TICK: Duration = Duration::from_millis(250);
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 
-/// What the clients share.
+/// State shared by all clients.
 struct Job {
     records: u64,
-    /// The first record that nobody has taken.
+    /// The next unclaimed record.
     next: AtomicU64,
     done: AtomicU64,
     values: Values,
     manner: Manner,
-    /// For how long a record is tried again.
+    /// How long to keep retrying a record.
     patience: Duration,
 }
 
@@ -110,7 +110,7 @@ async fn load_into(
     outcome.map_err(|(key, source)| {
         let done = grouped(job.done.load(Ordering::Relaxed));
         let nodes = target.endpoints.join(",");
-        let context = format!("cannot load {key} into {nodes} ({done} records are in)");
+        let context = format!("cannot load {key} into {nodes} ({done} records loaded)");
         Error::Load { context, source }
     })?;
     Ok(Loaded { dataset, time: begin.elapsed() })
@@ -119,7 +119,7 @@ async fn load_into(
 /// The key that failed, and why.
 type Refused = (String, ClientError);
 
-/// Takes records until none is left.
+/// Claims and writes records until none are left.
 async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Result<(), Refused> {
     let mut keys = Keys::default();
     loop {
@@ -137,8 +137,8 @@ async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Resul
     }
 }
 
-/// Writes, and again after ever longer pauses while the cluster is overloaded. Each client that
-/// pauses is one less, so loading goes as fast as the cluster can.
+/// Retries a write with exponential backoff while the cluster is overloaded. Clients that back off
+/// reduce the concurrency, so the load settles at the rate that the cluster can sustain.
 async fn patiently<F>(put: impl Fn() -> F, patience: Duration) -> Result<(), ClientError>
 where
     F: Future<Output = Result<(), ClientError>>,
@@ -155,7 +155,7 @@ where
     }
 }
 
-/// Until all clients are done or one has failed.
+/// Reports progress until all clients finish or one fails.
 async fn watch(
     tasks: &mut JoinSet<Result<(), Refused>>,
     job: &Job,
@@ -187,7 +187,8 @@ mod tests {
 
     use super::*;
 
-    /// Whether a record gets in that is refused so often, and how often it was tried.
+    /// Rejects a write `refusals` times. Returns whether it finally succeeded, and the number of
+    /// attempts.
     async fn tries(refusals: u32, refusal: fn() -> ClientError, patience: Duration) -> (bool, u32) {
         let tries = Cell::new(0);
         let put = || async {

@@ -1,4 +1,4 @@
-//! Owns the course of one run: warm-up, ticks and end, and what is told and kept meanwhile.
+//! Drives one run through warm-up, measurement and shutdown, and reports progress on each tick.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -25,30 +25,30 @@ use crate::stats::recorder::Recorder;
 use crate::stats::rounded;
 use crate::target::Backend;
 
-/// How often the live line changes and an interval ends.
+/// The length of an interval, and the refresh period of the status line.
 const TICK: Duration = Duration::from_secs(1);
 
-/// One run.
+/// The state of one run.
 pub(crate) struct Measurement {
     options: Arc<RunOptions>,
 
     job: Arc<Job>,
     members: Arc<Members>,
-    /// What is broken meanwhile.
+    /// Faults to inject during the run.
     pub(crate) chaos: Option<Chaos>,
-    /// Where the histograms of each interval go.
+    /// Receives the histograms of each interval.
     pub(crate) hdr_log: Option<HdrLog>,
     progress: Arc<dyn Observer>,
     /// Everything recorded up to the last tick.
     pub(crate) total: Recorder,
-    /// How many errors have been shown.
+    /// Number of error messages already shown.
     shown: usize,
     last_tick: Instant,
-    /// Processor time before the run.
+    /// CPU time of the process when measurement started.
     cpu_before: Duration,
     measured: Measured,
     pub(crate) intervals: Vec<Interval>,
-    /// How many of them the file has got.
+    /// Number of `intervals` already passed to the report file.
     kept: usize,
     file: Option<ReportWriter>,
 }
@@ -93,8 +93,8 @@ impl Measurement {
         }
     }
 
-    /// From the warm-up to the end of the last operation. The first signal ends the measurement
-    /// early; a second one does not wait for operations that hang, and they have failed.
+    /// Runs from the warm-up until the last operation completes. The first signal ends the
+    /// measurement early. A second one abandons the operations in flight, which count as failed.
     pub(crate) async fn measure(
         &mut self,
         mut clients: JoinSet<()>,
@@ -114,7 +114,7 @@ impl Measurement {
         if !is_cut_short {
             let duration = self.options.duration;
             is_cut_short = tokio::select! {
-                () = self.tick() => unreachable!("ticks do not end"),
+                () = self.tick() => unreachable!("the tick loop never ends"),
                 () = length(duration, &mut clients) => false,
                 () = signals.next() => true,
             };
@@ -125,7 +125,7 @@ impl Measurement {
             () = all_ended(&mut clients) => {}
             () = signals.next() => clients.shutdown().await,
         }
-        // Those that ended after the run are in the log, but make it no longer.
+        // Log the operations that completed after the run, without extending its duration.
         self.job.live.recorded(|late| self.log(late, self.measured.time, Duration::ZERO));
         let in_time = self.total.ops();
         self.absorb();
@@ -135,9 +135,10 @@ impl Measurement {
         self.report()
     }
 
-    /// Starts what looks on. It ends when the result is dropped.
+    /// Spawns the background tasks: lag sampling, pacing and membership polling. Dropping the
+    /// result aborts them.
     fn watch(&self) -> JoinSet<()> {
-        const TIMER: &str = "the kernel's timer works once it is made";
+        const TIMER: &str = "waiting on an existing timer does not fail";
         let mut watching = JoinSet::new();
         let job = Arc::clone(&self.job);
         watching.spawn(async move { lateness::watch(&job.live).await.expect(TIMER) });
@@ -160,7 +161,7 @@ impl Measurement {
         (self.measured.begin, self.last_tick, self.cpu_before) = (begin, begin, cpu::used());
         self.job.live.start_counting(begin);
         if let Some(turnstile) = &self.job.turnstile {
-            // What the warm-up left undone would be in the way of what counts.
+            // A backlog from the warm-up would delay the measured operations.
             turnstile.drop_arrears(begin);
         }
     }
@@ -180,20 +181,20 @@ impl Measurement {
         }
     }
 
-    /// No more operations begin.
+    /// Stops new operations from starting.
     fn end(&mut self) {
         self.job.live.stop();
         if let Some(turnstile) = &self.job.turnstile {
             let due = turnstile.schedule.due(Instant::now());
             let begun = turnstile.close();
-            // Past a number of operations nothing is due any more.
+            // A run with an operation limit has no backlog once it reaches the limit.
             self.measured.not_begun =
                 if self.options.ops.is_some() { 0 } else { due.saturating_sub(begun) };
         }
         self.end_interval();
     }
 
-    /// Moves what was recorded since the last tick to the total, and tells of it.
+    /// Adds the current interval to the totals, and updates the status line.
     fn end_interval(&mut self) {
         let now = Instant::now();
         let length = now - self.last_tick;
@@ -229,7 +230,7 @@ impl Measurement {
         }
     }
 
-    /// Adds this interval to the log of histograms.
+    /// Adds an interval to the histogram log.
     fn log(&self, interval: &Recorder, start: Duration, length: Duration) {
         let Some(log) = &self.hdr_log else { return };
         let kinds: Vec<_> = interval.kinds().map(|(kind, it)| (kind.name(), it.clone())).collect();
@@ -239,7 +240,7 @@ impl Measurement {
         }
     }
 
-    /// Takes what was recorded.
+    /// Drains the shared recorder into the totals, and shows new error messages.
     fn absorb(&mut self) {
         let shown = self.job.live.recorded(|interval| {
             self.total.absorb(interval);
@@ -254,7 +255,7 @@ impl Measurement {
         Report::new(&self.options, &self.total, &self.measured)
     }
 
-    /// Has the files completed that were kept up to date, if there are any.
+    /// Finishes the report file and the histogram log, if enabled.
     pub(crate) fn complete(&mut self, report: &Report) -> Result<(), Error> {
         let new = &self.intervals[self.kept..];
         let written = self.file.take().map_or(Ok(()), |file| file.finish(new, report.clone()));
@@ -262,7 +263,7 @@ impl Measurement {
     }
 }
 
-/// Until no more operations are to begin or, of a run with a number of them, the last has ended.
+/// Waits for `duration` or, in a run with an operation limit, until the last operation completes.
 async fn length(duration: Option<Duration>, clients: &mut JoinSet<()>) {
     match duration {
         Some(duration) => sleep(duration).await,

@@ -1,4 +1,4 @@
-//! Owns what became of the cluster's nodes during a run: who was not up, and from when to when.
+//! Tracks the state changes of the cluster's nodes during a run.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -9,11 +9,11 @@ use tokio::time::sleep;
 
 use crate::Observer;
 
-/// How often the cluster is asked, and how long it may take to say.
+/// How often the cluster status is polled.
 const PERIOD: Duration = Duration::from_millis(500);
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// What the nodes have said of each other so far.
+/// The node states that the cluster has reported so far.
 #[derive(Debug, Default)]
 pub(crate) struct Members(Mutex<Seen>);
 
@@ -23,21 +23,21 @@ struct Seen {
     changes: Vec<Change>,
 }
 
-/// A node is not up any more, or up again.
+/// A change in a node's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Change {
     pub(crate) at: Instant,
     pub(crate) node: String,
-    /// As `kvctl status` names it.
+    /// The new state, as `kvctl status` shows it.
     pub(crate) state: String,
 }
 
 impl Members {
-    /// Asks the cluster again and again, and tells what changes.
+    /// Polls the cluster status forever, and reports changes.
     pub(crate) async fn watch(&self, endpoints: &[String], progress: &dyn Observer) {
         let Ok(client) = Client::lazy(Config::new(endpoints).timeout(PATIENCE)) else { return };
         loop {
-            // When nobody answers, the operations tell.
+            // Ignore errors: failed operations already show that the cluster is unreachable.
             if let Ok(status) = client.status().await {
                 for Change { node, state, .. } in self.see(&status.members, Instant::now()) {
                     progress.warn(&format!("{node} is {state}"));
@@ -47,20 +47,21 @@ impl Members {
         }
     }
 
-    /// Something was done to a node on purpose.
+    /// Records an injected fault.
     pub(crate) fn note(&self, node: &str, state: &str) {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (node, state) = (node.to_owned(), state.to_owned());
         seen.changes.push(Change { at: Instant::now(), node, state });
     }
 
-    /// All changes so far, in their order.
+    /// All changes so far, in order.
     pub(crate) fn changes(&self) -> Vec<Change> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).changes.clone()
     }
 
-    /// What is new. That a node is up at first is not. A mere suspicion never is, nor that the one
-    /// who answers has not heard of a node yet.
+    /// Records and returns the changes since the last poll. Nodes are assumed to start as `up`.
+    /// Ignores `suspect`, and `joining`, which means that the responding node has not heard from
+    /// that member yet.
     fn see(&self, members: &[Member], at: Instant) -> Vec<Change> {
         let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let before = seen.changes.len();

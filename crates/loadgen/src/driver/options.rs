@@ -9,7 +9,7 @@ use crate::Error;
 use crate::target::{Connections, Target};
 use crate::workload::{Dataset, Workload};
 
-/// What to measure, and which files to write.
+/// The parameters and output files of a benchmark.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct RunOptions {
@@ -74,11 +74,12 @@ impl RunOptions {
         let message = if self.duration.is_some() == self.ops.is_some() {
             "specify either --duration or --ops"
         } else if !has_length && self.rate.is_some_and(Rate::is_ramp) {
-            "a --rate that changes needs a --duration above zero"
+            "a --rate ramp requires a --duration above zero"
         } else if self.connections == Connections::Shared(0) {
             "--connections must be at least 1"
         } else if self.history.is_some() && self.workload.ttl.is_some() {
-            "cannot record a history of values that expire; leave --record or ttl away"
+            "cannot record a history of values that expire; omit either --record or the workload's \
+             ttl"
         } else {
             return Ok(());
         };

@@ -1,9 +1,9 @@
-//! Owns the search for the highest rate at which a condition holds. It measures nothing.
+//! Binary search for the highest rate at which a condition holds. The caller does the measuring.
 
-/// The search is over when the highest good rate is so near to the lowest bad one.
+/// The search ends when the lowest failing rate is within this factor of the highest passing one.
 const NEAR: f64 = 1.05;
 
-/// What is known so far, in operations per second.
+/// The bounds found so far, in operations per second.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RateSearch {
     first: u64,
@@ -16,7 +16,7 @@ impl RateSearch {
         RateSearch { first: first.max(1), good: None, bad: None }
     }
 
-    /// The rate to try next; none when the search is over.
+    /// The next rate to try, or `None` when the search is over.
     pub(crate) fn next(&self) -> Option<u64> {
         match (self.good, self.bad) {
             (None, None) => Some(self.first),
@@ -45,7 +45,8 @@ impl RateSearch {
 mod tests {
     use super::*;
 
-    /// What the search finds, and after how many tries, if all rates up to this one are good.
+    /// Runs a search in which all rates up to `limit` pass. Returns the result and the number of
+    /// trials.
     fn search(first: u64, limit: u64) -> (Option<u64>, usize) {
         let mut search = RateSearch::new(first);
         let mut tries = 0;

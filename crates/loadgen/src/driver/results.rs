@@ -39,18 +39,18 @@ impl Config {
     }
 }
 
-/// What was measured beside the operations themselves.
+/// Run-level measurements, apart from the latencies of operations.
 #[derive(Debug, Clone)]
 pub(crate) struct Measured {
     pub(crate) state: State,
     pub(crate) begin: Instant,
     /// The length of the run.
     pub(crate) time: Duration,
-    /// Processor time of this program in that time.
+    /// CPU time of this process during the run.
     pub(crate) cpu: Duration,
     pub(crate) stragglers: u64,
     pub(crate) silence: Stretch,
-    /// Of an open loop.
+    /// Open loop only: operations that were due but never started.
     pub(crate) not_begun: u64,
     pub(crate) changes: Vec<Change>,
     /// The runs before this one.

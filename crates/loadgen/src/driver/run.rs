@@ -80,10 +80,11 @@ impl fmt::Debug for Run {
     }
 }
 
-/// `ops` operations succeeded, and `reads` of them could have found something.
+/// Fails a run whose results are meaningless. `ops` operations succeeded, of which `reads` were
+/// reads.
 fn verdict(ops: u64, errors: u64, misses: u64, reads: u64) -> Result<(), Error> {
     let message = if ops + errors == 0 {
-        "nothing was measured: the run was over before any operation was".into()
+        "nothing was measured: the run ended before any operation completed".into()
     } else if ops == 0 {
         let failed = counted(errors, "operation", "operations");
         format!("all {failed} failed; see kvctl status")
@@ -95,7 +96,7 @@ fn verdict(ops: u64, errors: u64, misses: u64, reads: u64) -> Result<(), Error> 
             percent(share(errors, ops + errors))
         )
     } else if reads > 0 && misses == reads {
-        "not one read found a record; load them first, with `kvbench load`".into()
+        "no read found a record; load the records first with `kvbench load`".into()
     } else {
         return Ok(());
     };
@@ -112,7 +113,7 @@ mod tests {
             (0, 0, 0, 0, "nothing was measured"),
             (0, 7, 0, 0, "all 7 operations failed"),
             (10, 30, 0, 5, "most operations failed: 30 of 40 (75 %)"),
-            (10, 0, 5, 5, "not one read found a record"),
+            (10, 0, 5, 5, "no read found a record"),
         ] {
             let Err(Error::Failed(message)) = verdict(ops, errors, misses, reads) else {
                 panic!("{said}");
@@ -120,6 +121,6 @@ mod tests {
             assert!(message.starts_with(said), "{message}");
         }
         assert!(verdict(30, 30, 4, 5).is_ok());
-        assert!(verdict(10, 0, 0, 0).is_ok(), "it only wrote");
+        assert!(verdict(10, 0, 0, 0).is_ok(), "a write-only run passes");
     }
 }

@@ -1,4 +1,4 @@
-//! Owns when operations of an open loop are to begin. It reads no clock.
+//! Computes the scheduled start times of an open loop's operations. Reads no clock.
 
 use std::str::FromStr;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ impl Rate {
         self.from != self.to
     }
 
-    /// Over the whole run.
+    /// The mean rate over the whole run.
     pub(crate) fn mean(self) -> u64 {
         (self.from + self.to) / 2
     }
@@ -46,37 +46,38 @@ impl Rate {
             |text: &str| text.trim().parse().ok().filter(|rate| (1..=HIGHEST).contains(rate));
         match (rate(from), rate(to)) {
             (Some(from), Some(to)) => Ok(Rate { from, to }),
-            _ => Err("write it like 5000, or 1000..5000 for a rate that changes evenly".into()),
+            _ => Err("expected a rate such as 5000, or a linear ramp such as 1000..5000".into()),
         }
     }
 }
 
-/// When each operation is to begin. Each time is computed from the first, so that nothing drifts.
+/// The scheduled start time of each operation. Times are computed from the first one, so they do
+/// not drift.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Schedule {
     first: Instant,
-    /// Operations per second at first.
+    /// The initial rate, in operations per second.
     rate: u64,
-    /// How the rate changes; it stays as it is if this is absent.
+    /// `None` for a constant rate.
     ramp: Option<Ramp>,
 }
 
-/// In seconds since the first operation.
+/// A linear change of the rate. Times are in seconds since the first operation.
 #[derive(Debug, Clone, Copy)]
 struct Ramp {
     begin: f64,
     length: f64,
-    /// By how many operations per second the rate rises.
+    /// The total change of the rate, in operations per second.
     rise: f64,
 }
 
 impl Schedule {
     pub(crate) fn new(first: Instant, rate: u64) -> Schedule {
-        assert!(rate > 0, "a schedule has operations");
+        assert!(rate > 0, "the rate must be positive");
         Schedule { first, rate, ramp: None }
     }
 
-    /// At a rate that changes evenly for `length`, after `warm_up` at the first one.
+    /// Holds the initial rate for `warm_up`, then changes it linearly over `length`.
     pub(crate) fn ramp(
         first: Instant,
         rate: Rate,
@@ -89,7 +90,7 @@ impl Schedule {
         Schedule { ramp, ..Schedule::new(first, rate.from) }
     }
 
-    /// When the operation of this number, from 0, is to begin.
+    /// The scheduled start of operation `number`, counting from 0.
     pub(crate) fn intended(&self, number: u64) -> Instant {
         if let Some(ramp) = self.ramp {
             let after = ramp.time(self.rate as f64, number as f64);
@@ -99,12 +100,12 @@ impl Schedule {
         self.first + Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX / 2))
     }
 
-    /// How many operations are to have begun: those with `intended` at or before `now`.
+    /// The number of operations scheduled at or before `now`.
     pub(crate) fn due(&self, now: Instant) -> u64 {
         let Some(elapsed) = now.checked_duration_since(self.first) else { return 0 };
         if let Some(ramp) = self.ramp {
             let mut due = ramp.count(self.rate as f64, elapsed.as_secs_f64()) as u64;
-            // What rounding has moved over the edge.
+            // Correct for floating-point rounding.
             while self.intended(due) <= now {
                 due += 1;
             }
@@ -119,14 +120,14 @@ impl Schedule {
 }
 
 impl Ramp {
-    /// How many operations there are up to a time, at this rate before the ramp.
+    /// The number of operations up to `time`, given the initial `rate`.
     fn count(self, rate: f64, time: f64) -> f64 {
         let on_ramp = (time - self.begin).clamp(0.0, self.length);
         let after = (time - self.begin - self.length).max(0.0);
         rate * time + self.rise * (on_ramp * on_ramp / (2.0 * self.length) + after)
     }
 
-    /// When that many are reached.
+    /// The inverse of `count`: the time at which that many operations have started.
     fn time(self, rate: f64, count: f64) -> f64 {
         let (before, end) = (rate * self.begin, self.begin + self.length);
         let all = self.count(rate, end);
@@ -135,8 +136,8 @@ impl Ramp {
         } else if count >= all {
             end + (count - all) / (rate + self.rise)
         } else {
-            // rate * t + rise * t^2 / (2 * length) = count - before, in the form that does not
-            // subtract like from like.
+            // Solve rate * t + rise * t^2 / (2 * length) = count - before, in the form that avoids
+            // catastrophic cancellation.
             let left = count - before;
             let root = (rate * rate + 2.0 * self.rise * left / self.length).max(0.0).sqrt();
             self.begin + 2.0 * left / (rate + root)

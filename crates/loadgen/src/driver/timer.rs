@@ -1,5 +1,5 @@
-//! Owns waiting for less than a millisecond: the runtime's own timers are coarser than most
-//! operations are long. A timer serves one wait at a time.
+//! A timer with sub-millisecond resolution. Tokio's timers are coarser than the latency of most
+//! operations. Each timer serves one wait at a time.
 
 #[cfg(any(test, not(target_os = "linux")))]
 mod thread;

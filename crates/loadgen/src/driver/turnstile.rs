@@ -1,10 +1,9 @@
-//! Owns the way of an open loop's clients to their next operation: each takes the next of the
-//! schedule, and waits when that is not due yet. One task watches the clock for all of them.
+//! Paces the clients of an open loop. Each client takes the next operation of the schedule, and
+//! waits if it is not due yet. One task watches the clock for all of them.
 //!
-//! A client that is late takes its operation at once, with the time at which it was to begin: from
-//! there its latency counts, so that operations which had to wait because the cluster stalled are
-//! charged with the stall (Tene, "How not to measure latency", 2013). No more operations are
-//! outstanding than there are clients.
+//! An overdue operation starts immediately, and its latency is measured from its scheduled start.
+//! This avoids coordinated omission: operations that queue behind a stall are charged for the wait
+//! (Tene, "How not to measure latency", 2013). At most one operation per client is in flight.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -18,12 +17,12 @@ use tokio::sync::Notify;
 use crate::driver::schedule::Schedule;
 use crate::driver::timer::Timer;
 
-/// Where clients take their operations.
+/// Hands out scheduled operations to clients.
 #[derive(Debug)]
 pub(crate) struct Turnstile {
     pub(crate) schedule: Schedule,
     state: Mutex<State>,
-    /// A client waits again after none did.
+    /// Notified when the queue of idle clients becomes non-empty.
     waiting: Notify,
     timer: Timer,
 }
@@ -45,7 +44,8 @@ impl Turnstile {
         })
     }
 
-    /// When the caller's next operation was to begin: now or earlier. Nothing once closed.
+    /// Waits until the next operation is due, and returns its scheduled start. Returns `None` once
+    /// closed.
     pub(crate) async fn next(&self) -> Option<Instant> {
         poll_fn(|context| {
             let mut state = self.lock();
@@ -66,7 +66,7 @@ impl Turnstile {
         .await
     }
 
-    /// Lets clients through when their time has come, until closed.
+    /// Wakes idle clients as operations become due, until closed.
     pub(crate) async fn watch(&self) -> io::Result<()> {
         loop {
             let (intended, someone_waits) = {
@@ -77,24 +77,24 @@ impl Turnstile {
                 (self.schedule.intended(state.taken), !state.idle.is_empty())
             };
             if !someone_waits {
-                // Whoever is busy looks at the clock when he is not any more.
+                // Busy clients check the schedule themselves when they finish.
                 self.waiting.notified().await;
                 continue;
             }
             self.timer.wait(intended.saturating_duration_since(Instant::now())).await?;
             self.admit();
-            // They take their operations before this task looks again.
+            // Let the woken clients take their operations before checking again.
             tokio::task::yield_now().await;
         }
     }
 
-    /// Operations that were due before `now` and that nobody has taken are dropped.
+    /// Drops the operations that were due by `now` but have not been taken.
     pub(crate) fn drop_arrears(&self, now: Instant) {
         let mut state = self.lock();
         state.taken = state.taken.max(self.schedule.due(now));
     }
 
-    /// No client takes another operation. Returns the number of the next.
+    /// Stops handing out operations. Returns the index of the next one.
     pub(crate) fn close(&self) -> u64 {
         let (idle, taken) = {
             let mut state = self.lock();
@@ -173,7 +173,7 @@ mod tests {
         let first = turnstile.next().await.unwrap();
         std::thread::sleep(Duration::from_millis(20));
         let begin = Instant::now();
-        // 20 ms at this rate are 40 operations: all are there at once, with their own times.
+        // 20 ms at this rate is 40 operations. All are due, each with its own scheduled time.
         for number in 1..=40 {
             assert_eq!(
                 turnstile.next().await,

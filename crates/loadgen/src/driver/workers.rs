@@ -1,4 +1,4 @@
-//! Owns what one client does, over and over: choose, call, record.
+//! The loop of one client: choose an operation, execute it, record the result.
 
 use std::time::{Duration, Instant};
 
@@ -15,11 +15,11 @@ use crate::workload::records::Records;
 use crate::workload::values::{Finding, Values};
 use crate::workload::{Operation, Workload};
 
-/// How long a client of a closed loop waits after an error, lest a cluster that refuses at once is
-/// flooded.
+/// How long a closed-loop client waits after an error, so that it does not flood a cluster that
+/// rejects requests immediately.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// What all clients of a run share.
+/// State shared by all clients of a run.
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) workload: Workload,
@@ -27,13 +27,13 @@ pub(crate) struct Job {
     pub(crate) values: Values,
     pub(crate) manner: Manner,
     pub(crate) live: Live,
-    /// Absent in a closed loop.
+    /// `None` in a closed loop.
     pub(crate) turnstile: Option<Turnstile>,
-    /// Where everything is recorded that is asked and answered, if it is.
+    /// Receives all invocations and results, if a history is being recorded.
     pub(crate) history: Option<Events>,
 }
 
-/// One client, until the run is over.
+/// Runs one client until the run ends.
 pub(crate) async fn work(caller: Caller, mut random: Random) {
     let job = &caller.job;
     let mut keys = Keys::default();
@@ -66,12 +66,12 @@ pub(crate) async fn work(caller: Caller, mut random: Random) {
     }
 }
 
-/// An operation. Dropped before its end it is given up, and has failed.
+/// An operation in flight. If dropped before it completes, it is recorded as failed.
 struct UnderWay<'a> {
-    /// Where its end is to be recorded; absent if it does not count.
+    /// Receives the result. `None` if the operation is not measured.
     live: Option<&'a Live>,
     operation: Operation,
-    /// When it was to begin, and when it did.
+    /// The scheduled start, from which latency is measured.
     start: Instant,
     began: Instant,
 }
@@ -106,14 +106,15 @@ impl Drop for UnderWay<'_> {
     }
 }
 
-/// An error is told without the key: many operations fail for one reason.
+/// Formats an error. Request errors omit the key, because many operations fail for the same reason.
 fn describe(operation: Operation, problem: &Problem) -> String {
     match problem {
         Problem::Error(error) => format!("{} failed: {error}", operation.name()),
-        Problem::Damaged(key) => format!(
-            "the value of {} is not what was written there; see kvctl why {0}",
-            String::from_utf8_lossy(key)
-        ),
-        Problem::GivenUp => format!("{} failed: it had no answer by the end", operation.name()),
+        Problem::Damaged(key) => {
+            format!("the value of {} is corrupt; see kvctl why {0}", String::from_utf8_lossy(key))
+        }
+        Problem::GivenUp => {
+            format!("{} failed: no response by the end of the run", operation.name())
+        }
     }
 }

@@ -12,7 +12,8 @@ use crate::stats::median;
 use crate::stats::ratio::{CONFIDENCE_PERCENT, Ratio, is_separation_significant};
 use crate::stats::rounded;
 
-/// The longest times are those of single operations, and differ from run to run.
+/// Omits the maximum and the outage, which depend on single operations and vary widely between
+/// runs.
 const COMPARED: [Metric; 7] = [
     Metric::Throughput,
     Metric::Errors,
@@ -54,7 +55,7 @@ fn rows(first: &SavedReport, second: &SavedReport) -> [Row; COMPARED.len()] {
     COMPARED.map(|figure| Row::new(figure, first, second))
 }
 
-/// One figure, as programs read it. The names are a contract.
+/// The comparison of one metric. The JSON field names are a stable interface.
 #[derive(Debug, Serialize)]
 struct Row {
     #[serde(skip)]
@@ -63,9 +64,9 @@ struct Row {
     /// The medians of each side's runs.
     first: f64,
     second: f64,
-    /// The second divided by the first; absent where one of them is zero or `failed`.
+    /// `second / first`; `None` if either is zero or `failed`.
     ratio: Option<f64>,
-    /// Where the ratio lies; absent unless both sides have several runs.
+    /// The confidence interval of the ratio; `None` unless both sides have several runs.
     low: Option<f64>,
     high: Option<f64>,
     verdict: Verdict,
@@ -74,11 +75,11 @@ struct Row {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum Verdict {
-    /// Chance explains it.
+    /// No significant difference.
     Alike,
-    /// It does not.
+    /// A significant difference.
     Different,
-    /// There are too few runs to know, or they scatter too much.
+    /// Inconclusive: too few runs, or too much variance.
     Unknown,
 }
 
@@ -97,8 +98,7 @@ impl Row {
         };
         let is_shown = match ratio {
             Some(ratio) => ratio.is_shown(),
-            // Zeros and failures have no ratio. If all of one side are beyond all of the other,
-            // they differ.
+            // Zeros and failures have no ratio. They differ if the two samples do not overlap.
             None if one.iter().chain(&other).all(|value| *value == one[0]) => Some(false),
             None => {
                 (is_separation_significant(one.len(), other.len()) && is_apart()).then_some(true)
@@ -142,7 +142,7 @@ impl Row {
     }
 }
 
-/// Both side by side, each with its name.
+/// Formats the comparison as a table, followed by notes.
 fn text(names: &[String; 2], first: &SavedReport, second: &SavedReport) -> String {
     let names = names.each_ref().map(|name| one_line(name));
     let rows = rows(first, second);
@@ -159,7 +159,7 @@ fn text(names: &[String; 2], first: &SavedReport, second: &SavedReport) -> Strin
     }
     if first.setting() != second.setting() {
         text += &wrapped(&format!(
-            "note: they were asked for different things: {}; {}",
+            "note: the runs have different parameters: {}; {}",
             first.setting(),
             second.setting()
         ));
@@ -170,9 +170,10 @@ fn text(names: &[String; 2], first: &SavedReport, second: &SavedReport) -> Strin
     }
     let runs = first.runs().len().min(second.runs().len());
     text += &wrapped(&if runs > 1 {
-        format!("Differences lie in their range with {CONFIDENCE_PERCENT} % confidence.")
+        format!("Ranges are {CONFIDENCE_PERCENT} % confidence intervals.")
     } else {
-        "note: one run tells nothing of chance; measure both with `kvbench run --repeat 5`".into()
+        "note: a single run cannot show significance; measure both with `kvbench run --repeat 5`"
+            .into()
     });
     text
 }
@@ -183,7 +184,7 @@ mod tests {
 
     use super::*;
 
-    /// Five runs whose throughput and latency scatter a little around these.
+    /// Five runs whose throughput and latency vary slightly around the given values.
     fn runs(throughput: f64, p99: f64, errors: u64) -> SavedReport {
         let run = |scatter: f64| {
             let it = p99 * scatter;

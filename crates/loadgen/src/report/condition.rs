@@ -1,4 +1,4 @@
-//! Owns conditions on a run, such as `p99<10ms`.
+//! Conditions on a run's metrics, such as `p99<10ms`.
 
 use std::str::FromStr;
 
@@ -12,7 +12,7 @@ use crate::report::saved::SavedReport;
 /// `throughput>5000`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Condition {
-    /// As it was written.
+    /// The original text.
     text: String,
     figure: Metric,
     is_upper: bool,
@@ -25,7 +25,7 @@ impl Condition {
         if self.is_upper { value < self.bound } else { value > self.bound }
     }
 
-    /// What was measured, in words: `p99 was 12.3ms`.
+    /// Describes the measured value, such as `p99 was 12.3ms`.
     pub(crate) fn measured(&self, run: &SavedReport) -> String {
         format!("{} was {}", self.figure.name(), self.figure.show(self.figure.of(run)))
     }
@@ -41,13 +41,13 @@ impl FromStr for Condition {
 
 impl Condition {
     fn parse(text: &str) -> Result<Condition, String> {
-        const SHAPE: &str = "write it like p99<10ms, errors<0.1% or throughput>5000";
+        const SHAPE: &str = "expected a condition such as p99<10ms, errors<0.1% or throughput>5000";
         let at = text.find(['<', '>']).ok_or(SHAPE)?;
         let (name, bound) = (text[..at].trim(), text[at + 1..].trim());
         let figure = Metric::ALL.into_iter().find(|figure| figure.name() == name);
         let figure = figure.ok_or_else(|| {
             let names = Metric::ALL.map(Metric::name).join(" ");
-            format!("`{name}` is none of {names}")
+            format!("unknown metric `{name}`; expected one of {names}")
         })?;
         let bound = match figure {
             Metric::Throughput => bound.parse().ok(),
@@ -63,7 +63,8 @@ impl Condition {
     }
 }
 
-/// Latencies are often shorter than a millisecond, which is where other durations end.
+/// Parses a latency into microseconds. Unlike other durations, latencies may be below a
+/// millisecond.
 fn micros(text: &str) -> Option<f64> {
     match text.strip_suffix("us") {
         Some(micros) => micros.trim().parse().ok(),

@@ -1,20 +1,20 @@
-//! Owns from when to when nodes were not up, as one run saw it.
+//! Derives the periods in which nodes were not up from a run's events.
 
 use crate::report::schema::Event;
 
-/// A node was not up.
+/// A period in which a node was not up.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Fault {
     pub(crate) node: String,
     pub(crate) state: String,
-    /// In seconds since the begin of the run.
+    /// In seconds since the start of the run.
     pub(crate) from: f64,
-    /// Absent if it was not over at the end.
+    /// `None` if the fault lasted until the end of the run.
     pub(crate) to: Option<f64>,
 }
 
-/// The faults that these events tell of, in the order of their begin. What was over when the run
-/// began is none.
+/// Converts events to faults, ordered by start time. Omits faults that ended before the run
+/// started.
 pub(crate) fn faults(events: &[Event]) -> Vec<Fault> {
     let mut faults: Vec<Fault> = Vec::new();
     for Event { at, node, state } in events {

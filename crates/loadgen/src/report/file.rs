@@ -1,8 +1,8 @@
-//! Owns the file of a report: it is there before the run begins, holds every interval as soon as it
-//! is over, and is whole JSON at any time, so that a run that is killed is not lost.
+//! The report file. It is created before the run starts, receives each interval as it ends, and is
+//! always valid JSON, so a killed run keeps its results.
 //!
-//! The intervals come first. Each write puts new ones after those that are there, and behind them
-//! everything else, where that stood before.
+//! The intervals come first in the file. Each update appends the new intervals and rewrites the
+//! remaining fields after them.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -20,20 +20,20 @@ const HEAD: &[u8] = b"{\n  \"intervals\": [";
 pub(crate) struct ReportFile {
     path: PathBuf,
     file: File,
-    /// A pipe or a terminal takes the report once, at the end.
+    /// False for a pipe or a terminal, which receives the report once, at the end.
     is_regular: bool,
-    /// It did not exist before, and nothing has been written.
+    /// Whether `open` created the file and it is still empty.
     is_fresh: bool,
-    /// How far it holds nothing but intervals, and whether there are any yet.
+    /// The offset of the end of the last interval written.
     end: u64,
     has_intervals: bool,
-    /// The intervals that it does not hold yet, and everything else.
+    /// Serialised intervals that are not yet written. `rest` holds the remaining fields.
     intervals: Vec<u8>,
     rest: Vec<u8>,
 }
 
 impl ReportFile {
-    /// Makes sure that it can be written. What it held stays until the first write.
+    /// Opens the file for writing. Existing contents are kept until the first update.
     pub(crate) fn open(path: &Path) -> Result<ReportFile, Error> {
         let is_fresh = !path.exists();
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path);
@@ -52,13 +52,13 @@ impl ReportFile {
         })
     }
 
-    /// Adds intervals, and puts `rest` in the place of what else it held.
+    /// Appends `intervals`, and replaces the remaining fields with `rest`.
     pub(crate) fn update(
         &mut self,
         intervals: &[impl Serialize],
         rest: &impl Serialize,
     ) -> Result<(), Error> {
-        const PLAIN: &str = "a report has no keys but strings";
+        const PLAIN: &str = "a report has only string keys";
         for interval in intervals {
             let has_others = std::mem::replace(&mut self.has_intervals, true);
             self.intervals.extend_from_slice(if has_others { b",\n    " } else { b"\n    " });
@@ -78,19 +78,20 @@ impl ReportFile {
 
     fn write(&mut self) -> io::Result<()> {
         if self.end == 0 {
-            // An earlier report, or what could not be written whole.
+            // Discard an earlier report, or a partial first write.
             self.file.set_len(0)?;
         }
         self.is_fresh = false;
         let mut text = [&self.intervals[..], &self.rest].concat();
         let (length, before) = (self.end + text.len() as u64, self.file.metadata()?.len());
-        // Blanks where it was longer: it is whole even if this process is killed right after.
+        // Pad with spaces to the old length, so the JSON is valid even if the process is killed
+        // before the truncation.
         text.resize(text.len() + before.saturating_sub(length) as usize, b' ');
         self.file.write_all_at(&text, self.end)?;
         self.file.set_len(length)
     }
 
-    /// Nothing comes after this.
+    /// Writes the buffered report if the destination is not a regular file.
     pub(crate) fn finish(mut self) -> Result<(), Error> {
         if self.is_regular {
             return Ok(());
@@ -106,10 +107,10 @@ impl ReportFile {
 }
 
 impl Drop for ReportFile {
-    /// A run that never began leaves no empty file.
+    /// Removes the empty file of a run that never started.
     fn drop(&mut self) {
         if self.is_fresh && self.is_regular {
-            // If it cannot be removed, an empty file says the same.
+            // Leaving an empty file behind is harmless.
             let _ = std::fs::remove_file(&self.path);
         }
     }
@@ -117,7 +118,7 @@ impl Drop for ReportFile {
 
 fn failure(path: &Path, error: &io::Error) -> Error {
     Error::Other(format!(
-        "cannot write the report to {}: {error}; name another place with --report",
+        "cannot write the report to {}: {error}; choose another path with --report",
         path.display()
     ))
 }

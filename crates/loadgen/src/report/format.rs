@@ -1,12 +1,12 @@
-//! Owns how figures are written for people.
+//! Formats numbers and text for display.
 
 use crate::stats::latencies::FAILED_US;
 
-/// How wide the text of a result may be.
+/// The maximum line width of text output.
 const WIDTH: usize = 80;
 
-/// `850us`, `12.3ms`, `4.56s`: three digits, or a little more; `failed` in the place of those that
-/// failed.
+/// Formats a latency with about three significant digits: `850us`, `12.3ms`, `4.56s`. The latency
+/// of a failed operation is shown as `failed`.
 pub(crate) fn latency(micros: f64) -> String {
     match micros {
         FAILED_US.. => "failed".into(),
@@ -20,7 +20,7 @@ pub(crate) fn latency(micros: f64) -> String {
     }
 }
 
-/// A whole number in groups of three digits.
+/// Formats an integer with its digits in groups of three.
 pub(crate) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut grouped = String::new();
@@ -33,7 +33,8 @@ pub(crate) fn grouped(number: u64) -> String {
     grouped
 }
 
-/// `12 %`, `0.3 %`, `0.004 %`: at least one digit that counts.
+/// Formats a fraction as a percentage with at least one significant digit: `12 %`, `0.3 %`, `0.004
+/// %`.
 pub(crate) fn percent(share: f64) -> String {
     let percent = share * 100.0;
     match percent {
@@ -41,7 +42,7 @@ pub(crate) fn percent(share: f64) -> String {
         ..0.01 => format!("{percent:.4} %"),
         ..0.1 => format!("{percent:.3} %"),
         ..10.0 => format!("{percent:.1} %"),
-        // What is not all is not shown as all.
+        // Round down, so that a value below 100% is never shown as 100%.
         99.0..100.0 => format!("{:.2} %", (percent * 100.0).floor() / 100.0),
         _ => format!("{percent:.0} %"),
     }
@@ -52,10 +53,10 @@ pub(crate) fn counted(count: u64, one: &str, more: &str) -> String {
     format!("{} {}", grouped(count), if count == 1 { one } else { more })
 }
 
-/// Breaks a text between words, so that no line is too wide; those after the first are indented.
+/// Wraps text at word boundaries, and indents continuation lines.
 pub(crate) fn wrapped(text: &str) -> String {
     let (mut lines, mut width) = (String::new(), 0);
-    // The groups of a large number stay together, and a number with its percent sign.
+    // Never break between the digit groups of a number, or before its percent sign.
     let is_rest = |word: &&str| {
         word.starts_with('%') || word.len() >= 3 && word.bytes().take(3).all(|b| b.is_ascii_digit())
     };

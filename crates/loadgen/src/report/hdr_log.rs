@@ -19,9 +19,9 @@ use hdrhistogram::serialization::interval_log::{
 use crate::Error;
 use crate::stats::latencies::Latencies;
 
-/// So many intervals may wait for the disk.
+/// The number of intervals that may be queued for the writer thread.
 const WAITING: usize = 64;
-/// Tools show the longest latency in milliseconds.
+/// HdrHistogram's tools expect the maximum latency in milliseconds.
 const NANOS_PER_MILLI: f64 = 1e6;
 
 /// A log that is being written.
@@ -35,7 +35,7 @@ pub(crate) struct HdrLog {
 /// The operations that ended in one interval.
 #[derive(Debug, Clone)]
 pub(crate) struct Slice {
-    /// Since the begin of the log.
+    /// The offset from the start of the log.
     pub(crate) start: Duration,
     pub(crate) length: Duration,
     pub(crate) kinds: Vec<(&'static str, Latencies)>,
@@ -50,7 +50,7 @@ impl HdrLog {
     }
 
     pub(crate) fn add(&self, slice: Slice) {
-        // If it cannot be written any more, the end tells.
+        // If the writer has failed, `finish` reports the error.
         let _ = self.slices.send(slice);
     }
 
@@ -64,7 +64,7 @@ impl HdrLog {
 }
 
 fn write(file: File, slices: &Receiver<Slice>) -> io::Result<()> {
-    // The time from which slices count is known with the first of them.
+    // The log's base time is derived from the first interval.
     let Ok(first) = slices.recv() else { return Ok(()) };
     let begin = SystemTime::now() - first.start - first.length;
     // Each line is flushed, so that a run that is killed keeps its intervals.
@@ -100,7 +100,7 @@ fn write(file: File, slices: &Receiver<Slice>) -> io::Result<()> {
 
 fn unwritable(path: &Path, error: &io::Error) -> Error {
     Error::Other(format!(
-        "cannot write the log to {}: {error}; name another place with --hdr-log",
+        "cannot write the log to {}: {error}; choose another path with --hdr-log",
         path.display()
     ))
 }

@@ -1,5 +1,5 @@
-//! Owns the recording of a history, as `kvbench check` reads it. A thread of its own writes it; who
-//! records waits when the disk cannot keep up.
+//! Records a history in the format that `kvbench check` reads. A separate thread writes the file,
+//! and callers block if the disk cannot keep up.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -9,10 +9,10 @@ use std::thread::JoinHandle;
 
 use crate::Error;
 
-/// So many events may wait for the disk.
+/// The number of events that may be queued for the writer thread.
 const WAITING: usize = 16 * 1024;
 
-/// An open file.
+/// A history that is being written.
 #[derive(Debug)]
 pub(crate) struct HistoryFile {
     pub(crate) events: Events,
@@ -20,7 +20,7 @@ pub(crate) struct HistoryFile {
     path: PathBuf,
 }
 
-/// Where events are told. Clones write to the same file; after its end nothing.
+/// A handle for recording events. Clones write to the same file. Events after `finish` are dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct Events(SyncSender<Option<String>>);
 
@@ -28,9 +28,9 @@ pub(crate) struct Events(SyncSender<Option<String>>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
     Done,
-    /// Certainly without effect.
+    /// The operation definitely had no effect.
     Failed,
-    /// Nobody knows.
+    /// The outcome is indeterminate.
     Unknown,
 }
 
@@ -45,7 +45,7 @@ impl HistoryFile {
     /// Waits until everything is written.
     pub(crate) fn finish(self) -> Result<(), Error> {
         let HistoryFile { events, thread, path } = self;
-        // It may have ended already, because it could not write.
+        // The writer may already have exited with an error.
         let _ = events.0.send(None);
         let written = thread.join().expect("writing a history does not panic");
         written.map_err(|error| failure(&path, &error))
@@ -53,7 +53,7 @@ impl HistoryFile {
 }
 
 impl Events {
-    /// An operation begins. The value is JSON: what is written, or `null`.
+    /// Records an invocation. `value` is JSON: the value to write, or `null`.
     pub(crate) fn begin(&self, process: usize, function: &str, key: &str, value: &str) {
         self.add(format!(
             "{{\"process\":{process},\"type\":\"invoke\",\"f\":\"{function}\",\"key\":\"{key}\",\
@@ -61,7 +61,7 @@ impl Events {
         ));
     }
 
-    /// The operation of that process has ended. The value is what was written or read.
+    /// Records the completion of the process's operation. `value` is the value written or read.
     pub(crate) fn end(&self, process: usize, function: &str, end: End, value: &str) {
         let kind = match end {
             End::Done => "ok",
@@ -74,7 +74,7 @@ impl Events {
     }
 
     fn add(&self, line: String) {
-        // If it cannot be written any more, the end tells.
+        // If the writer has failed, `finish` reports the error.
         let _ = self.0.send(Some(line));
     }
 }
@@ -87,7 +87,7 @@ fn write(file: File, lines: &Receiver<Option<String>>) -> io::Result<()> {
 
 fn failure(path: &Path, error: &io::Error) -> Error {
     Error::Other(format!(
-        "cannot write the history to {}: {error}; name another place with --record",
+        "cannot write the history to {}: {error}; choose another path with --record",
         path.display()
     ))
 }

@@ -78,8 +78,8 @@ impl Merged {
 impl fmt::Display for Merged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let run: SavedReport =
-            serde_json::from_value(self.rest.clone()).expect("what is written can be read");
-        writeln!(f, "{} together", counted(self.logs as u64, "run", "runs"))?;
+            serde_json::from_value(self.rest.clone()).expect("a merged report can be read back");
+        writeln!(f, "{} merged", counted(self.logs as u64, "run", "runs"))?;
         for metric in Metric::ALL {
             writeln!(f, "{:<10}  {:>13}", metric.name(), metric.show(metric.of(&run)))?;
         }
@@ -92,7 +92,7 @@ fn middle(entry: &Entry) -> Duration {
     entry.start + entry.length / 2
 }
 
-/// A log that is being read, and the totals of what was read so far.
+/// A log that is being read, and its running totals.
 struct Log<'a> {
     path: &'a Path,
     reader: Reader<BufReader<File>>,
@@ -131,6 +131,7 @@ impl Log<'_> {
 
 fn unreadable(path: &Path, error: &str) -> Error {
     let name = path.display();
-    let message = format!("cannot read {name}: {error}; name a log of `kvbench run --hdr-log`");
+    let message =
+        format!("cannot read {name}: {error}; expected a log from `kvbench run --hdr-log`");
     Error::Invalid(message)
 }

@@ -1,9 +1,9 @@
-//! Owns the figures by which runs are judged: their names, and where a report has them.
+//! The metrics of a run: their names, values and formatting.
 
 use crate::report::format::{grouped, latency, percent};
 use crate::report::saved::SavedReport;
 
-/// One of them. Latencies are in microseconds, errors are a share from 0 to 1.
+/// A metric of a run. Latencies are in microseconds, and errors are a fraction from 0 to 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Metric {
     Throughput,

@@ -15,7 +15,7 @@ use crate::report::saved::{SavedReport, Second};
 use axis::Axis;
 use chart::{Chart, Line, escaped};
 
-/// More points than that on a line nobody can tell apart.
+/// The maximum number of points per line. More would be indistinguishable.
 const POINTS: usize = 480;
 
 const STYLE: &str = include_str!("plot/style.css");
@@ -30,7 +30,7 @@ const LEGEND: &str = "<p class=\"legend\"><span class=\"p50\"></span>p50 \
 pub fn plot(to: &Path, runs: &[(String, SavedReport)]) -> Result<(), Error> {
     std::fs::write(to, page(runs)).map_err(|error| {
         Error::Other(format!(
-            "cannot write the page to {}: {error}; name another place with --html",
+            "cannot write the page to {}: {error}; choose another path with --html",
             to.display()
         ))
     })
@@ -49,7 +49,7 @@ fn page(runs: &[(String, SavedReport)]) -> String {
     )
 }
 
-/// What holds for each run as a whole.
+/// The table of each run's overall metrics.
 fn table(names: &[String], runs: &[SavedReport]) -> String {
     let mut table = "<table>\n<tr><th></th><th></th>".to_owned();
     Metric::ALL.iter().for_each(|figure| table += &format!("<th>{}</th>", figure.name()));
@@ -78,14 +78,14 @@ fn charts(runs: &[SavedReport]) -> String {
         runs.iter().enumerate().map(line).collect()
     };
     let throughput = Chart {
-        title: "Operations per second that succeeded",
+        title: "Throughput (successful ops/s)",
         time,
         values: Axis::linear(seconds().map(|second| second.throughput)),
         show: |value| grouped(value.round() as u64),
         lines: lines("", |second| Some(second.throughput)),
         faults: &faults,
     };
-    // A second in which nothing ended has no latency.
+    // An interval without completed operations has no latency.
     let mut latencies = lines("p50", |second| Some(second.p50).filter(|it| *it > 0.0));
     latencies.extend(lines("p99", |second| Some(second.p99).filter(|it| *it > 0.0)));
     let latency = Chart {
@@ -97,7 +97,7 @@ fn charts(runs: &[SavedReport]) -> String {
         faults: &faults,
     };
     let errors = Chart {
-        title: "Operations that failed, in each interval",
+        title: "Errors per interval",
         time,
         values: Axis::linear(seconds().map(|second| second.errors as f64)),
         show: |value| grouped(value.round() as u64),

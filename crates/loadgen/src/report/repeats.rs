@@ -1,4 +1,4 @@
-//! The summary of `kvbench run --repeat`: how much each figure varied between the runs.
+//! The summary of `kvbench run --repeat`: how much each metric varied between the runs.
 
 use crate::report::format::counted;
 use crate::report::metric::Metric;

@@ -1,4 +1,4 @@
-//! Owns reports that are read again, by whichever version they were written.
+//! Reads saved reports, including those of earlier versions.
 
 mod config;
 
@@ -17,7 +17,7 @@ use crate::stats::latencies::Percentiles;
 
 /// The size limit of a report: about two weeks of intervals.
 const LONGEST_MIB: u64 = 128;
-/// The most runs in one report.
+/// The maximum number of runs in one report.
 const MOST_REPEATS: usize = 10_000;
 
 /// A report for comparing and plotting. Fields that an older version did not write have defaults.
@@ -47,12 +47,13 @@ pub struct SavedReport {
     pub(crate) intervals: Vec<Second>,
     #[serde(default)]
     pub(crate) events: Vec<Event>,
-    /// All runs that were made in the same way, with their figures alone.
+    /// The main metrics of every run of a `--repeat`.
     #[serde(default, deserialize_with = "repeats")]
     repeats: Vec<SavedReport>,
 }
 
-/// A run takes much more memory than its shortest JSON, so they are counted while decoding.
+/// Limits the number of runs while decoding, because a run takes much more memory than its shortest
+/// JSON.
 fn repeats<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SavedReport>, D::Error> {
     struct Runs;
     impl<'de> Visitor<'de> for Runs {
@@ -76,7 +77,7 @@ fn repeats<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SavedReport
     deserializer.deserialize_seq(Runs)
 }
 
-/// What an open loop asked for.
+/// The target rate of an open loop.
 #[derive(Debug, Clone, Copy, Deserialize)]
 pub(crate) struct Pace {
     pub(crate) rate: u64,
@@ -93,12 +94,12 @@ pub(crate) struct Second {
 }
 
 impl SavedReport {
-    /// What would be read of this run.
+    /// Converts a report as if it were saved and read back.
     pub(crate) fn of(report: &Report, intervals: &[Interval]) -> SavedReport {
-        const PLAIN: &str = "a report has no keys but strings";
+        const PLAIN: &str = "a report has only string keys";
         let mut value = serde_json::to_value(report).expect(PLAIN);
         value["intervals"] = serde_json::to_value(intervals).expect(PLAIN);
-        serde_json::from_value(value).expect("what is written can be read")
+        serde_json::from_value(value).expect("a report can be read back")
     }
 
     /// Reads a JSON report.
@@ -108,7 +109,7 @@ impl SavedReport {
     pub fn read(path: &Path) -> Result<SavedReport, Error> {
         let unreadable = |error: &dyn std::fmt::Display| {
             let message = format!(
-                "cannot read {}: {error}; name a report of `kvbench run --report`",
+                "cannot read {}: {error}; expected a report from `kvbench run --report`",
                 path.display()
             );
             Error::Invalid(message)
@@ -126,16 +127,16 @@ impl SavedReport {
         serde_json::from_slice(&text).map_err(|error| unreadable(&error))
     }
 
-    /// This run, or all that were made in the same way.
+    /// All repeated runs, or this run alone if there are none.
     pub(crate) fn runs(&self) -> &[SavedReport] {
         if self.repeats.is_empty() { std::slice::from_ref(self) } else { &self.repeats }
     }
 
-    /// What was asked of the cluster, in words.
+    /// Describes the workload, the number of clients and the rate.
     pub(crate) fn setting(&self) -> String {
-        let pace = self
-            .open_loop
-            .map_or("closed loop".into(), |open| format!("{} ops/s asked for", grouped(open.rate)));
+        let pace = self.open_loop.map_or("closed loop".into(), |open| {
+            format!("open loop at {} ops/s", grouped(open.rate))
+        });
         format!(
             "workload {}, {}, {pace}",
             one_line(&self.workload),
@@ -162,7 +163,7 @@ impl SavedReport {
         differing.collect()
     }
 
-    /// The same with at most so many intervals. Where several become one, the worst latency stays.
+    /// Downsamples to at most `most` intervals. A merged interval keeps the worst latency.
     pub(crate) fn thinned(&self, most: usize) -> SavedReport {
         let together = self.intervals.len().div_ceil(most).max(1);
         let worst =
@@ -178,7 +179,8 @@ impl SavedReport {
         SavedReport { intervals, ..self.clone() }
     }
 
-    /// That of all operations or, where an earlier version did not write it, of the slowest kind.
+    /// The latency over all operations. For older reports, which do not record it, the maximum over
+    /// the kinds of operation.
     pub(crate) fn latency(&self) -> Percentiles {
         let slowest = |one: Percentiles, other: &Percentiles| Percentiles {
             p50: one.p50.max(other.p50),

@@ -17,54 +17,56 @@ pub(crate) struct Report {
     pub(crate) state: State,
     pub(crate) workload: String,
     pub(crate) clients: usize,
-    /// The longest, if they differ.
+    /// The maximum, if value sizes vary.
     pub(crate) value_size: usize,
     pub(crate) records: u64,
-    /// Operations that succeeded, begun after the warm-up.
+    /// Successful operations that started after the warm-up.
     pub(crate) ops: u64,
     /// Operations that failed.
     pub(crate) errors: u64,
-    /// Their share of all operations, from 0 to 1.
+    /// Failed operations as a fraction of all operations, from 0 to 1.
     pub(crate) error_share: f64,
-    /// How long it took until operations failed, in microseconds; only if any did.
+    /// The time to failure, in microseconds; `None` if no operation failed.
     pub(crate) error_us: Option<Percentiles>,
-    /// Those of them that were refused for overload.
+    /// Failed operations that were rejected because of overload.
     pub(crate) refusals: u64,
-    /// How long it took until operations were refused for overload, in microseconds from when they
-    /// really began; only if any were.
+    /// The time from the actual start to an overload rejection, in microseconds; `None` if there
+    /// were none.
     pub(crate) refusal_us: Option<Percentiles>,
-    /// Reads that found nothing; they count as operations.
+    /// Reads that found no value. They count as successful.
     pub(crate) misses: u64,
-    /// Values of another length than `value_size`; they count as operations.
+    /// Values read that had an unexpected size. They count as successful.
     pub(crate) other_length: u64,
-    /// Values without a checksum, whose content could not be checked; they count as operations.
+    /// Values read that had no checksum, so their content was not checked. They count as
+    /// successful.
     pub(crate) unchecked: u64,
-    /// The length of the run: from the end of the warm-up until no more operations began or, of a
-    /// run with a number of operations, until the last one ended.
+    /// The length of the run: from the end of the warm-up until operations stopped being started
+    /// or, with an operation limit, until the last one completed.
     pub(crate) seconds: f64,
-    /// Operations per second that succeeded within the run's length.
+    /// Successful operations per second, within the length of the run.
     pub(crate) throughput: f64,
     /// Operations that succeeded after the end of the run.
     pub(crate) stragglers: u64,
     /// The longest time in which no operation succeeded.
     pub(crate) longest_without_success: Silent,
-    /// By kind of operation; only kinds that occurred. What failed is slower than all others.
+    /// Latency for each kind of operation that occurred. Failures rank as slower than all
+    /// successes.
     pub(crate) latency_us: BTreeMap<&'static str, Percentiles>,
-    /// Of all kinds together.
+    /// Latency over all kinds of operation.
     pub(crate) overall_latency_us: Percentiles,
-    /// Processor time of this program for each operation, failed ones included.
+    /// The load generator's CPU time per operation, including failed ones.
     pub(crate) client_cpu_us_per_op: f64,
     pub(crate) generator: Generator,
     /// Present in an open loop.
     pub(crate) open_loop: Option<OpenLoop>,
-    /// What became of nodes.
+    /// State changes of nodes.
     pub(crate) events: Vec<Event>,
-    /// All runs that were made in the same way, this one included; empty if there is only one.
+    /// All runs of a `--repeat`, including this one; empty for a single run.
     pub(crate) repeats: Vec<Repeat>,
     pub(crate) config: Config,
 }
 
-/// What is compared of one run among several.
+/// The main metrics of one run of a `--repeat`.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Repeat {
     pub(crate) ops: u64,
@@ -88,25 +90,25 @@ impl From<&Report> for Repeat {
     }
 }
 
-/// How far the run has come.
+/// The progress of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum State {
-    /// Or killed.
+    /// Still running, or killed.
     Running,
-    /// Ended by a signal before its time.
+    /// Ended early by a signal.
     Interrupted,
     Done,
 }
 
-/// A part of the run, in seconds since the end of the warm-up.
+/// A period without a successful operation, in seconds since the end of the warm-up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Silent {
     pub(crate) from: f64,
     pub(crate) seconds: f64,
 }
 
-/// A node came or went.
+/// A change in a node's state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Event {
     /// In seconds since the end of the warm-up; 0 if it was before that.
@@ -115,47 +117,47 @@ pub(crate) struct Event {
     pub(crate) state: String,
 }
 
-/// How an open loop went.
+/// The outcome of an open loop.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub(crate) struct OpenLoop {
-    /// Operations per second asked for.
+    /// The target rate, in operations per second.
     pub(crate) rate: u64,
-    /// Operations that were due before the end and never begun, because all clients were waiting.
+    /// Operations that were due before the end but never started, because all clients were busy.
     pub(crate) not_begun: u64,
-    /// Whether nearly everything that was asked for succeeded.
+    /// Whether the achieved rate was within about 1% of the target.
     pub(crate) kept_up: bool,
 }
 
-/// A second, or what was left of one.
+/// One second of the run, or a shorter remainder at the end.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Interval {
-    /// When it ended, since the end of the warm-up.
+    /// The end of the interval, in seconds since the end of the warm-up.
     pub(crate) at: f64,
     pub(crate) throughput: f64,
     pub(crate) errors: u64,
-    /// Of all operations that ended in it, in microseconds; 0 if none did.
+    /// Latency of the operations that completed in the interval, in microseconds; 0 if none did.
     pub(crate) p50: f64,
     pub(crate) p99: f64,
     pub(crate) max: f64,
-    /// How late this program itself was at most, in microseconds.
+    /// The load generator's maximum scheduling lag, in microseconds.
     pub(crate) late_max: f64,
 }
 
-/// How the run was asked for.
+/// The options of the run.
 #[derive(Debug, Clone, Serialize)]
 pub(crate) struct Config {
     pub(crate) endpoints: Vec<String>,
     pub(crate) keyspace: String,
     pub(crate) distribution: Distribution,
-    /// In words: `100 B`, `200 to 2048 B`.
+    /// As text, such as `100 B` or `200 to 2048 B`.
     pub(crate) value_sizes: String,
-    /// `per-node`, `own`, or how many.
+    /// `per-node`, `own`, or a number.
     pub(crate) connections: Connections,
     pub(crate) read_level: Option<String>,
     pub(crate) write_level: Option<String>,
-    /// The mean, if it changed.
+    /// The target rate; for a ramp, its mean.
     pub(crate) rate: Option<u64>,
-    /// From where to where the rate changed, if it did.
+    /// The initial and final rate of a ramp.
     pub(crate) ramp: Option<[u64; 2]>,
     pub(crate) duration_s: Option<f64>,
     pub(crate) ops: Option<u64>,
@@ -165,6 +167,6 @@ pub(crate) struct Config {
     pub(crate) strict: bool,
     /// Whether failed requests were retried. Only Kvorum's client does that.
     pub(crate) retries: bool,
-    /// Whether writes with an unknown outcome were retried too.
+    /// Whether indeterminate writes were retried too.
     pub(crate) retry_indeterminate: bool,
 }

@@ -1,5 +1,5 @@
-//! Owns what a run measured, as people read it: a table, and what is odd about the run. No line is
-//! wider than a terminal.
+//! The text summary of a run: a latency table, and notes on anomalies. Lines fit the width of a
+//! terminal.
 
 use std::fmt::Write;
 
@@ -11,7 +11,7 @@ use crate::stats::latencies::{Latencies, Percentiles};
 use crate::stats::per_second;
 use crate::stats::recorder::Recorder;
 
-/// Shorter times without a success are no outage, but chance.
+/// Shorter gaps between successes are treated as noise, not as an outage.
 const OUTAGE_S: f64 = 0.5;
 
 pub(crate) fn text(report: &Report, recorder: &Recorder) -> String {
@@ -46,7 +46,7 @@ fn heading(report: &Report) -> String {
     )
 }
 
-/// The columns are as wide as they must be.
+/// The latency table, with columns sized to their content.
 fn table(report: &Report, recorder: &Recorder) -> String {
     let header = ["", "ops", "ops/s", "mean", "p50", "p95", "p99", "p99.9", "max"];
     let mut rows = vec![header.map(str::to_owned)];
@@ -84,12 +84,12 @@ fn row(name: &str, count: u64, pace: String, it: Percentiles) -> [String; 9] {
     [name.into(), grouped(count), pace, mean, p50, p95, p99, p999, max]
 }
 
-/// What holds for the run as a whole.
+/// The line of overall metrics below the table.
 fn figures(report: &Report) -> String {
     let late = report.generator.late_us;
     format!(
-        "{} ops/s for {:.1} s, at most {} without a success; kvbench itself was busy {} of the \
-         time, and late by {} (p99), {} (max)",
+        "{} ops/s for {:.1} s, at most {} without a success; kvbench was busy {} of the time, with \
+         a scheduling lag of {} (p99), {} (max)",
         grouped(report.throughput.round() as u64),
         report.seconds,
         latency(report.longest_without_success.seconds * 1e6),
@@ -99,13 +99,13 @@ fn figures(report: &Report) -> String {
     )
 }
 
-/// What a reader should know before he believes the numbers.
+/// Caveats that affect how the results should be read.
 fn notes(report: &Report) -> Vec<String> {
     let mut notes = Vec::new();
     let silent = report.longest_without_success;
     if silent.seconds >= OUTAGE_S && report.errors + report.ops > 0 {
         notes.push(format!(
-            "nothing succeeded for {:.1} s, from second {:.1} on",
+            "no operation succeeded for {:.1} s, starting at second {:.1}",
             silent.seconds, silent.from
         ));
     }
@@ -119,7 +119,7 @@ fn notes(report: &Report) -> Vec<String> {
     if let Some(it) = report.refusal_us {
         let [p50, p99, max] = [it.p50, it.p99, it.max].map(latency);
         notes.push(format!(
-            "{} refused for overload, after {p50} (p50), {p99} (p99), {max} (max)",
+            "{} rejected due to overload, after {p50} (p50), {p99} (p99), {max} (max)",
             counted(report.refusals, "operation was", "operations were"),
         ));
     }
@@ -129,17 +129,19 @@ fn notes(report: &Report) -> Vec<String> {
     notes
 }
 
-/// Whether this program is to blame.
+/// A note if the load generator, not the cluster, limited the run.
 fn limit(report: &Report) -> Option<String> {
     let late = report.generator.late_us;
     let message = match report.generator.limit {
         Limit::None => return None,
-        Limit::Busy => "kvbench was the bottleneck, not the cluster: its processor had no time \
-                        left; run several at once, on machines of their own"
-            .into(),
+        Limit::Busy => {
+            "kvbench was the bottleneck, not the cluster: it was CPU-bound; run several instances, \
+             on separate machines"
+                .into()
+        }
         Limit::Late => format!(
-            "kvbench itself was late by up to {} ({} at the 99th percentile), which is in the \
-             latencies; give it a processor of its own",
+            "the latencies include kvbench's own scheduling lag of up to {} (p99: {}); give it a \
+             dedicated CPU",
             latency(late.max),
             latency(late.p99)
         ),
@@ -147,7 +149,7 @@ fn limit(report: &Report) -> Option<String> {
     Some(message)
 }
 
-/// What an open loop asked for and did not get.
+/// A note if an open loop missed its target rate.
 fn arrears(report: &Report) -> Option<String> {
     let open = report.open_loop.filter(|open| !open.kept_up)?;
     let who = if report.generator.limit == Limit::Busy { "kvbench" } else { "the cluster" };
@@ -158,8 +160,8 @@ fn arrears(report: &Report) -> Option<String> {
         put(
             &mut note,
             format_args!(
-                "; {waited} were due and never begun, and are in no latency (all {} clients were \
-                 waiting; more may help)",
+                "; {waited} were due but never started, and are not in the latencies (all {} \
+                 clients were busy; more may help)",
                 report.clients
             ),
         );
@@ -167,20 +169,20 @@ fn arrears(report: &Report) -> Option<String> {
     Some(note)
 }
 
-/// Records that are not those of `kvbench load` with the same flags.
+/// Notes on records that differ from those that `kvbench load` writes with the same flags.
 fn odd_values(report: &Report) -> Vec<String> {
     let mut notes = Vec::new();
     if report.misses > 0 {
         let misses = counted(report.misses, "read", "reads");
         notes.push(format!(
-            "{misses} found nothing: what was deleted, has expired, or was never loaded (see \
-             `kvbench load`)"
+            "{misses} found nothing: the records were deleted, have expired, or were never loaded \
+             (see `kvbench load`)"
         ));
     }
     if report.other_length > 0 {
         let values = counted(report.other_length, "value", "values");
         notes.push(format!(
-            "{values} read had another length than {}; load them with the same --value-size",
+            "{values} read had a size other than {}; load them with the same --value-size",
             report.config.value_sizes
         ));
     }
@@ -195,5 +197,5 @@ fn odd_values(report: &Report) -> Vec<String> {
 }
 
 fn put(text: &mut String, arguments: std::fmt::Arguments<'_>) {
-    text.write_fmt(arguments).expect("a string takes everything");
+    text.write_fmt(arguments).expect("writing to a String cannot fail");
 }

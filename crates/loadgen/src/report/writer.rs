@@ -1,5 +1,4 @@
-//! Owns the thread that writes the report while the run goes on: a disk may take its time, and no
-//! operation is to wait for it.
+//! Writes the report on a separate thread during the run, so that a slow disk delays no operation.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -9,7 +8,7 @@ use crate::report::file::ReportFile;
 use crate::report::schema::{Interval, Report};
 use crate::{Error, Observer};
 
-/// Takes what is new of a run, one piece at a time.
+/// A handle that sends updates to the writer thread, one at a time.
 pub(crate) struct ReportWriter {
     news: SyncSender<News>,
     thread: JoinHandle<Result<(), Error>>,
@@ -27,22 +26,23 @@ impl ReportWriter {
         ReportWriter { news, thread }
     }
 
-    /// Takes what is new, unless it is still busy with what was; whether it did.
+    /// Queues an update, unless the previous one is still queued. Returns whether it was accepted.
     pub(crate) fn offer(&self, intervals: &[Interval], report: Report) -> bool {
         self.news.try_send(News { intervals: intervals.to_vec(), report }).is_ok()
     }
 
-    /// Writes the last ones, and waits until everything is there.
+    /// Sends the final update, and waits until it is written.
     pub(crate) fn finish(self, intervals: &[Interval], report: Report) -> Result<(), Error> {
         let ReportWriter { news, thread } = self;
-        // It ends when nobody can send any more, not before.
+        // The send cannot fail: the thread runs until the sender is dropped.
         let _ = news.send(News { intervals: intervals.to_vec(), report });
         drop(news);
         thread.join().expect("writing a report does not panic")
     }
 }
 
-/// What became of the last write, which holds everything that an earlier one could not.
+/// Returns the result of the last write, which includes any data that earlier writes failed to
+/// store.
 fn write(
     mut file: ReportFile,
     news: &Receiver<News>,

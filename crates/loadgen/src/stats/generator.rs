@@ -1,4 +1,4 @@
-//! Owns the question whether this program, not the cluster, was what limited a run.
+//! Detects whether the load generator, rather than the cluster, limited a run.
 
 use std::time::Duration;
 
@@ -7,38 +7,37 @@ use serde::Serialize;
 use crate::stats::latencies::{Latencies, Percentiles};
 use crate::stats::rounded;
 
-/// One thread does everything. From this share of its time on it has none left to be quick.
+/// The CPU utilisation at which the generator's single thread counts as saturated.
 const BUSY: f64 = 0.9;
-/// To be often late by less than this is harmless, in microseconds; and to be so once by less than
-/// that.
+/// A p99 lag below `OFTEN_US` is harmless, and so is a maximum lag below `ONCE_US`.
 const OFTEN_US: f64 = 1000.0;
 const ONCE_US: f64 = 100_000.0;
 
-/// How this program itself did.
+/// The load generator's own performance.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub(crate) struct Generator {
-    /// The share of the run in which its thread worked, from 0 to 1.
+    /// CPU time as a fraction of the length of the run, from 0 to 1.
     pub(crate) busy: f64,
-    /// How late it was at what it had to do, in microseconds.
+    /// Scheduling lag, in microseconds.
     pub(crate) late_us: Percentiles,
     pub(crate) limit: Limit,
 }
 
-/// In what way it was the limit.
+/// How the load generator limited the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Limit {
-    /// The figures are the cluster's.
+    /// It was not a limit: the results reflect the cluster.
     None,
-    /// It had no processor time left: more operations per second were not possible.
+    /// It was CPU-bound, which capped the throughput.
     Busy,
-    /// It was so late, often or once for long, that the latencies are its own as much as the
-    /// cluster's.
+    /// Its scheduling lag, frequent or in one long stall, accounts for at least half of the
+    /// measured latency.
     Late,
 }
 
 impl Generator {
-    /// `durations` are those of all operations, until they succeeded or failed.
+    /// `durations` holds the time that each operation took to succeed or fail.
     pub(crate) fn new(
         cpu: Duration,
         time: Duration,
@@ -65,7 +64,7 @@ impl Generator {
 mod tests {
     use super::*;
 
-    /// 998 short ones, and two long ones.
+    /// 998 short latencies and two long ones.
     fn latencies(short_us: u64, long_us: u64) -> Latencies {
         let mut latencies = Latencies::new();
         (0..998).for_each(|_| latencies.record(Duration::from_micros(short_us)));
@@ -83,7 +82,7 @@ mod tests {
         assert_eq!(limit(300, [50, 300], [400, 900]), Limit::None);
         assert_eq!(limit(950, [50, 300], [400, 900]), Limit::Busy);
         assert_eq!(limit(300, [3000, 4000], [5000, 9000]), Limit::Late);
-        // A second in which one of the two stood still: this program, then the cluster.
+        // A one-second stall: first of the load generator, then of the cluster.
         assert_eq!(limit(300, [50, 1_000_000], [400, 1_000_000]), Limit::Late);
         assert_eq!(limit(300, [50, 2000], [400, 1_000_000]), Limit::None);
     }

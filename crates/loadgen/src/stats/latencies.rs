@@ -1,14 +1,14 @@
-//! Owns how long operations took, and what is reported of it.
+//! Latency histograms and their percentiles.
 //!
-//! A percentile is over all operations, and one that failed is slower than any that succeeded. So
-//! an outage looks no better when clients give up sooner.
+//! Percentiles cover all operations, and a failure ranks as slower than any success. A shorter
+//! timeout therefore cannot make an outage look better.
 
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-/// Latencies are told apart to three digits, from a tenth of a microsecond to an hour.
+/// Latencies are recorded to three significant digits, from 0.1 µs to an hour.
 const DIGITS: u8 = 3;
 const SHORTEST_NS: u64 = 100;
 const LONGEST_NS: u64 = 3_600_000_000_000;
@@ -16,15 +16,15 @@ const LONGEST_NS: u64 = 3_600_000_000_000;
 /// The latency of an operation that failed, in microseconds: an hour.
 pub(crate) const FAILED_US: f64 = LONGEST_NS as f64 / 1e3;
 
-/// How long operations of one kind took.
+/// The latencies of one kind of operation.
 #[derive(Debug, Clone)]
 pub(crate) struct Latencies {
     succeeded: Histogram<u64>,
     failed: u64,
 }
 
-/// What is reported of them, in microseconds. Where operations failed, `max` and the percentiles
-/// that fall among them are [`FAILED_US`]; `mean` is that of the others.
+/// Summary statistics, in microseconds. If operations failed, `max` and any percentile that falls
+/// among the failures are [`FAILED_US`]. `mean` covers only successes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Percentiles {
     pub(crate) p50: f64,
@@ -41,7 +41,7 @@ impl Latencies {
         Latencies { succeeded: histogram.expect("the bounds are in order"), failed: 0 }
     }
 
-    /// With what failed as its longest values.
+    /// The histogram, with failures recorded at the maximum value.
     pub(crate) fn to_histogram(&self) -> Histogram<u64> {
         let mut histogram = self.succeeded.clone();
         if self.failed > 0 {
@@ -72,7 +72,7 @@ impl Latencies {
         self.failed += other.failed;
     }
 
-    /// Moves what `other` holds into this.
+    /// Moves the contents of `other` into `self`.
     pub(crate) fn absorb(&mut self, other: &mut Latencies) {
         if other.count() + other.failed > 0 {
             self.add(other);
@@ -81,7 +81,7 @@ impl Latencies {
         }
     }
 
-    /// How many succeeded.
+    /// The number of successful operations.
     pub(crate) fn count(&self) -> u64 {
         self.succeeded.len()
     }
@@ -94,14 +94,14 @@ impl Latencies {
         Latencies { succeeded: self.succeeded.clone(), failed: 0 }
     }
 
-    /// In microseconds, to one digit after the point.
+    /// The latency at `quantile`, in microseconds with one decimal place.
     pub(crate) fn quantile(&self, quantile: f64) -> f64 {
         let (succeeded, all) = (self.count(), self.count() + self.failed);
         let rank = ((quantile * all as f64).ceil() as u64).clamp(1, all.max(1));
         if rank > succeeded && all > 0 {
             return FAILED_US;
         }
-        // Half a rank less, so that rounding does not reach the next one.
+        // Subtract half a rank, so that rounding does not reach the next one.
         let among_them = (rank as f64 - 0.5) / succeeded.max(1) as f64;
         micros(self.succeeded.value_at_quantile(among_them) as f64)
     }
@@ -160,7 +160,7 @@ mod tests {
         assert!(near(percentiles.p50, 500.0) && near(percentiles.p95, 950.0), "{percentiles:?}");
         assert_eq!([percentiles.p99, percentiles.p999, percentiles.max], [FAILED_US; 3]);
         assert!(near(percentiles.mean, 490.5), "{percentiles:?}");
-        // Exactly at the edge the last that succeeded counts.
+        // A quantile exactly at the boundary gives the slowest success.
         assert!(near(latencies.quantile(0.98), 980.0));
         assert_eq!(latencies.quantile(0.981), FAILED_US);
     }

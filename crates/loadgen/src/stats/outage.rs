@@ -1,15 +1,15 @@
-//! Owns the longest time in which not one operation succeeded.
+//! Tracks the longest period without a successful operation.
 
 use std::time::{Duration, Instant};
 
-/// The time between successes.
+/// Tracks the gaps between successes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Silence {
     last_success: Instant,
     longest: Stretch,
 }
 
-/// A part of a run.
+/// A period of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Stretch {
     pub(crate) from: Instant,
@@ -17,7 +17,7 @@ pub(crate) struct Stretch {
 }
 
 impl Silence {
-    /// From now on.
+    /// Starts tracking at `now`.
     pub(crate) fn new(now: Instant) -> Silence {
         Silence { last_success: now, longest: Stretch { from: now, length: Duration::ZERO } }
     }
@@ -27,7 +27,7 @@ impl Silence {
         self.last_success = self.last_success.max(at);
     }
 
-    /// The longest one, if nothing succeeds from the last success to this moment.
+    /// The longest gap so far, including the one from the last success to `now`.
     pub(crate) fn until(&self, now: Instant) -> Stretch {
         let length = now.saturating_duration_since(self.last_success);
         if length > self.longest.length {
@@ -54,7 +54,7 @@ mod tests {
             silence.success(at(millis));
         }
         assert_eq!(silence.until(at(150)), stretch(20, 70));
-        // The end of the run counts, too: an outage need not be over by then.
+        // An outage that lasts until the end of the run counts too.
         assert_eq!(silence.until(at(300)), stretch(130, 170));
     }
 }

@@ -1,23 +1,24 @@
-//! Owns the question by how much two groups of measurements differ, and whether chance explains it:
-//! Welch's t-test on their logarithms, so that the difference is a ratio.
+//! Estimates how much two samples differ, and whether the difference is significant. Uses Welch's
+//! t-test on their logarithms, so that the difference is a ratio.
 
-/// How sure an interval is. Several figures are looked at together, and 95 % would make one of them
-/// differ by chance too often.
+/// The confidence level. Several metrics are compared at a time, so 95% would give too many false
+/// positives.
 pub(crate) const CONFIDENCE_PERCENT: u32 = 99;
 
 /// Groups count as alike only if a larger relative difference is ruled out.
 const NEGLIGIBLE: f64 = 0.1;
 
-/// The second group divided by the first, by their geometric means.
+/// The ratio of the second sample's geometric mean to the first's.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Ratio {
     pub(crate) ratio: f64,
-    /// Between these it lies with [`CONFIDENCE_PERCENT`]; absent with one measurement in a group.
+    /// The confidence interval at [`CONFIDENCE_PERCENT`]; `None` if either sample has only one
+    /// value.
     pub(crate) range: Option<(f64, f64)>,
 }
 
 impl Ratio {
-    /// None if a group is empty, or has a value that is not above zero.
+    /// Returns `None` if a sample is empty or has a value that is not positive.
     pub(crate) fn of(first: &[f64], second: &[f64]) -> Option<Ratio> {
         let (first, second) = (Sample::of(first)?, Sample::of(second)?);
         let difference = second.mean - first.mean;
@@ -32,7 +33,7 @@ impl Ratio {
         Some(Ratio { ratio: difference.exp(), range })
     }
 
-    /// Whether chance does not explain it; none if that cannot be known, or if the range
+    /// Whether the difference is significant. `None` if there is no confidence interval, or if it
     /// includes both no difference and one beyond [`NEGLIGIBLE`].
     pub(crate) fn is_shown(&self) -> Option<bool> {
         let (low, high) = self.range?;
@@ -48,7 +49,7 @@ pub(crate) fn is_separation_significant(first: usize, second: usize) -> bool {
     2.0 / orders <= f64::from(100 - CONFIDENCE_PERCENT) / 100.0
 }
 
-/// Logarithms.
+/// The count, mean and variance of a sample's logarithms.
 #[derive(Clone, Copy)]
 struct Sample {
     count: f64,
@@ -68,8 +69,8 @@ impl Sample {
     }
 }
 
-/// Student's distribution: the quantile 0.995 for so many degrees of freedom, rounded down to where
-/// the interval is wider.
+/// The 0.995 quantile of Student's t-distribution. The degrees of freedom are rounded down, which
+/// widens the interval.
 fn quantile(freedom: f64) -> f64 {
     const QUANTILES: [f64; 30] = [
         63.657, 9.925, 5.841, 4.604, 4.032, 3.707, 3.499, 3.355, 3.250, 3.169, 3.106, 3.055, 3.012,
@@ -101,7 +102,7 @@ mod tests {
         assert_eq!(Ratio::of(&[1.0], &[2.0]).unwrap().is_shown(), None);
         assert_eq!(Ratio::of(&[1.0, 0.0], &[2.0, 1.0]), None);
         assert_eq!(Ratio::of(&[], &[2.0]), None);
-        // Without any scatter even a small difference is one.
+        // With zero variance, even a small difference is significant.
         assert_eq!(Ratio::of(&[1.0, 1.0], &[1.1, 1.1]).unwrap().is_shown(), Some(true));
     }
 

@@ -1,5 +1,4 @@
-//! Owns what is recorded of operations: latencies by kind, failures, and values that are not what
-//! was written.
+//! Records the results of operations: latencies by kind, failures, and unexpected values.
 
 use std::time::{Duration, Instant};
 
@@ -7,36 +6,35 @@ use crate::stats::latencies::Latencies;
 use crate::workload::Operation;
 use crate::workload::values::Finding;
 
-/// So many different errors are shown.
+/// The maximum number of distinct error messages shown.
 const SHOWN: usize = 5;
 
-/// Everything of one run, or of one interval of it.
+/// The results of one run, or of one interval.
 #[derive(Debug)]
 pub(crate) struct Recorder {
     kinds: [Latencies; Operation::ALL.len()],
-    /// How long it took until an operation failed, from when it was to begin.
+    /// The time from an operation's scheduled start to its failure.
     pub(crate) failures: Latencies,
-    /// How long it took until an operation was refused because there was too much to do, from when
-    /// it really began.
+    /// The time from an operation's actual start to its rejection due to overload.
     pub(crate) refusals: Latencies,
-    /// How late this program itself was at what it had to do.
+    /// The load generator's scheduling lag.
     pub(crate) lateness: Latencies,
     /// Reads that found nothing.
     pub(crate) misses: u64,
-    /// What is odd about values that were read.
+    /// Counts of unexpected values.
     pub(crate) oddities: Oddities,
-    /// The first few different errors; of refusals only the first, which would else hide the
-    /// others.
+    /// The first few distinct error messages. Only one overload rejection is kept, so that
+    /// rejections do not hide other errors.
     pub(crate) shown: Vec<String>,
     refusal_is_shown: bool,
 }
 
-/// How many of the values that were read are not as this run would write them.
+/// Counts of values read that differ from those that this run would write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Oddities {
-    /// They are of another length.
+    /// Values of an unexpected size.
     pub(crate) other_length: u64,
-    /// They have no checksum, so that their content cannot be checked.
+    /// Values without a checksum, whose content cannot be checked.
     pub(crate) unchecked: u64,
 }
 
@@ -54,12 +52,12 @@ impl Recorder {
         }
     }
 
-    /// An operation that was to begin at `start` has succeeded.
+    /// Records the success of an operation scheduled for `start`.
     pub(crate) fn succeeded(&mut self, operation: Operation, start: Instant, end: Instant) {
         self.kinds[operation as usize].record(end.saturating_duration_since(start));
     }
 
-    /// What a read has found that succeeded.
+    /// Records the outcome of validating a successful read.
     pub(crate) fn found(&mut self, finding: Finding) {
         match finding {
             Finding::Nothing => self.misses += 1,
@@ -69,7 +67,7 @@ impl Recorder {
         }
     }
 
-    /// An operation that was to begin at `start` has failed.
+    /// Records the failure of an operation scheduled for `start`.
     pub(crate) fn failed(
         &mut self,
         operation: Operation,
@@ -86,7 +84,7 @@ impl Recorder {
         }
     }
 
-    /// An operation has failed: it was refused for overload, so long after it had begun.
+    /// Records an overload rejection, which came `after` the operation's actual start.
     pub(crate) fn refused(
         &mut self,
         operation: Operation,
@@ -124,7 +122,7 @@ impl Recorder {
         self.kinds.iter().map(Latencies::failed).sum()
     }
 
-    /// Moves what `interval` holds into this one; `interval` keeps only the errors it has shown.
+    /// Moves the contents of `interval` into `self`. `interval` keeps only its error messages.
     pub(crate) fn absorb(&mut self, interval: &mut Recorder) {
         self.kinds.iter_mut().zip(&mut interval.kinds).for_each(|(all, part)| all.absorb(part));
         self.failures.absorb(&mut interval.failures);
@@ -143,7 +141,7 @@ impl Recorder {
         all
     }
 
-    /// How long all operations took, until they succeeded or failed.
+    /// The time that each operation took to succeed or fail.
     pub(crate) fn durations(&self) -> Latencies {
         let mut all = self.failures.clone();
         self.kinds().for_each(|(_, latencies)| all.add(&latencies.without_failures()));

@@ -1,4 +1,4 @@
-//! Owns which connections the clients use: those of one client library, or a number of their own.
+//! Opens the connections to the target, and assigns them to clients.
 
 use kvorum_client::{Client, Config, Route};
 use serde::{Serialize, Serializer};
@@ -21,7 +21,7 @@ pub enum Connections {
 }
 
 impl Connections {
-    /// "sharing 8 connections".
+    /// A description for the summary, such as "sharing 8 connections".
     pub(crate) fn text(self) -> String {
         match self {
             Connections::PerNode => "sharing one connection to each node".into(),
@@ -42,7 +42,7 @@ impl Serialize for Connections {
     }
 }
 
-/// For each of `clients` the store it asks; see [`open`].
+/// Returns one store handle for each of `clients`; see [`open`].
 pub(crate) async fn open_stores(
     target: &Target,
     sharing: Connections,
@@ -93,13 +93,13 @@ async fn connect_other(
     }
 }
 
-/// So many connections are opened at a time.
+/// The maximum number of connections being opened concurrently.
 const AT_ONCE: usize = 64;
 
-/// For each of `clients` what it calls. All connections are open when this returns. A client with a
-/// connection of its own begins with the first endpoint, the next client with the next, and goes on
-/// through another while its own cannot be reached. Without `retries` a request that reached a node
-/// is not sent again.
+/// Returns one handle for each of `clients`, once all connections are open. Unless `sharing` is
+/// `PerNode`, connections are assigned to the endpoints round-robin, and each fails over to another
+/// endpoint while its own is unreachable. Without `retries`, a request that reached a node is not
+/// sent again.
 pub(crate) async fn open(
     target: &Target,
     sharing: Connections,
@@ -125,7 +125,7 @@ pub(crate) async fn open(
     };
     let mut opening = JoinSet::new();
     let mut opened = Vec::with_capacity(connections);
-    // The first connection decides on the cluster, in case the endpoints belong to several.
+    // The first connection pins the cluster ID, in case the endpoints belong to different clusters.
     let first = Client::connect(settings(Config::new(endpoints).route(Route::InOrder))).await;
     let first = first.map_err(|error| failure(&error))?;
     opened.push(Ok((0, Ok(first.clone()))));

@@ -1,5 +1,5 @@
-//! A member of an etcd cluster: three calls of its gRPC service `etcdserverpb.KV`, with as much of
-//! their messages as is needed. Reads are linearizable, as etcd's are by default.
+//! A minimal etcd client: three methods of the gRPC service `etcdserverpb.KV`, with only the
+//! message fields that are needed. Reads are linearizable, as is etcd's default.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub(crate) struct Etcd {
 struct RangeRequest {
     #[prost(bytes = "bytes", tag = "1")]
     key: Bytes,
-    /// The first key that is not wanted; without it only `key` is.
+    /// The exclusive end of the range. If empty, only `key` is read.
     #[prost(bytes = "bytes", tag = "2")]
     range_end: Bytes,
     #[prost(int64, tag = "3")]
@@ -59,7 +59,7 @@ struct DeleteRangeRequest {
     key: Bytes,
 }
 
-/// Of an answer that says nothing but that it was done.
+/// A response whose fields are all ignored.
 #[derive(Clone, PartialEq, Message)]
 struct Done {}
 

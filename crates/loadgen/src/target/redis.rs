@@ -1,5 +1,5 @@
-//! One Redis server. Calls of many tasks travel together on its connection, which is made anew when
-//! it breaks.
+//! A client for one Redis server. Concurrent requests are pipelined on one connection, which is
+//! re-established if it breaks.
 
 use std::time::Duration;
 
@@ -55,7 +55,8 @@ impl Redis {
         let answer = command.query_async(&mut self.connection.clone()).await;
         answer.map_err(|error: RedisError| {
             let message = error.to_string();
-            // What the server itself says, such as that its memory is full, has changed nothing.
+            // An error response from the server, such as out of memory, means that the command had
+            // no effect.
             if error.code().is_some() {
                 Error::Rejected { endpoint: self.endpoint.clone(), message }
             } else {

@@ -12,7 +12,7 @@ use super::etcd::Etcd;
 use super::redis::Redis;
 use crate::workload::random::Random;
 
-/// A connection, or several. Clones share it.
+/// A client of the target. Clones share its connections.
 #[derive(Debug, Clone)]
 pub(crate) enum Store {
     Kvorum(Client),
@@ -22,16 +22,16 @@ pub(crate) enum Store {
     Etcd(Etcd),
 }
 
-/// How a store is asked. All but the lifetime is for Kvorum alone.
+/// The options for each kind of request. All but `ttl` apply only to Kvorum.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Manner {
     pub(crate) reading: GetOptions,
     pub(crate) writing: PutOptions,
     pub(crate) deleting: DeleteOptions,
     pub(crate) scanning: ScanOptions,
-    /// Where scans may begin.
+    /// The number of partitions. Each scan starts in a random one.
     pub(crate) partitions: u32,
-    /// How long values live.
+    /// The TTL of written values.
     #[cfg_attr(not(feature = "redis"), expect(dead_code, reason = "only Redis reads it"))]
     pub(crate) ttl: Option<Duration>,
 }
@@ -85,7 +85,8 @@ impl Store {
         }
     }
 
-    /// Some records, from one on. Kvorum has no order across partitions, so it begins in any.
+    /// Reads up to `most` records, starting at `key`. Kvorum has no key order across partitions, so
+    /// it starts in a random partition.
     pub(crate) async fn scan(
         &self,
         key: Bytes,
@@ -108,7 +109,7 @@ impl Store {
                 Ok(found)
             }
             #[cfg(feature = "redis")]
-            Store::Redis(_) => Err(Error::Config("Redis has no scan in the order of keys".into())),
+            Store::Redis(_) => Err(Error::Config("Redis does not support ordered scans".into())),
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.scan(key, most)).await,
         }
@@ -117,7 +118,8 @@ impl Store {
 
 fn drop_written(_: kvorum_client::Written) {}
 
-/// What it means that another store did not answer: of a write nobody knows what became of it.
+/// The error for a request that Redis or etcd did not complete: indeterminate for a write, and a
+/// timeout for a read.
 #[cfg(any(feature = "redis", feature = "etcd"))]
 pub(super) fn unanswered(endpoint: &str, is_write: bool, message: String) -> Error {
     let endpoint = endpoint.to_owned();

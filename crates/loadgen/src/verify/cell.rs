@@ -1,21 +1,21 @@
-//! Owns what a key may hold that one client writes, with numbers that count up from 1.
+//! The model of a single-writer key, whose values count up from 1.
 //!
-//! Two rules say all that linearizability asks of such a key (Lamport, "On interprocess
-//! communication", 1986): a read returns at least the newest number that was acknowledged, or
-//! returned by another read, before it began; and none that nobody had begun to write. They hold as
-//! long as the last write is the only one whose outcome is unknown, so a client leaves a key alone
-//! after such a write.
+//! For such a key, linearizability reduces to two rules (Lamport, "On interprocess communication",
+//! 1986). A read returns at least the newest value that was acknowledged, or returned by another
+//! read, before it started. And it returns no value whose write has not started. The rules hold
+//! only if at most the last write is indeterminate, so a client never writes a key again after such
+//! a write.
 
 use std::time::Duration;
 
-/// One key. The times are since the begin of the run.
+/// The state of one key. Times are relative to the start of the run.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Cell {
     begun: u32,
     newest: Newest,
 }
 
-/// The newest number that every read must find which begins later.
+/// The lower bound for all later reads: the newest value that was acknowledged or read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Newest {
     pub(crate) number: u32,
@@ -23,23 +23,23 @@ pub(crate) struct Newest {
     was_read: bool,
 }
 
-/// Why a read cannot have found what it did.
+/// Why the result of a read violates linearizability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wrong {
-    /// It missed this.
+    /// The read missed this value.
     Stale(Newest),
-    /// Nobody had written it.
+    /// The value was never written.
     Invented,
 }
 
 impl Cell {
-    /// The next number is about to be written.
+    /// Starts a write, and returns its value.
     pub(crate) fn begin(&mut self) -> u32 {
         self.begun += 1;
         self.begun
     }
 
-    /// The last write was certainly not applied.
+    /// Undoes `begin` for a write that definitely had no effect.
     pub(crate) fn take_back(&mut self) {
         self.begun -= 1;
     }
@@ -48,12 +48,12 @@ impl Cell {
         self.raise(Newest { number: self.begun, at_ms: millis(now), was_read: false });
     }
 
-    /// What a read must find that begins now.
+    /// The lower bound for a read that starts now.
     pub(crate) fn newest(&self) -> Newest {
         self.newest
     }
 
-    /// Judges what a read found, by what was the newest when it began.
+    /// Checks the result of a read against `before`, the lower bound when it started.
     pub(crate) fn judge(&mut self, before: Newest, found: u32, now: Duration) -> Result<(), Wrong> {
         if found > self.begun {
             return Err(Wrong::Invented);
@@ -89,7 +89,7 @@ mod tests {
 
     const NOW: Duration = Duration::from_millis(1500);
 
-    /// A key whose writes up to this number were acknowledged.
+    /// A key with `acknowledged` acknowledged writes.
     fn cell(acknowledged: u32) -> Cell {
         let mut cell = Cell::default();
         for number in 1..=acknowledged {
@@ -124,7 +124,7 @@ mod tests {
         cell.begin();
         let early = cell.newest();
         assert_eq!(cell.judge(early, 4, NOW), Ok(()));
-        assert_eq!(cell.judge(early, 3, NOW), Ok(()), "it had begun before");
+        assert_eq!(cell.judge(early, 3, NOW), Ok(()), "this read started earlier");
         let Err(Wrong::Stale(missed)) = cell.judge(cell.newest(), 3, NOW) else { panic!() };
         assert_eq!(missed.to_string(), "4 had been read at 1.500 s");
     }

@@ -1,5 +1,5 @@
-//! Owns what one client of a verification does: it writes keys of its own, reads those of all, and
-//! has each answer judged.
+//! One client of a verification. It writes its own keys, reads the keys of all clients, and has the
+//! ledger check each result.
 
 use std::sync::Arc;
 
@@ -13,10 +13,11 @@ use crate::Observer;
 use crate::report::history_file::{End, Events};
 use crate::workload::random::Random;
 
-/// How long a client waits after an error, lest a cluster that refuses at once is flooded.
+/// How long a client waits after an error, so that it does not flood a cluster that rejects
+/// requests immediately.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// What all clients share.
+/// State shared by all clients.
 pub(crate) struct Job {
     pub(crate) mode: Mode,
     pub(crate) reading: GetOptions,
@@ -26,18 +27,18 @@ pub(crate) struct Job {
     pub(crate) progress: Arc<dyn Observer>,
 }
 
-/// One client. It reads through another node than it writes, which may be behind.
+/// One client. It reads and writes through different nodes, so that reads may hit a lagging one.
 pub(crate) struct Worker {
     pub(crate) job: Arc<Job>,
     pub(crate) number: usize,
     pub(crate) writing: Client,
     pub(crate) reading: Client,
-    /// The node to which reads turn first.
+    /// The preferred endpoint for reads.
     pub(crate) reads_from: String,
 }
 
 impl Worker {
-    /// Until it is told to stop.
+    /// Runs until `is_over` returns true.
     pub(crate) async fn work(&self, mut random: Random, is_over: impl Fn() -> bool) {
         let ledger = &self.job.ledger;
         let mut own = None;
@@ -47,7 +48,8 @@ impl Worker {
                 own = own.or_else(|| ledger.add());
                 if let Some(cell) = own {
                     let written = self.write(cell).await;
-                    // An element is added once; and after a write in doubt no other follows.
+                    // A set element is written only once, and no write may follow an indeterminate
+                    // one.
                     if written == End::Unknown || self.job.mode == Mode::Set {
                         own = None;
                     }
@@ -89,7 +91,7 @@ impl Worker {
         end
     }
 
-    /// Whether the key could be read.
+    /// Reads and checks a key. Returns whether the read succeeded.
     async fn read(&self, cell: usize) -> bool {
         let before = self.job.ledger.newest(cell);
         match self.get(cell).await {
@@ -103,7 +105,7 @@ impl Worker {
         true
     }
 
-    /// A counter is the sum of what all clients have counted, each in keys of its own.
+    /// Reads every key, because the counter's value is the sum over all clients' keys.
     async fn read_all(&self, first: usize) -> bool {
         for cell in (first..self.job.ledger.keys()).chain(0..first) {
             if !self.read(cell).await {
@@ -114,13 +116,13 @@ impl Worker {
     }
 
     pub(crate) fn judge(&self, cell: usize, before: Newest, found: u32) {
-        let who = || format!("client {}, through {},", self.number, self.reads_from);
+        let who = || format!("client {}, via {},", self.number, self.reads_from);
         if let Some(wrong) = self.job.ledger.judge(cell, before, found, who) {
             self.job.progress.warn(&wrong);
         }
     }
 
-    /// What a key holds; 0 is nothing. It judges nothing.
+    /// Reads a key without checking the result. Returns 0 if it has no value.
     pub(crate) async fn get(&self, cell: usize) -> Result<u32, Error> {
         let key = self.job.ledger.key(cell);
         self.record(|history| history.begin(self.number, "read", &key, "null"));
@@ -148,7 +150,7 @@ impl Worker {
     }
 }
 
-/// What is no number was never written, and neither was the largest one.
+/// Parses a value. Invalid text becomes `u32::MAX`, which is never written.
 fn number(value: &[u8]) -> u32 {
     str::from_utf8(value).ok().and_then(|text| text.parse().ok()).unwrap_or(u32::MAX)
 }

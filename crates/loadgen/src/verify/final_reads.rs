@@ -1,4 +1,4 @@
-//! Owns the end of a verification: whether everything that was acknowledged is there once the
+//! The last phase of a verification: checks that all acknowledged writes are present once the
 //! cluster has had time to recover.
 
 use std::sync::Arc;
@@ -11,11 +11,13 @@ use tokio::time::sleep;
 use super::Mode;
 use super::client::Worker;
 
-/// What is not there after so long is lost; what cannot be read by then is not judged.
+/// A write that is still missing after this long is lost. Keys that are still unreadable get no
+/// verdict.
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Reads every key until it holds what it must. How many could not be read.
+/// Rereads each key until it has its last acknowledged value. Returns the number of keys that could
+/// not be read.
 pub(crate) async fn settle(workers: &[Arc<Worker>]) -> usize {
     let begin = Instant::now();
     let ledger = &workers[0].job.ledger;
@@ -42,17 +44,17 @@ pub(crate) async fn settle(workers: &[Arc<Worker>]) -> usize {
     unread
 }
 
-/// Keys that do not hold yet what they must, and what they held last if that is known.
+/// Keys that are not yet up to date, each with the value last read, if any.
 type Left = Vec<(usize, Option<u32>)>;
 
-/// The keys to be read one by one. A set may be large, so what one scan finds of it is left out.
+/// The keys to read individually. A set may be large, so keys that one scan finds are skipped.
 async fn unseen(worker: &Worker) -> Left {
     let ledger = &worker.job.ledger;
     let mut is_seen = vec![false; ledger.keys()];
     if worker.job.mode == Mode::Set {
         let prefix = ledger.prefix().to_owned();
         let mut scan = worker.reading.scan(ScanOptions::new().prefix(prefix).keys_only());
-        // What a scan that fails does not find is read.
+        // If the scan fails, the remaining keys are read individually.
         while let Ok(Some(page)) = scan.next_page().await {
             for cell in page.rows.iter().filter_map(|row| ledger.cell(&row.key)) {
                 is_seen[cell] = true;
@@ -63,8 +65,8 @@ async fn unseen(worker: &Worker) -> Left {
     (0..is_seen.len()).filter(is_due).map(|cell| (cell, None)).collect()
 }
 
-/// Reads these keys with all clients at once, until then; those that still miss something are left.
-/// Only the first time a read that does is a violation of its own.
+/// Reads `keys` with all clients concurrently, up to the deadline `until`. Returns those that are
+/// still stale or unread. Stale reads count as violations only in the first round.
 async fn read_all(workers: &[Arc<Worker>], keys: Left, is_first: bool, until: Instant) -> Left {
     let mut reading = JoinSet::new();
     let share = keys.len().div_ceil(workers.len());

@@ -14,7 +14,7 @@ use kvorum_textfile::{Encoding, TextFile, has_old_line_ends};
 
 use crate::Error;
 
-/// So many bytes show how lines end.
+/// The number of bytes examined to detect the line endings.
 const HEAD: usize = 64 * 1024;
 
 /// The size limit of a history, which is checked in memory.
@@ -67,7 +67,7 @@ pub fn check_history(path: &Path, model: Object) -> Result<HistoryVerdict, Error
                 stuck += 1;
                 first.get_or_insert_with(|| match key.check() {
                     Err(Unexplained::Stuck(stuck)) => (index, stuck),
-                    _ => unreachable!("a key that has no order is stuck somewhere"),
+                    _ => unreachable!("a non-linearizable key has a stuck call"),
                 });
             }
             Err(reason) => undecided.push((index, reason)),
@@ -75,7 +75,7 @@ pub fn check_history(path: &Path, model: Object) -> Result<HistoryVerdict, Error
     }
     if let (None, Some((index, reason))) = (&first, undecided.first()) {
         let key = recording.keys()[*index].key();
-        return Err(Error::Other(format!("cannot judge key {key}: {reason}")));
+        return Err(Error::Other(format!("cannot check key {key}: {reason}")));
     }
     Ok(HistoryVerdict { recording, first, stuck, undecided })
 }
@@ -107,14 +107,14 @@ fn read(path: &Path, object: Object) -> Result<Recording, Error> {
     Ok(recording)
 }
 
-/// A history as it was saved, or standard input.
+/// Opens a history file, or standard input for `-`.
 fn open(history: &Path) -> Result<TextFile, kvorum_textfile::Error> {
     let mut file = if history == Path::new("-") {
         TextFile::new(io::stdin(), Encoding::Detect)?
     } else {
         TextFile::open(history, Encoding::Detect)?
     };
-    // In JSON a carriage return stands between lines, never in a text.
+    // JSON strings cannot contain a raw carriage return, so it always separates lines.
     let is_old = has_old_line_ends(&file.head(HEAD)?);
     Ok(if is_old { file.with_newlines() } else { file })
 }

@@ -1,5 +1,5 @@
-//! Owns what all clients of a verification know together: the keys, what was found wrong, and how
-//! much was done.
+//! The state that all clients of a verification share: the keys, the violations found, and
+//! operation counts.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -9,9 +9,9 @@ use serde::Serialize;
 use super::cell::{Cell, Newest, Wrong};
 use crate::workload::random::Random;
 
-/// So many violations, and so many different errors, are told one by one.
+/// The maximum number of violations, and of distinct errors, that are reported individually.
 const TOLD: usize = 5;
-/// No more keys than that, so that memory is bounded: 160 MB.
+/// Bounds the ledger's memory to 160 MB.
 const MOST_KEYS: usize = 10_000_000;
 
 /// Shared by all clients.
@@ -32,22 +32,22 @@ struct State {
     errors: Vec<String>,
 }
 
-/// What was done, and what was wrong.
+/// Counts of operations and violations.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Counts {
     /// Acknowledged writes.
     pub(crate) writes: u64,
-    /// Reads that were answered.
+    /// Successful reads.
     pub(crate) reads: u64,
-    /// Writes of which nobody knows whether they took effect.
+    /// Indeterminate writes.
     pub(crate) in_doubt: u64,
-    /// Reads without an answer, and writes that were refused.
+    /// Failed reads and rejected writes.
     pub(crate) failed: u64,
-    /// Reads that missed a number which was acknowledged or read before.
+    /// Reads that missed a value that had already been acknowledged or read.
     pub(crate) stale_reads: u64,
     /// Acknowledged writes that were missing at the end.
     pub(crate) lost_writes: u64,
-    /// Reads of what nobody had written.
+    /// Reads of a value that was never written.
     pub(crate) invented: u64,
 }
 
@@ -58,7 +58,7 @@ impl Counts {
 }
 
 impl Ledger {
-    /// Every key begins with the prefix.
+    /// Every key starts with `prefix`.
     pub(crate) fn new(prefix: String, begin: Instant) -> Ledger {
         Ledger { begin, prefix, state: Mutex::default() }
     }
@@ -71,13 +71,13 @@ impl Ledger {
         format!("{}{cell:08}", self.prefix)
     }
 
-    /// The number of a key of this run.
+    /// The index of a key, if it belongs to this run.
     pub(crate) fn cell(&self, key: &[u8]) -> Option<usize> {
         let number = str::from_utf8(key.strip_prefix(self.prefix.as_bytes())?).ok()?;
         number.parse().ok().filter(|cell| *cell < self.keys())
     }
 
-    /// The number of a key that nobody has written yet; none if there are too many.
+    /// Allocates a new key and returns its index, or `None` at the limit.
     pub(crate) fn add(&self) -> Option<usize> {
         let mut state = self.lock();
         let number = state.cells.len();
@@ -91,8 +91,8 @@ impl Ledger {
         self.lock().cells.len()
     }
 
-    /// A key worth reading: half of the time that which was written last, since a replica that is
-    /// behind is so for a short time.
+    /// Chooses a key to read. Half of the time it is the most recently written one, because
+    /// replicas lag only briefly.
     pub(crate) fn choose(&self, random: &mut Random) -> Option<usize> {
         let state = self.lock();
         let (keys, latest) = (state.cells.len(), state.latest);
@@ -100,7 +100,7 @@ impl Ledger {
         (keys > 0).then(|| if random.below(2) == 0 { latest } else { any(random) })
     }
 
-    /// The next number of a key is about to be written.
+    /// Starts a write to a key, and returns its value.
     pub(crate) fn begin(&self, cell: usize) -> u32 {
         self.lock().cells[cell].begin()
     }
@@ -112,7 +112,7 @@ impl Ledger {
         state.latest = cell;
     }
 
-    /// The last write was refused, and certainly not applied.
+    /// Records that the last write was rejected, and so had no effect.
     pub(crate) fn refuse(&self, cell: usize) {
         let mut state = self.lock();
         state.cells[cell].take_back();
@@ -131,7 +131,8 @@ impl Ledger {
         self.lock().cells[cell].newest()
     }
 
-    /// Judges a read; `who` tells in words whose. What is wrong is returned if it is to be told.
+    /// Checks a read by the client that `who` describes. Returns a message if it is a violation
+    /// that should be reported.
     pub(crate) fn judge(
         &self,
         cell: usize,
@@ -142,7 +143,7 @@ impl Ledger {
         let (now, mut state) = (self.begin.elapsed(), self.lock());
         state.counts.reads += 1;
         let wrong = state.cells[cell].judge(before, found, now).err()?;
-        let read = format!("{} read {} of {}", who(), shown(found), self.key(cell));
+        let read = format!("{} read {} from {}", who(), shown(found), self.key(cell));
         let message = match wrong {
             Wrong::Stale(missed) => {
                 state.counts.stale_reads += 1;
@@ -150,13 +151,13 @@ impl Ledger {
             }
             Wrong::Invented => {
                 state.counts.invented += 1;
-                format!("impossible read at {}: {read}, which nobody had written", seconds(now))
+                format!("impossible read at {}: {read}, which was never written", seconds(now))
             }
         };
         state.tell(message)
     }
 
-    /// A key still misses what was acknowledged, long after the last write.
+    /// Records a lost write: the final reads never found the key's acknowledged value.
     pub(crate) fn lose(&self, cell: usize, found: u32) -> Option<String> {
         let mut state = self.lock();
         state.counts.lost_writes += 1;
@@ -165,7 +166,7 @@ impl Ledger {
         state.tell(format!("lost write: {key} holds {} at the end, but {missed}", shown(found)))
     }
 
-    /// Whether this error is to be told: it is new, and there were few others.
+    /// Records an error, and returns whether to report it: it is new, and the limit is not reached.
     pub(crate) fn is_news(&self, error: &str) -> bool {
         let mut state = self.lock();
         let is_news = state.errors.len() < TOLD && !state.errors.iter().any(|it| it == error);
@@ -179,7 +180,7 @@ impl Ledger {
         self.lock().counts
     }
 
-    /// The first violations, in words.
+    /// Descriptions of the first violations.
     pub(crate) fn told(&self) -> Vec<String> {
         self.lock().told.clone()
     }
@@ -221,15 +222,15 @@ mod tests {
         let newest = ledger.newest(cell);
         assert_eq!(ledger.judge(cell, newest, 2, who), None);
         let stale = ledger.judge(cell, newest, 1, who).unwrap();
-        assert!(stale.contains("client 1 read 1 of p/00000000, but 2 had been ack"), "{stale}");
+        assert!(stale.contains("client 1 read 1 from p/00000000, but 2 had been ack"), "{stale}");
         let invented = ledger.judge(cell, newest, 9, who).unwrap();
-        assert!(invented.contains("nobody had written"), "{invented}");
+        assert!(invented.contains("was never written"), "{invented}");
         let lost = ledger.lose(cell, 0).unwrap();
         assert!(lost.contains("p/00000000 holds nothing at the end, but 2 had"), "{lost}");
         let counts = ledger.counts();
         assert_eq!((counts.stale_reads, counts.invented, counts.lost_writes), (1, 1, 1));
         assert_eq!((counts.writes, counts.reads, ledger.told().len()), (2, 3, 3));
-        // Many are counted, and the first few told.
+        // All violations are counted, but only the first few are reported.
         let told = (0..100).filter_map(|_| ledger.lose(cell, 0)).count();
         assert_eq!((told, ledger.counts().lost_writes), (TOLD - 3, 101));
     }

@@ -21,7 +21,7 @@ use crate::target::connections::open;
 use crate::workload::random::Random;
 use crate::{Error, Observer};
 
-/// The keys vanish so long after the run.
+/// The keys expire this long after the run.
 const KEPT: Duration = Duration::from_secs(3600);
 const TICK: Duration = Duration::from_secs(1);
 
@@ -99,8 +99,8 @@ fn job(options: &VerifyOptions, history: Option<Events>, progress: Arc<dyn Obser
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let prefix = format!("kvbench-verify/{:x}/", now.as_millis());
     let consistency = options.target.consistency.unwrap_or(Consistency::Strict);
-    // A strict read makes sure of its result, however few replicas it asks. Who asks one alone
-    // wants to know what that is worth.
+    // A strict read validates its result even if it asks only one replica. The point of `-r one` is
+    // to show the staleness of single-replica reads, so they are sloppy.
     let is_one = options
         .target
         .read_level
@@ -119,23 +119,22 @@ fn job(options: &VerifyOptions, history: Option<Events>, progress: Arc<dyn Obser
     }
 }
 
-/// Where concurrent values are kept side by side, a write does not replace the last one.
+/// Requires an `lww` keyspace. In one that keeps siblings, a write does not replace the previous
+/// value.
 async fn check_mode(client: &Client, name: &str) -> Result<(), Error> {
-    // A cluster that does not tell is found out by what it does.
+    // If the keyspaces cannot be listed, a wrong mode shows up in the results instead.
     let Ok(keyspaces) = client.keyspaces().await else { return Ok(()) };
     match keyspaces.keyspaces.iter().find(|keyspace| keyspace.name == name) {
-        None => {
-            Err(Error::Invalid(format!("there is no keyspace {name}; see kvctl keyspace list")))
-        }
+        None => Err(Error::Invalid(format!("unknown keyspace {name}; see kvctl keyspace list"))),
         Some(keyspace) if keyspace.mode != "lww" => Err(Error::Invalid(format!(
-            "cannot verify keyspace {name}: its mode is {}; name one of mode lww with -k",
+            "cannot verify keyspace {name}: its mode is {}; select an lww keyspace with -k",
             keyspace.mode
         ))),
         Some(_) => Ok(()),
     }
 }
 
-/// Tells how it goes, and what becomes of the nodes.
+/// Spawns the tasks that report progress and state changes of nodes.
 fn watch(options: &VerifyOptions, job: &Arc<Job>, begin: Instant) -> JoinSet<()> {
     let mut watching = JoinSet::new();
     let (endpoints, progress) = (options.target.endpoints.clone(), job.progress.clone());
@@ -146,8 +145,8 @@ fn watch(options: &VerifyOptions, job: &Arc<Job>, begin: Instant) -> JoinSet<()>
             let Counts { writes, reads, in_doubt, failed, .. } = job.ledger.counts();
             let wrong = job.ledger.counts().violations();
             job.progress.status(&format!(
-                "{:.0} s  {writes} writes  {reads} reads  {in_doubt} in doubt  {failed} \
-                 failed  {wrong} wrong",
+                "{:.0} s  {writes} writes  {reads} reads  {in_doubt} indeterminate  {failed} \
+                 failed  {wrong} violations",
                 begin.elapsed().as_secs_f64()
             ));
             sleep(TICK).await;

@@ -10,13 +10,13 @@ use crate::Error;
 use crate::driver::ChaosPlan;
 use crate::target::{Backend, Target};
 
-/// What to verify, and for how long.
+/// The parameters of a verification.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct VerifyOptions {
     /// A Kvorum cluster, and a keyspace in mode `lww`.
     pub target: Target,
-    /// What the clients write.
+    /// The write pattern.
     pub mode: Mode,
     /// How long to write. The final reads take up to 30 seconds more.
     pub duration: Duration,
@@ -56,7 +56,7 @@ impl VerifyOptions {
     }
 }
 
-/// What the clients write.
+/// The write pattern of a verification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]

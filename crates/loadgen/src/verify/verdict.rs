@@ -17,16 +17,17 @@ use crate::report::history_file::HistoryFile;
 #[derive(Debug, Serialize)]
 pub struct Verdict {
     mode: Mode,
-    /// Whether nothing was wrong, and everything could be checked.
+    /// Whether the verification completed and found no violation.
     clean: bool,
     clients: usize,
     keys: usize,
     seconds: f64,
     #[serde(flatten)]
     counts: Counts,
-    /// Keys that could not be read at the end; absent if that was not waited for.
+    /// The number of keys that could not be read at the end; `None` if the final reads were
+    /// interrupted.
     unread: Option<usize>,
-    /// The first violations, in words.
+    /// Descriptions of the first violations.
     violations: Vec<String>,
     #[serde(skip)]
     history: Option<HistoryFile>,
@@ -59,7 +60,7 @@ impl Verdict {
         let Counts { writes, reads, in_doubt, failed, stale_reads, lost_writes, invented } =
             self.counts;
         let mut text = wrapped(&format!(
-            "{}: {} to {} and {} by {} in {:.1} s; {in_doubt} in doubt, {failed} failed",
+            "{}: {} to {} and {} by {} in {:.1} s; {in_doubt} indeterminate, {failed} failed",
             self.mode.name(),
             counted(writes, "write", "writes"),
             counted(self.keys as u64, "key", "keys"),
@@ -76,7 +77,7 @@ impl Verdict {
             ));
             self.violations.iter().for_each(|violation| text += &wrapped(violation));
         } else if self.clean {
-            text += "clean: no acknowledged write is lost, and no read missed one\n";
+            text += "clean: no lost writes and no stale reads\n";
         }
         text
     }
@@ -101,11 +102,13 @@ impl Verdict {
     fn check(&self) -> Result<(), Error> {
         if self.counts.violations() > 0 {
             let violations = counted(self.counts.violations(), "violation", "violations");
-            return Err(Error::Failed(format!("the cluster lied: {violations}")));
+            return Err(Error::Failed(format!("verification failed: {violations}")));
         }
         let message = match self.unread {
             _ if self.clean => return Ok(()),
-            None => "the end was not waited for, so lost writes may be missed".into(),
+            None => {
+                "the final reads were interrupted, so lost writes may have gone undetected".into()
+            }
             Some(0) => {
                 "nothing was verified: no write or no read succeeded; see kvctl status".into()
             }

@@ -1,4 +1,4 @@
-//! Owns which record an operation is about.
+//! Key distributions: choose the record that an operation accesses.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,7 @@ pub enum Distribution {
     Latest,
 }
 
-/// A distribution that is ready to be drawn from.
+/// A distribution with its precomputed parameters.
 #[derive(Debug, Clone)]
 pub(crate) enum Sampler {
     Uniform { records: u64 },
@@ -35,7 +35,7 @@ impl Sampler {
         }
     }
 
-    /// The number of a record; `newest` is how many there are by now.
+    /// Draws a record number. `newest` is the current number of records.
     pub(crate) fn draw(&self, newest: u64, random: &mut Random) -> u64 {
         match self {
             Sampler::Uniform { records } => random.below(*records),
@@ -54,10 +54,10 @@ impl Sampler {
     }
 }
 
-/// How much more popular the first is than the others.
+/// The Zipfian skew.
 const THETA: f64 = 0.99;
-/// YCSB draws from so many ranks, however many records there are: so the hottest record gets the
-/// same share of any number.
+/// YCSB draws from this many ranks regardless of the number of records, so the hottest record
+/// always gets the same share.
 const RANKS: f64 = 10_000_000_001.0;
 /// The sum of 1 / i^0.99 for i from 1 to ten billion, as YCSB has it.
 const ZETA: f64 = 26.469_028_201_783_02;
@@ -77,7 +77,7 @@ impl Ranks {
         Ranks { eta, alpha: 1.0 / (1.0 - THETA) }
     }
 
-    /// The rank, from 0, of a number from 0 to just below 1.
+    /// Maps a uniform number in `[0, 1)` to a zero-based rank.
     fn rank(&self, unit: f64) -> u64 {
         let scaled = unit * ZETA;
         if scaled < 1.0 {
@@ -90,9 +90,9 @@ impl Ranks {
     }
 }
 
-/// The record of a rank, so that the popular ones are no neighbours: by the 64-bit FNV-1a of the
-/// rank's bytes, taken as a signed number without its sign. YCSB counts one record too many, and
-/// draws again when it meets that.
+/// Maps a rank to a record, so that hot records are not adjacent. Uses the absolute value of the
+/// signed 64-bit FNV-1a hash of the rank. Like YCSB, it allows one record too many; it returns
+/// `None` for that one, and the caller draws again.
 fn scatter(rank: u64, records: u64) -> Option<u64> {
     let hash = rank.to_le_bytes().iter().fold(0xcbf2_9ce4_8422_2325_u64, |hash, &byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
@@ -124,14 +124,14 @@ mod tests {
     fn the_constant_is_the_zeta_of_ten_billion() {
         const EXACT: u64 = 1 << 20;
         let exact: f64 = (1..=EXACT).map(|i| (i as f64).powf(-THETA)).sum();
-        // The rest by the Euler-Maclaurin formula.
+        // Approximate the tail with the Euler-Maclaurin formula.
         let (from, to) = (EXACT as f64, 1e10_f64);
         let integral = (to.powf(1.0 - THETA) - from.powf(1.0 - THETA)) / (1.0 - THETA);
         let zeta = exact + integral + (to.powf(-THETA) - from.powf(-THETA)) / 2.0;
         assert!((zeta - ZETA).abs() < 1e-6, "{zeta}");
     }
 
-    /// What YCSB's own generator makes of some numbers, with 1000 records.
+    /// The expected values are those of YCSB's own generator, with 1,000 records.
     #[test]
     fn numbers_become_the_records_that_ycsb_makes_of_them() {
         let ranks = Ranks::new();
@@ -159,7 +159,7 @@ mod tests {
     fn the_hottest_record_gets_the_same_share_of_any_number_of_records() {
         for records in [1000, 100_000] {
             let drawn = drawn(records);
-            // What other ranks add to it is little.
+            // Other ranks that hash to the same record add little.
             let share = drawn[0].0 as f64 / DRAWS as f64;
             assert!(
                 (1.0 / ZETA - 0.001..1.0 / ZETA + 0.002).contains(&share),

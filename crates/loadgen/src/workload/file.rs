@@ -1,4 +1,4 @@
-//! Owns workloads that people describe in a file.
+//! Parses workload files.
 
 use serde::Deserialize;
 
@@ -6,7 +6,7 @@ use super::{Operation, Workload};
 use crate::duration;
 use crate::workload::Distribution;
 
-/// What a file may say. Shares are in percent.
+/// The schema of a workload file. Shares are in percent.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -34,7 +34,7 @@ pub(super) fn parse(name: &str, content: &str) -> Result<Workload, String> {
         let line = error.span().map_or(1, |span| content[..span.start].matches('\n').count() + 1);
         format!("line {line}: {}", error.message())
     })?;
-    // In the order of the operations' numbers.
+    // In the order of `Operation`'s discriminants.
     let mix = [file.read, file.update, file.insert, file.scan, file.modify, file.delete];
     let sum: u32 = mix.iter().map(|share| u32::from(*share)).sum();
     if sum != 100 {

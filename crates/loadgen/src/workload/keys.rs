@@ -1,17 +1,17 @@
-//! Owns the keys: `user` and the record's number in twelve digits, as YCSB with ordered inserts and
-//! zero padding.
+//! Generates keys: `user` followed by the record number in twelve digits, like YCSB with ordered
+//! inserts and zero padding.
 
 use bytes::{Bytes, BytesMut};
 
-/// The twelve digits' worth.
+/// The number of records that twelve digits can address.
 pub(crate) const MAX_RECORDS: u64 = 1_000_000_000_000;
 
 const PREFIX: &[u8; 4] = b"user";
 const LENGTH: usize = 16;
-/// Keys are cut from pieces of this length, so that most cost no allocation.
+/// Keys are split off buffers of this size, so that most need no allocation.
 const PIECE: usize = 64 * 1024;
 
-/// Makes keys.
+/// A key generator.
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
     piece: BytesMut,
@@ -28,7 +28,7 @@ impl Keys {
     }
 }
 
-/// The exclusive end of the range of `count` records that begins at `key`.
+/// The exclusive end of the range of `count` records that starts at `key`.
 #[cfg(any(test, feature = "etcd"))]
 pub(crate) fn range_end(key: &[u8], count: u64) -> Bytes {
     let digits = key.strip_prefix(PREFIX).and_then(|digits| str::from_utf8(digits).ok());
@@ -40,8 +40,7 @@ pub(crate) fn range_end(key: &[u8], count: u64) -> Bytes {
     }
 }
 
-/// Without the formatting machinery, which would cost more than the rest of the operation's
-/// preparation.
+/// Avoids `format!`, which would cost more than the rest of preparing an operation.
 fn format(record: u64) -> [u8; LENGTH] {
     assert!(record < MAX_RECORDS, "record numbers have twelve digits");
     let mut key = [0; LENGTH];

@@ -1,11 +1,11 @@
-//! Owns random numbers: fast, seeded, the same on every machine. They are no secrets.
+//! A fast, seeded PRNG that gives the same numbers on every machine. Not cryptographically secure.
 
 /// SplitMix64 (Steele, Lea and Flood, "Fast splittable pseudorandom number generators", 2014).
 #[derive(Debug, Clone)]
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// Generators of one seed and different streams have nothing to do with each other.
+    /// Different streams of the same seed are independent.
     pub(crate) fn new(seed: u64, stream: u64) -> Random {
         let mut random = Random(seed);
         random.0 = random.next() ^ stream.wrapping_mul(0xd1b5_4a32_d192_ed03);
@@ -20,12 +20,13 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// From 0 to just below `bound`. The bias of one part in 2^64 / `bound` does not matter here.
+    /// A uniform number in `[0, bound)`. The bias of one part in 2^64 / `bound` does not matter
+    /// here.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// From 0 to just below 1.
+    /// A uniform number in `[0, 1)`.
     pub(crate) fn unit(&mut self) -> f64 {
         (self.next() >> 11) as f64 / (1u64 << 53) as f64
     }

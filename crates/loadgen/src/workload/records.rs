@@ -1,4 +1,4 @@
-//! Owns which records there are while some are added, and which of them an operation is about.
+//! Tracks the number of records as inserts add to it, and chooses the record for each operation.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,21 +11,21 @@ use crate::workload::random::Random;
 #[derive(Debug)]
 pub(crate) struct Records {
     distribution: Sampler,
-    /// How many there were at first, and the number of the next new one.
+    /// The initial number of records. `next` is the number of the next insert.
     loaded: u64,
     next: AtomicU64,
-    /// So many of the newest may still be under way.
+    /// How many of the newest inserts may still be in flight.
     under_way: u64,
 }
 
 impl Records {
-    /// Each client adds one at a time.
+    /// Each client has at most one insert in flight.
     pub(crate) fn new(kind: Distribution, loaded: u64, clients: usize) -> Records {
         let (distribution, next) = (Sampler::new(kind, loaded), AtomicU64::new(loaded));
         Records { distribution, loaded, next, under_way: clients as u64 }
     }
 
-    /// The record for an operation: a new one for an insert, else one that is there.
+    /// Chooses a new record for an insert, and an existing one for any other operation.
     pub(crate) fn choose(&self, operation: Operation, random: &mut Random) -> u64 {
         if operation == Operation::Insert {
             return self.next.fetch_add(1, Ordering::Relaxed) % MAX_RECORDS;
@@ -49,6 +49,6 @@ mod tests {
         let added: Vec<u64> =
             (0..5).map(|_| records.choose(Operation::Insert, &mut random)).collect();
         assert_eq!(added, [10, 11, 12, 13, 14]);
-        assert_eq!(newest(&mut random), Some(12), "the last two may be under way");
+        assert_eq!(newest(&mut random), Some(12), "the last two may be in flight");
     }
 }

@@ -1,4 +1,4 @@
-//! Owns how long values are: all alike, or anything between two lengths.
+//! Value sizes: fixed, or uniformly distributed over a range.
 
 use std::str::FromStr;
 

@@ -1,40 +1,40 @@
-//! Owns the values: random bytes, which no compression shrinks, and at their end what tells a sound
-//! value from a damaged one, whoever wrote it and with whatever seed.
+//! Generates and validates values: incompressible random bytes, followed by a trailer that detects
+//! corruption regardless of the writer or its seed.
 //!
-//! The last 16 bytes are a random number, the CRC-32 of the key and of all before it, and a mark.
-//! Values too short for that are checked by their length alone.
+//! The 16-byte trailer holds a random number, the CRC-32 of the key and all preceding bytes, and a
+//! magic marker. Values too short for a trailer are checked only by length.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::workload::ValueSize;
 use crate::workload::random::Random;
 
-/// Random bytes are copied from anywhere in so many, made once.
+/// Values are copied from a pool generated once, at a random offset below this.
 const SPREAD: u64 = 1024 * 1024;
 
-/// Stands at the end of each value with a checksum.
+/// The last bytes of every value that has a checksum.
 const MARK: &[u8; 4] = b"kvb1";
 const NUMBER: usize = 8;
 const TRAILER: usize = NUMBER + 4 + MARK.len();
 
-/// Where values come from.
+/// A value generator.
 #[derive(Debug, Clone)]
 pub(crate) struct Values {
     pool: Bytes,
     sizes: ValueSize,
 }
 
-/// What a read has found.
+/// The result of validating a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Finding {
     Nothing,
-    /// A value as this program writes it, of the length expected.
+    /// An intact value of the expected size.
     Sound,
-    /// A sound or unchecked value of another length.
+    /// An intact or unchecked value of an unexpected size.
     OtherLength,
-    /// No checksum: it is too short for one, or not from this program.
+    /// The value has no checksum: it is too short for one, or another program wrote it.
     Unchecked,
-    /// Not what was written for that key.
+    /// The checksum does not match the key and the value.
     Damaged,
 }
 
@@ -60,7 +60,7 @@ impl Values {
         value.freeze()
     }
 
-    /// What is to be said of a value that was read.
+    /// Validates a value that was read.
     pub(crate) fn check(&self, key: &[u8], value: &[u8]) -> Finding {
         let found = match value.split_last_chunk::<{ MARK.len() }>() {
             Some((rest, mark)) if mark == MARK && value.len() >= TRAILER => {
@@ -78,11 +78,12 @@ impl Values {
     }
 }
 
-/// What tells a value from all others, as JSON: its random number or, if it has none, a checksum.
+/// A JSON string that identifies a value: its random number or, if it has no trailer, a checksum.
 pub(crate) fn identity(value: &[u8]) -> String {
     match value.strip_suffix(MARK).and_then(|rest| rest.last_chunk::<{ NUMBER + 4 }>()) {
         Some(trailer) => {
-            let number = trailer.first_chunk::<NUMBER>().expect("it is longer");
+            let number =
+                trailer.first_chunk::<NUMBER>().expect("the chunk is longer than the number");
             format!("\"{:016x}\"", u64::from_be_bytes(*number))
         }
         None => format!("\"{:08x}\"", checksum(b"", value)),

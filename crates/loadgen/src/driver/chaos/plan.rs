@@ -8,9 +8,9 @@ use crate::duration;
 
 /// The size limit of a script.
 const LONGEST_KIB: usize = 64;
-/// The limit of each time in it.
+/// The upper limit of each time in a script.
 const LATEST_DAYS: u64 = 365;
-/// How long it may take until a node's process is there.
+/// How long a started node may take to appear as a process.
 const STARTING: Duration = Duration::from_secs(3);
 
 /// Faults to inject into a `kvnode dev` cluster on this machine. Parse it from text such as
@@ -29,7 +29,7 @@ pub(crate) struct Step {
 pub(crate) enum Action {
     Kill,
     Start,
-    /// Whether it has started.
+    /// Checks that the node has started.
     Check,
     Pause,
     /// The end of a pause.
@@ -47,12 +47,12 @@ impl FromStr for ChaosPlan {
 impl ChaosPlan {
     fn parse(text: &str) -> Result<ChaosPlan, String> {
         if text.len() > LONGEST_KIB << 10 {
-            return Err(format!("a script may have at most {LONGEST_KIB} KiB"));
+            return Err(format!("a script must not exceed {LONGEST_KIB} KiB"));
         }
         let steps = text.split(';').map(str::trim).filter(|step| !step.is_empty());
         let mut steps = steps.map(steps_of).collect::<Result<Vec<_>, _>>()?.concat();
         if steps.is_empty() {
-            return Err("write it like kill n2 at 10s; start n2 at 20s".into());
+            return Err("expected a script such as kill n2 at 10s; start n2 at 20s".into());
         }
         steps.sort_by_key(|step| step.at);
         Ok(ChaosPlan(steps))
@@ -64,20 +64,20 @@ impl ChaosPlan {
         &self.0
     }
 
-    /// What is said of steps that a run of that length does not come to.
+    /// Returns a warning if any fault is scheduled after the end of a run of `length`.
     pub(crate) fn too_late(&self, length: Duration) -> Option<String> {
         let is_late = |step: &&Step| {
             step.at >= length && matches!(step.action, Action::Kill | Action::Start | Action::Pause)
         };
         let Step { at, node, .. } = self.0.iter().find(is_late)?;
         Some(format!(
-            "note: --chaos has something for {node} at {at:?}, but the run ends after {length:?}; \
-             what comes later is not done"
+            "note: --chaos has a step for {node} at {at:?}, but the run ends after {length:?}; \
+             later steps are skipped"
         ))
     }
 }
 
-/// A start and a pause are two steps each.
+/// Parses one command. `start` and `pause` expand to two steps each.
 fn steps_of(text: &str) -> Result<Vec<Step>, String> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let (node, at, actions) = match words[..] {
@@ -91,7 +91,8 @@ fn steps_of(text: &str) -> Result<Vec<Step>, String> {
         }
         _ => {
             return Err(format!(
-                "`{text}` is none of: kill NODE at 10s, start NODE at 20s, pause NODE at 30s for 5s"
+                "invalid step `{text}`; expected kill NODE at 10s, start NODE at 20s, or pause \
+                 NODE at 30s for 5s"
             ));
         }
     };
@@ -103,7 +104,7 @@ fn steps_of(text: &str) -> Result<Vec<Step>, String> {
 
 fn bounded(time: Duration) -> Result<Duration, String> {
     if time > Duration::from_secs(LATEST_DAYS * 86_400) {
-        return Err(format!("a time may be at most {LATEST_DAYS} days"));
+        return Err(format!("a time must not exceed {LATEST_DAYS} days"));
     }
     Ok(time)
 }
@@ -157,7 +158,11 @@ mod tests {
     #[test]
     fn it_is_said_what_a_run_does_not_come_to() {
         let plan: ChaosPlan = "pause n3 at 1s for 5s; start n2 at 3s".parse().unwrap();
-        assert_eq!(plan.too_late(Duration::from_secs(4)), None, "the rest is done at the end");
+        assert_eq!(
+            plan.too_late(Duration::from_secs(4)),
+            None,
+            "late resumes and checks need no warning"
+        );
         let note = plan.too_late(Duration::from_secs(3)).unwrap();
         assert!(note.contains("for n2 at 3s") && note.contains("after 3s"), "{note}");
     }

@@ -1,4 +1,4 @@
-//! The JSON report keeps its promises.
+//! Tests of the JSON report's format.
 
 use std::time::Instant;
 
@@ -102,7 +102,7 @@ fn what_failed_counts_as_such_and_not_as_done() {
     assert_eq!(report["open_loop"]["kept_up"], false);
     let slowest = &report["latency_us"]["read"];
     assert!(slowest["p95"].as_f64().unwrap() < 501.0, "{slowest}");
-    assert_eq!(slowest["p99"], 3_600_000_000.0, "an hour, which no timeout changes");
+    assert_eq!(slowest["p99"], 3_600_000_000.0, "an hour, regardless of the timeout");
     assert!((report["error_us"]["max"].as_f64().unwrap() - 5000.0).abs() < 10.0);
 }
 

@@ -19,7 +19,7 @@ impl Timer {
         Ok(Timer(sender))
     }
 
-    /// Waits for this long. It replaces an earlier wait that was cancelled.
+    /// Waits for `left`. Replaces an earlier wait that was cancelled.
     pub(crate) async fn wait(&self, left: Duration) -> io::Result<()> {
         if left.is_zero() {
             return Ok(());

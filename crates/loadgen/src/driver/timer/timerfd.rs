@@ -10,7 +10,7 @@ use rustix::time::{
 };
 use tokio::io::unix::AsyncFd;
 
-/// A timer of the kernel's.
+/// A kernel timer.
 #[derive(Debug)]
 pub(crate) struct Timer(AsyncFd<OwnedFd>);
 
@@ -28,10 +28,10 @@ impl Timer {
         Ok(Timer(AsyncFd::new(timer)?))
     }
 
-    /// Waits so long. Nothing is no time at all.
+    /// Waits for `left`. Returns immediately if it is zero.
     pub(crate) async fn wait(&self, left: Duration) -> io::Result<()> {
         if left.is_zero() {
-            // The kernel would take that as never.
+            // A zero value would disarm the timerfd.
             return Ok(());
         }
         let tv_sec = i64::try_from(left.as_secs()).unwrap_or(i64::MAX);

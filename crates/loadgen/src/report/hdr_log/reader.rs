@@ -38,7 +38,7 @@ pub(crate) struct Reader<R> {
     source: R,
     line: u64,
     start_time: Option<Duration>,
-    /// What timestamps count from.
+    /// The origin of the interval timestamps.
     base_time: Option<Duration>,
     has_sums: bool,
     follows_tagged: bool,
@@ -99,7 +99,7 @@ impl<R: BufRead> Reader<R> {
         }
         let Some(entry) = IntervalLogIterator::new(line).next() else { return Ok(None) };
         let time = |time| if time <= LATEST { Ok(time) } else { Err("a time is out of range") };
-        match entry.map_err(|_| "it is not part of a log of histograms")? {
+        match entry.map_err(|_| "not a valid histogram log line")? {
             LogEntry::StartTime(start) => self.start_time = Some(time(start)?),
             LogEntry::BaseTime(base) => self.base_time = Some(time(base)?),
             LogEntry::Interval(interval) => {

@@ -1,4 +1,4 @@
-//! Logs that are written, cut or damaged, and read again.
+//! Round-trip tests, including truncated and corrupt logs.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -115,7 +115,7 @@ fn sizes_are_checked_before_memory_is_allocated() {
         (line(&packed.finish().unwrap()), "larger than 1 MiB"),
         ("x".repeat(2 << 20), "longer than 1 MiB"),
         (format!("{}.0,1.0,1.0,x\n", u64::MAX), "out of range"),
-        ("{}\n".into(), "line 1: it is not part of a log"),
+        ("{}\n".into(), "line 1: not a valid histogram log"),
     ] {
         let error = read(log.as_bytes()).unwrap_err();
         assert!(error.contains(said), "{error}");

@@ -1,5 +1,5 @@
-//! Adds up histograms that arrive roughly in time order. Only the latest seconds keep theirs;
-//! earlier ones are reduced to the figures of the report.
+//! Sums histograms that arrive roughly in time order. Only the most recent seconds keep their
+//! histograms; older ones are reduced to the report's metrics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,8 @@ use crate::stats::share;
 
 /// How many seconds keep their histogram, which is how far a log may be out of order.
 const OPEN_SECONDS: usize = 64;
-/// Seconds without data are filled in up to this length. Logs further apart were not made together.
+/// Seconds without data are filled in only up to this total length. Logs that span more did not run
+/// concurrently.
 const FILLED_SECONDS: u64 = 100_000;
 const MOST_SECONDS: usize = 1_000_000;
 const MOST_KINDS: usize = 64;
@@ -31,7 +32,7 @@ pub(super) struct Sum {
 /// An interval of the report.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
 pub(super) struct Second {
-    /// Its end.
+    /// The end of the interval, in seconds.
     at: u64,
     throughput: u64,
     errors: u64,
@@ -90,7 +91,7 @@ impl Sum {
         }
     }
 
-    /// The intervals of the report, and the rest of it.
+    /// Returns the report's intervals and its remaining fields.
     pub(super) fn finish(
         mut self,
         logs: usize,
@@ -121,7 +122,7 @@ impl Sum {
             "error_share": rounded(share(all.failed(), all.count() + all.failed()), 6),
             "seconds": rounded(longest.as_secs_f64(), 3),
             "throughput": rounded(throughput, 1),
-            // To the second.
+            // With a resolution of one second.
             "longest_without_success": silent,
             "latency_us": by_kind,
             "overall_latency_us": all.percentiles(),
@@ -139,7 +140,7 @@ impl Sum {
 mod tests {
     use super::*;
 
-    /// A hundred reads in each of these seconds, with that latency in milliseconds.
+    /// Sums 100 reads for each `(second, latency in milliseconds)`.
     fn sum(seconds: &[(u64, u64)]) -> Result<Sum, String> {
         let mut sum = Sum::new(Duration::from_secs(1000));
         for (second, millis) in seconds {

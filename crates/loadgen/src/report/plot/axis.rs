@@ -1,25 +1,25 @@
-//! Owns where a value stands on an axis, and which values are written beside it.
+//! Maps values to positions on an axis, and chooses the tick marks.
 
 use crate::stats::latencies::FAILED_US;
 
-/// From 0 at one end to 1 at the other.
+/// A scale that maps values to positions from 0 to 1.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Axis {
-    /// From zero to this.
+    /// From zero to `end`.
     Linear { end: f64 },
-    /// From one power of ten to another. What failed stands at the end, behind all others.
+    /// From one power of ten to another. Failures are placed at the end, beyond all latencies.
     Log { from: i32, to: i32, has_failures: bool },
 }
 
 impl Axis {
-    /// Long enough for these values.
+    /// A linear axis that covers `values`.
     pub(crate) fn linear(values: impl Iterator<Item = f64>) -> Axis {
         let most = values.fold(0.0, f64::max);
         let step = step(most);
         Axis::Linear { end: ((most / step).ceil() * step).max(step) }
     }
 
-    /// Long enough for these latencies; zero is none.
+    /// A logarithmic axis that covers these latencies. Zeros are ignored.
     pub(crate) fn log(values: impl Iterator<Item = f64>) -> Axis {
         let (mut least, mut most, mut has_failures) = (f64::MAX, 0.0, false);
         for value in values.filter(|value| *value > 0.0) {
@@ -46,7 +46,7 @@ impl Axis {
         place.clamp(0.0, 1.0)
     }
 
-    /// The values to write.
+    /// The values at the tick marks.
     pub(crate) fn ticks(self) -> Vec<f64> {
         match self {
             Axis::Linear { end } => {
@@ -61,8 +61,8 @@ impl Axis {
     }
 }
 
-/// 1, 2 or 5 times a power of ten, so that there are four to ten of them. At least 1: the
-/// axes count operations and seconds.
+/// The distance between ticks: 1, 2 or 5 times a power of ten, giving four to ten steps. At least
+/// 1, because the axes count operations and seconds.
 fn step(most: f64) -> f64 {
     if most <= 4.0 {
         return 1.0;

@@ -1,4 +1,4 @@
-//! Owns one chart: lines over time, as SVG.
+//! Renders one time-series chart as SVG.
 
 use std::fmt::Write;
 
@@ -11,24 +11,24 @@ const LEFT: f64 = 72.0;
 const RIGHT: f64 = 12.0;
 const TOP: f64 = 14.0;
 const BOTTOM: f64 = 22.0;
-/// About the width of a letter.
+/// The approximate width of a character.
 const LETTER: f64 = 6.5;
 
-/// What is to be drawn.
+/// The contents of a chart.
 pub(crate) struct Chart<'a> {
     pub(crate) title: &'a str,
     pub(crate) time: Axis,
     pub(crate) values: Axis,
-    /// How a value is written.
+    /// Formats the labels of the value axis.
     pub(crate) show: fn(f64) -> String,
     pub(crate) lines: Vec<Line>,
-    /// In the order of their begin.
+    /// Ordered by start time.
     pub(crate) faults: &'a [Fault],
 }
 
-/// One line. It has a gap where there is no value.
+/// One series. Missing values leave a gap.
 pub(crate) struct Line {
-    /// The style's name.
+    /// The CSS class.
     pub(crate) class: String,
     pub(crate) points: Vec<(f64, Option<f64>)>,
 }
@@ -68,8 +68,7 @@ impl Chart<'_> {
         svg + "</svg>\n"
     }
 
-    /// Each fault as a shade over its time, with its name. Where names would cover each other, only
-    /// the first is written.
+    /// Draws each fault as a labelled band. Where labels would overlap, only the first is drawn.
     fn shades(&self) -> String {
         let (mut shades, mut free) = (String::new(), 0.0);
         for Fault { node, state, from, to } in self.faults {
@@ -106,7 +105,7 @@ impl Chart<'_> {
                     (if is_drawing { 'L' } else { 'M' }, self.x(*at), self.y(*value));
                 put(&mut path, format_args!("{command}{x:.1} {y:.1}"));
                 if !is_drawing {
-                    // One point alone is seen, too.
+                    // Makes an isolated point visible.
                     path.push_str("h0.1");
                 }
             }
@@ -124,13 +123,13 @@ impl Chart<'_> {
     }
 }
 
-/// As text in HTML.
+/// Escapes text for HTML.
 pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
 fn put(text: &mut String, arguments: std::fmt::Arguments<'_>) {
-    text.write_fmt(arguments).expect("a string takes everything");
+    text.write_fmt(arguments).expect("writing to a String cannot fail");
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The options in a saved report that affect its figures.
+//! The options in a saved report that affect its results.
 
 use std::fmt;
 
@@ -44,7 +44,7 @@ impl Config {
     }
 }
 
-/// A word or a number. An untagged enum would buffer any JSON value before refusing it.
+/// A string or a number. An untagged enum would buffer any JSON value before rejecting it.
 #[derive(Debug, Clone)]
 struct Connections(String);
 

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::HistoryVerdict;
 
-/// The verdict, as programs read it. The names are a contract.
+/// The JSON verdict. Field names are a stable interface.
 #[derive(Serialize)]
 struct Report<'a> {
     linearizable: bool,
@@ -14,19 +14,19 @@ struct Report<'a> {
     processes: usize,
     unknown: usize,
     failed: usize,
-    /// How many keys have no explanation.
+    /// The number of keys that are not linearizable.
     stuck_keys: usize,
-    /// How many could not be decided.
+    /// The number of keys that were too concurrent to decide.
     undecided_keys: usize,
-    /// The first key without one.
+    /// The first key that is not linearizable.
     stuck: Option<StuckReport<'a>>,
 }
 
 #[derive(Serialize)]
 struct StuckReport<'a> {
-    /// As JSON.
+    /// The key, as JSON.
     key: &'a str,
-    /// Nothing explains what ends on this line.
+    /// The line of the first completion that cannot be linearized.
     line: usize,
     is_shortest: bool,
     operation: OperationReport,
@@ -44,7 +44,7 @@ struct OperationReport {
 }
 
 impl OperationReport {
-    /// As far as it was known by then.
+    /// Describes an operation as of line `end`.
     fn new(line: Line, end: usize) -> OperationReport {
         let Line { process, invoked, completed, asked, outcome } = line;
         let completed = completed.filter(|completed| *completed <= end);
@@ -79,7 +79,7 @@ pub(super) fn json(verdict: &HistoryVerdict) -> String {
         undecided_keys: verdict.undecided.len(),
         stuck,
     };
-    let mut json = serde_json::to_string_pretty(&report).expect("a report has no keys but strings");
+    let mut json = serde_json::to_string_pretty(&report).expect("a report has only string keys");
     json.push('\n');
     json
 }

@@ -8,7 +8,7 @@ use kvorum_history::linearizability::Stuck;
 use super::HistoryVerdict;
 use crate::report::format::{grouped, one_line};
 
-/// How many operations of a prefix are shown: the first and the last.
+/// How many operations are shown from the start and from the end of a long list.
 const FIRST: usize = 6;
 const LAST: usize = 24;
 
@@ -18,7 +18,7 @@ pub(super) fn text(verdict: &HistoryVerdict) -> String {
         format!("{} {}", grouped(number as u64), plural(number, one, more))
     };
     let mut text = format!(
-        "{}, {}, {}, {} of unknown outcome, {} failed\n",
+        "{}, {}, {}, {} indeterminate, {} failed\n",
         count(recording.operations(), "operation", "operations"),
         count(recording.keys().len(), "key", "keys"),
         count(recording.processes(), "process", "processes"),
@@ -31,7 +31,7 @@ pub(super) fn text(verdict: &HistoryVerdict) -> String {
     };
     let key = &recording.keys()[*key];
     let keys = count(verdict.stuck, "key has", "keys have");
-    put(&mut text, format_args!("not linearizable: {keys} no explanation\n"));
+    put(&mut text, format_args!("not linearizable: {keys} no valid order\n"));
     if let Some((other, undecided)) = verdict.undecided.first() {
         let more = verdict.undecided.len();
         put(
@@ -47,21 +47,22 @@ pub(super) fn text(verdict: &HistoryVerdict) -> String {
     put(
         &mut text,
         format_args!(
-            "\nkey {}: everything before line {end} has an explanation, and nothing explains that \
-             line:\n",
+            "\nkey {}: the history is linearizable before line {end}, but not with that line:\n",
             one_line(key.key())
         ),
     );
     let (asked, outcome) = (brief(&last.asked), brief(&last.outcome));
     put(&mut text, format_args!("process {} {asked} -> {outcome}\n", last.process));
     if !stuck.is_shortest {
-        text.push_str("(a shorter beginning may have none either: that could not be decided)\n");
+        text.push_str(
+            "(a shorter prefix may also be non-linearizable; that could not be decided)\n",
+        );
     }
     text.push_str(
-        "\nThe operations on that key up to there, with the lines on which they begin and end:\n",
+        "\nOperations on this key up to that point, with their invocation and completion lines:\n",
     );
     prefix(&mut text, key, stuck, end);
-    text.push_str("\nAn order that explains what came before:\n");
+    text.push_str("\nA valid order for the preceding operations:\n");
     let order: Vec<_> = stuck.linearized.iter().map(|call| key.line(*call)).collect();
     shortened(&mut text, &order, "operations", |text, line| {
         put(
@@ -72,7 +73,7 @@ pub(super) fn text(verdict: &HistoryVerdict) -> String {
     text
 }
 
-/// The operations up to the one that is stuck.
+/// Lists the operations up to the first one that cannot be linearized.
 fn prefix(text: &mut String, key: &KeyHistory, stuck: &Stuck, end: usize) {
     let lines: Vec<_> = stuck.prefix.iter().map(|call| key.line(*call)).collect();
     let process = lines.iter().map(|line| line.process.to_string().len()).max().unwrap_or(1);
@@ -95,17 +96,17 @@ fn prefix(text: &mut String, key: &KeyHistory, stuck: &Stuck, end: usize) {
     });
 }
 
-/// What was known by then of how it ended.
+/// The outcome of an operation as of line `end`.
 fn came(line: &Line, end: usize) -> String {
     match line.completed {
         Some(completed) if completed <= end && line.outcome == "ok" => String::new(),
         Some(completed) if completed <= end => format!(" -> {}", brief(&line.outcome)),
-        Some(_) => " (under way)".into(),
-        None => " (unknown outcome)".into(),
+        Some(_) => " (in flight)".into(),
+        None => " (indeterminate)".into(),
     }
 }
 
-/// All lines, or the first and the last and how many there are between them.
+/// Shows all lines or, if there are many, the first and last ones and a count of the rest.
 fn shortened(
     text: &mut String,
     lines: &[Line],
@@ -122,7 +123,7 @@ fn shortened(
     }
 }
 
-/// A value that is too long for a line loses its middle. Control characters are escaped.
+/// Elides the middle of a long value, and escapes control characters.
 fn brief(text: &str) -> String {
     const MOST: usize = 120;
     let text = one_line(text);
@@ -140,5 +141,5 @@ fn plural<'a>(number: usize, one: &'a str, more: &'a str) -> &'a str {
 }
 
 fn put(text: &mut String, arguments: std::fmt::Arguments<'_>) {
-    text.write_fmt(arguments).expect("a string takes everything");
+    text.write_fmt(arguments).expect("writing to a String cannot fail");
 }
