@@ -112,7 +112,7 @@ mod tests {
         for (ops, errors, misses, reads, said) in [
             (0, 0, 0, 0, "nothing was measured"),
             (0, 7, 0, 0, "all 7 operations failed"),
-            (10, 30, 0, 5, "most operations failed: 30 of 40 (75 %)"),
+            (10, 30, 0, 5, "most operations failed: 30 of 40 (75%)"),
             (10, 0, 5, 5, "no read found a record"),
         ] {
             let Err(Error::Failed(message)) = verdict(ops, errors, misses, reads) else {

@@ -123,19 +123,19 @@ impl Row {
         }
     }
 
-    /// `+25 % (+22 to +29 %)`.
+    /// `+25% (+22 to +29%)`.
     fn difference(&self) -> String {
         let percent = |ratio: f64| format!("{:+.0}", (ratio - 1.0) * 100.0);
         let range = match (self.low, self.high) {
-            (Some(low), Some(high)) => format!(" ({} to {} %)", percent(low), percent(high)),
+            (Some(low), Some(high)) => format!(" ({} to {}%)", percent(low), percent(high)),
             _ => String::new(),
         };
         match (self.verdict, self.ratio) {
             (Verdict::Alike, _) => format!("no difference shown{range}"),
-            (Verdict::Different, Some(ratio)) => format!("{} %{range}", percent(ratio)),
+            (Verdict::Different, Some(ratio)) => format!("{}%{range}", percent(ratio)),
             (Verdict::Different, None) => "different".into(),
             (Verdict::Unknown, Some(ratio)) if self.low.is_none() => {
-                format!("{} %, perhaps by chance", percent(ratio))
+                format!("{}%, perhaps by chance", percent(ratio))
             }
             (Verdict::Unknown, _) => format!("inconclusive{range}"),
         }
@@ -170,7 +170,7 @@ fn text(names: &[String; 2], first: &SavedReport, second: &SavedReport) -> Strin
     }
     let runs = first.runs().len().min(second.runs().len());
     text += &wrapped(&if runs > 1 {
-        format!("Ranges are {CONFIDENCE_PERCENT} % confidence intervals.")
+        format!("Ranges are {CONFIDENCE_PERCENT}% confidence intervals.")
     } else {
         "note: a single run cannot show significance; measure both with `kvbench run --repeat 5`"
             .into()
@@ -212,8 +212,8 @@ mod tests {
         assert!(alike.iter().all(|it| it.starts_with("no difference shown")), "{alike:?}");
         let apart = differences(&before, &runs(1500.0, 2500.0, 30));
         assert_eq!(differences(&before, &before.runs()[0])[1], "no difference shown");
-        assert_eq!(apart[0], "+50 % (+45 to +55 %)");
-        assert_eq!((&apart[1][..], &apart[5][..]), ("different", "-50 % (-52 to -48 %)"));
+        assert_eq!(apart[0], "+50% (+45 to +55%)");
+        assert_eq!((&apart[1][..], &apart[5][..]), ("different", "-50% (-52 to -48%)"));
     }
 
     #[test]

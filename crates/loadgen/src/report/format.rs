@@ -20,35 +20,35 @@ pub(crate) fn latency(micros: f64) -> String {
     }
 }
 
-/// Formats an integer with its digits in groups of three.
+/// Formats an integer with commas as thousands separators.
 pub(crate) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut grouped = String::new();
     for (index, digit) in digits.chars().enumerate() {
         if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            grouped.push(' ');
+            grouped.push(',');
         }
         grouped.push(digit);
     }
     grouped
 }
 
-/// Formats a fraction as a percentage with at least one significant digit: `12 %`, `0.3 %`, `0.004
+/// Formats a fraction as a percentage with at least one significant digit: `12%`, `0.3%`, `0.004
 /// %`.
 pub(crate) fn percent(share: f64) -> String {
     let percent = share * 100.0;
     match percent {
-        0.0 => "0 %".into(),
-        ..0.01 => format!("{percent:.4} %"),
-        ..0.1 => format!("{percent:.3} %"),
-        ..10.0 => format!("{percent:.1} %"),
+        0.0 => "0%".into(),
+        ..0.01 => format!("{percent:.4}%"),
+        ..0.1 => format!("{percent:.3}%"),
+        ..10.0 => format!("{percent:.1}%"),
         // Round down, so that a value below 100% is never shown as 100%.
-        99.0..100.0 => format!("{:.2} %", (percent * 100.0).floor() / 100.0),
-        _ => format!("{percent:.0} %"),
+        99.0..100.0 => format!("{:.2}%", (percent * 100.0).floor() / 100.0),
+        _ => format!("{percent:.0}%"),
     }
 }
 
-/// `1 error`, `2 000 errors`.
+/// `1 error`, `2,000 errors`.
 pub(crate) fn counted(count: u64, one: &str, more: &str) -> String {
     format!("{} {}", grouped(count), if count == 1 { one } else { more })
 }
@@ -56,18 +56,7 @@ pub(crate) fn counted(count: u64, one: &str, more: &str) -> String {
 /// Wraps text at word boundaries, and indents continuation lines.
 pub(crate) fn wrapped(text: &str) -> String {
     let (mut lines, mut width) = (String::new(), 0);
-    // Never break between the digit groups of a number, or before its percent sign.
-    let is_rest = |word: &&str| {
-        word.starts_with('%') || word.len() >= 3 && word.bytes().take(3).all(|b| b.is_ascii_digit())
-    };
-    let mut words = text.split(' ').peekable();
-    while let Some(first) = words.next() {
-        let mut word = first.to_owned();
-        while word.ends_with(|last: char| last.is_ascii_digit())
-            && let Some(group) = words.next_if(is_rest)
-        {
-            word = word + " " + group;
-        }
+    for word in text.split(' ') {
         let length = word.chars().count();
         if width > 0 && width + 1 + length > WIDTH {
             lines.push_str("\n  ");
@@ -76,7 +65,7 @@ pub(crate) fn wrapped(text: &str) -> String {
             lines.push(' ');
             width += 1;
         }
-        lines.push_str(&word);
+        lines.push_str(word);
         width += length;
     }
     lines + "\n"
@@ -114,13 +103,13 @@ mod tests {
     #[test]
     fn shares_keep_a_digit_that_counts() {
         for (part, whole, text) in [
-            (0, 0, "0 %"),
-            (1, 100_000, "0.0010 %"),
-            (1, 2000, "0.050 %"),
-            (1, 300, "0.3 %"),
-            (1, 8, "12 %"),
-            (99_999, 100_000, "99.99 %"),
-            (5, 5, "100 %"),
+            (0, 0, "0%"),
+            (1, 100_000, "0.0010%"),
+            (1, 2000, "0.050%"),
+            (1, 300, "0.3%"),
+            (1, 8, "12%"),
+            (99_999, 100_000, "99.99%"),
+            (5, 5, "100%"),
         ] {
             assert_eq!(percent(share(part, whole)), text);
         }
@@ -132,14 +121,14 @@ mod tests {
         assert!(text.lines().all(|line| line.len() <= WIDTH), "{text}");
         assert_eq!(text.split_whitespace().count(), 40);
         assert_eq!(wrapped("short"), "short\n");
-        let number = wrapped(&format!("{} 1 203 344 records", "x".repeat(72)));
-        assert!(number.ends_with("\n  1 203 344 records\n"), "{number}");
-        assert!(wrapped(&format!("{} 11 %", "x".repeat(76))).ends_with("\n  11 %\n"));
+        let number = wrapped(&format!("{} 1,203,344 records", "x".repeat(72)));
+        assert!(number.ends_with("\n  1,203,344 records\n"), "{number}");
+        assert!(wrapped(&format!("{} 11%", "x".repeat(77))).ends_with("\n  11%\n"));
     }
 
     #[test]
     fn numbers_are_grouped_from_the_right() {
-        for (number, text) in [(0, "0"), (999, "999"), (1000, "1 000"), (12_345_678, "12 345 678")]
+        for (number, text) in [(0, "0"), (999, "999"), (1000, "1,000"), (12_345_678, "12,345,678")]
         {
             assert_eq!(grouped(number), text);
         }

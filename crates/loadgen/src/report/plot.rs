@@ -135,7 +135,7 @@ mod tests {
         for class in ["class=\"run0", "class=\"run1"] {
             assert_eq!(page.matches(&format!("<path {class}")).count(), 4, "{page}");
         }
-        for text in ["a&lt;b.json", "after.json", "1 500 ops/s", "n2 down"] {
+        for text in ["a&lt;b.json", "after.json", "1,500 ops/s", "n2 down"] {
             assert!(page.contains(text), "{text}");
         }
         assert!(["http", "src=", "href=", "@import"].iter().all(|link| !page.contains(link)));
