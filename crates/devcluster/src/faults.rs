@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_node_with_that_address_is_meant() {
+    fn a_settings_file_matches_only_its_own_address() {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "name = \"n1\"\nlisten = \"127.0.0.1:7400\"\n").unwrap();
         assert!(listens(file.path(), "127.0.0.1:7400"));

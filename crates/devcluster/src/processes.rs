@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_known_by_its_command_line() {
+    fn a_node_is_identified_by_its_command_line() {
         let line = |words: &[&str]| settings(words.join("\0").as_bytes());
         let dev = ["/x/kvnode", "run", "--config", "./kvorum-dev/n1.toml", "--stop-with-stdin"];
         assert_eq!(line(&dev), Some("./kvorum-dev/n1.toml".into()));

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 /// The shell command that runs `program`, such as `kvctl`, from the current directory: its name if
 /// it is on the `PATH`, else its path next to this executable, else a `cargo run` command.
 pub fn shell_command(program: &str) -> String {
-    let circumstances = Circumstances {
+    let environment = Environment {
         path: std::env::var_os("PATH").unwrap_or_default(),
         here: std::env::current_dir().unwrap_or_default(),
         this: std::env::current_exe().unwrap_or_default(),
         by_cargo: std::env::var_os("CARGO").is_some(),
     };
-    circumstances.call(program)
+    environment.call(program)
 }
 
 /// Quotes a path for the shell, if necessary.
@@ -27,7 +27,7 @@ pub(crate) fn quoted(path: &Path) -> String {
     }
 }
 
-struct Circumstances {
+struct Environment {
     path: std::ffi::OsString,
     here: PathBuf,
     this: PathBuf,
@@ -35,20 +35,19 @@ struct Circumstances {
     by_cargo: bool,
 }
 
-impl Circumstances {
+impl Environment {
     fn call(&self, program: &str) -> String {
         let directory = self.this.parent().unwrap_or(Path::new(""));
-        let beside = directory.join(program);
-        let is_on_path =
-            std::env::split_paths(&self.path).any(|place| place.join(program).is_file());
+        let sibling = directory.join(program);
+        let is_on_path = std::env::split_paths(&self.path).any(|dir| dir.join(program).is_file());
         if is_on_path {
             program.to_owned()
-        } else if beside.is_file() {
+        } else if sibling.is_file() {
             // Prefer the shorter relative path. It needs a slash, or the shell would search `PATH`.
-            match beside.strip_prefix(&self.here) {
+            match sibling.strip_prefix(&self.here) {
                 Ok(below) if below.components().count() > 1 => quoted(below),
                 Ok(below) => quoted(&Path::new(".").join(below)),
-                Err(_) => quoted(&beside),
+                Err(_) => quoted(&sibling),
             }
         } else if self.by_cargo {
             // The program is not built yet, and `cargo run` will build it.
@@ -69,14 +68,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_is_called_by_what_finds_it() {
-        let place = tempfile::tempdir().unwrap();
-        let (here, built) =
-            (place.path().join("project"), place.path().join("project/target/release"));
+    fn the_command_depends_on_where_the_program_is() {
+        let dir = tempfile::tempdir().unwrap();
+        let (here, built) = (dir.path().join("project"), dir.path().join("project/target/release"));
         std::fs::create_dir_all(&built).unwrap();
         std::fs::write(built.join("kvnode"), "").unwrap();
         let this = built.join("kvnode");
-        let mut it = Circumstances { path: "/nowhere".into(), here, this, by_cargo: true };
+        let mut it = Environment { path: "/nowhere".into(), here, this, by_cargo: true };
         assert_eq!(it.call("kvnode"), "target/release/kvnode");
         assert_eq!(
             it.call("kvctl"),

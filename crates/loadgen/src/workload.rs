@@ -23,7 +23,7 @@ use random::Random;
 pub use value_size::ValueSize;
 
 /// The size limit of a workload file, in bytes.
-const LONGEST_FILE: u64 = 64 * 1024;
+const MAX_FILE_BYTES: u64 = 64 * 1024;
 
 /// One kind of operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -139,7 +139,7 @@ impl Workload {
         if !text.contains(['.', '/']) {
             return Err("expected one of a b c d e f put get, or a file such as mine.toml".into());
         }
-        let content = kvorum_textfile::read_to_string(text.as_ref(), LONGEST_FILE)
+        let content = kvorum_textfile::read_to_string(text.as_ref(), MAX_FILE_BYTES)
             .map_err(|error| error.to_string())?;
         let name = std::path::Path::new(text).file_stem().unwrap_or_default();
         file::parse(&name.to_string_lossy(), &content)
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_workload_is_told() {
+    fn unknown_workloads_are_rejected() {
         assert!("z".parse::<Workload>().unwrap_err().to_string().contains("a b c d e f put get"));
         assert!("/no/such/file.toml".parse::<Workload>().is_err());
     }

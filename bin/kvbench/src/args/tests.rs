@@ -18,7 +18,7 @@ fn the_definition_is_consistent() {
 }
 
 #[test]
-fn the_flags_of_a_run_are_understood() {
+fn run_flags_are_parsed() {
     let line = "kvbench run -e a:1,b:2 --workload b --records 1000 --value-size 1KiB --clients \
                 64 --duration 5s --warm-up 0s --rate 5000 --distribution uniform -r one -w all \
                 --own-connections --report x.json";
@@ -40,7 +40,7 @@ fn the_flags_of_a_run_are_understood() {
 }
 
 #[test]
-fn a_run_has_defaults_and_loads_only_records_that_were_not_named() {
+fn run_has_defaults_and_loads_unless_records_is_given() {
     let run = |line| match parse(line).unwrap().command {
         Command::Run(run) => run,
         other => panic!("{other:?}"),
@@ -68,7 +68,7 @@ fn a_history_may_come_from_standard_input() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_command_lines_are_rejected() {
     let run = "kvbench run --workload a --records 10 --value-size 10 --clients 1";
     assert!(parse(&format!("{run} --ops 5")).is_ok());
     for line in [

@@ -11,11 +11,11 @@ use tokio::task::JoinSet;
 
 use super::caller::Caller;
 use super::chaos::Chaos;
-use super::live::Live;
 use super::measurement::Measurement;
+use super::pacer::Pacer;
+use super::run_state::RunState;
 use super::schedule::Schedule;
 use super::signals::Signals;
-use super::turnstile::Turnstile;
 use super::workers::{Job, work};
 use super::{Rate, Run, RunOptions};
 use crate::report::file::ReportFile;
@@ -25,7 +25,7 @@ use crate::report::schema::{Repeat, State};
 use crate::report::writer::ReportWriter;
 use crate::target::Backend;
 use crate::target::connections::open_stores;
-use crate::target::store::{Manner, Store};
+use crate::target::store::{RequestOptions, Store};
 use crate::workload::Operation;
 use crate::workload::random::Random;
 use crate::workload::records::Records;
@@ -132,7 +132,7 @@ impl Benchmark {
                     );
                 }
             }
-            None => check_other(options, &*self.observer)?,
+            None => check_supported(options, &*self.observer)?,
         }
         self.hdr_log = options.hdr_log.as_deref().map(HdrLog::create).transpose()?;
         Ok(())
@@ -146,23 +146,24 @@ impl Benchmark {
         file: Option<ReportFile>,
         repeats: Vec<Repeat>,
     ) -> Result<Run, Error> {
-        let unusual = |error: io::Error| Error::Other(format!("cannot prepare the run: {error}"));
+        let setup_error =
+            |error: io::Error| Error::Other(format!("cannot prepare the run: {error}"));
         let options = RunOptions { rate, ..self.options.clone() };
         let history = self.history.as_ref().map(|file| file.events.clone());
-        let job = Arc::new(job(&options, self.partitions, history).map_err(unusual)?);
+        let job = Arc::new(job(&options, self.partitions, history).map_err(setup_error)?);
         let callers = (0..).zip(&self.stores).map(|(number, store)| Caller {
             job: Arc::clone(&job),
             store: store.clone(),
             number,
         });
         let callers = if self.history.is_some() {
-            record_what_is_there(callers, &options).await?
+            record_initial_values(callers, &options).await?
         } else {
             callers.collect()
         };
         let signals = match &mut self.signals {
             Some(signals) => signals,
-            none => none.insert(Signals::new(options.handle_signals).map_err(unusual)?),
+            none => none.insert(Signals::new(options.handle_signals).map_err(setup_error)?),
         };
         let mut tasks = JoinSet::new();
         for caller in callers {
@@ -187,7 +188,7 @@ impl fmt::Debug for Benchmark {
 }
 
 /// Records the initial value of every key, which the checker needs to explain the first reads.
-async fn record_what_is_there(
+async fn record_initial_values(
     callers: impl Iterator<Item = Caller>,
     options: &RunOptions,
 ) -> Result<Vec<Caller>, Error> {
@@ -195,7 +196,7 @@ async fn record_what_is_there(
     let mut reading = JoinSet::new();
     for caller in callers {
         reading.spawn(async move {
-            let read = caller.record_what_is_there(records, clients).await;
+            let read = caller.record_initial_values(records, clients).await;
             read.map(|()| caller).map_err(|error| Error::client("read the records", &error))
         });
     }
@@ -221,7 +222,7 @@ fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Re
             options.clients.get(),
         ),
         values: Values::new(options.dataset.value_size, options.dataset.seed),
-        manner: Manner {
+        request_options: RequestOptions {
             reading: GetOptions::new().level(options.target.read_level).consistency(consistency),
             writing: PutOptions::new().level(write).consistency(consistency).ttl(ttl),
             deleting: DeleteOptions::new().level(write).consistency(consistency),
@@ -229,16 +230,16 @@ fn job(options: &RunOptions, partitions: u32, history: Option<Events>) -> io::Re
             partitions,
             ttl,
         },
-        live: Live::new(options.ops.map(NonZeroU64::get)),
-        turnstile: schedule.map(Turnstile::new).transpose()?,
+        run_state: RunState::new(options.ops.map(NonZeroU64::get)),
+        pacer: schedule.map(Pacer::new).transpose()?,
         history,
     })
 }
 
 /// Rejects options that a target other than Kvorum does not support.
-fn check_other(options: &RunOptions, observer: &dyn Observer) -> Result<(), Error> {
+fn check_supported(options: &RunOptions, observer: &dyn Observer) -> Result<(), Error> {
     let target = &options.target;
-    let is_levelled = target.read_level.or(target.write_level).is_some()
+    let has_consistency_options = target.read_level.or(target.write_level).is_some()
         || target.consistency.is_some()
         || target.retry_indeterminate;
     let is_split = options.target.backend == Backend::Redis && target.endpoints.len() > 1;
@@ -247,14 +248,15 @@ fn check_other(options: &RunOptions, observer: &dyn Observer) -> Result<(), Erro
             "note: each insert goes to one Redis server, so reads from the others will miss it",
         );
     }
-    let lacks = match options.target.backend {
+    let unsupported = match options.target.backend {
         _ if options.chaos.is_some() => "--chaos",
-        _ if is_levelled => "consistency levels, --strict or --retry",
+        _ if has_consistency_options => "consistency levels, --strict or --retry",
         Backend::Redis if options.workload.has(Operation::Scan) => "ordered scans",
         Backend::Etcd if options.workload.ttl.is_some() => "TTLs without leases",
         _ => return Ok(()),
     };
-    let message = format!("--target {} does not support {lacks}", options.target.backend.name());
+    let message =
+        format!("--target {} does not support {unsupported}", options.target.backend.name());
     Err(Error::Invalid(message))
 }
 

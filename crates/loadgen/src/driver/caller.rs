@@ -25,9 +25,9 @@ pub(crate) struct Caller {
 pub(crate) enum Problem {
     Error(Error),
     /// The value of this key failed its checksum.
-    Damaged(Bytes),
+    Corrupt(Bytes),
     /// The run ended before the operation completed.
-    GivenUp,
+    Abandoned,
 }
 
 impl Caller {
@@ -51,33 +51,33 @@ impl Caller {
 
     /// Scans a random number of records, starting at `key`.
     async fn scan(&self, key: Bytes, random: &mut Random) -> Result<Finding, Problem> {
-        let most = 1 + random.below(self.job.workload.longest_scan);
-        let found = self.store.scan(key, most, &self.job.manner, random).await;
+        let limit = 1 + random.below(self.job.workload.longest_scan);
+        let found = self.store.scan(key, limit, &self.job.request_options, random).await;
         for (key, value) in found.map_err(Problem::Error)? {
-            if self.job.values.check(&key, &value) == Finding::Damaged {
-                return Err(Problem::Damaged(key));
+            if self.job.values.check(&key, &value) == Finding::Corrupt {
+                return Err(Problem::Corrupt(key));
             }
         }
-        Ok(Finding::Sound)
+        Ok(Finding::Intact)
     }
 
     async fn delete(&self, key: Bytes) -> Result<Finding, Problem> {
         self.record(|events| events.begin(self.number, "write", text(&key), "null"));
-        let deleted = self.store.delete(key, &self.job.manner).await;
+        let deleted = self.store.delete(key, &self.job.request_options).await;
         self.record(|events| events.end(self.number, "write", end(&deleted), "null"));
-        deleted.map(|()| Finding::Sound).map_err(Problem::Error)
+        deleted.map(|()| Finding::Intact).map_err(Problem::Error)
     }
 
     async fn read(&self, key: Bytes) -> Result<Finding, Problem> {
         self.record(|events| events.begin(self.number, "read", text(&key), "null"));
-        let got = self.store.get(key.clone(), &self.job.manner).await;
+        let got = self.store.get(key.clone(), &self.job.request_options).await;
         self.record(|events| match &got {
             Ok(value) => events.end(self.number, "read", End::Done, &found(value.as_ref())),
             Err(_) => events.end(self.number, "read", End::Failed, "null"),
         });
         let check = |value: Bytes| self.job.values.check(&key, &value);
-        match got.map_err(Problem::Error)?.map_or(Finding::Nothing, check) {
-            Finding::Damaged => Err(Problem::Damaged(key)),
+        match got.map_err(Problem::Error)?.map_or(Finding::Missing, check) {
+            Finding::Corrupt => Err(Problem::Corrupt(key)),
             finding => Ok(finding),
         }
     }
@@ -86,14 +86,14 @@ impl Caller {
         let value = self.job.values.draw(&key, random);
         let identity = self.job.history.as_ref().map(|_| identity(&value)).unwrap_or_default();
         self.record(|events| events.begin(self.number, "write", text(&key), &identity));
-        let written = self.store.put(key, value, &self.job.manner).await;
+        let written = self.store.put(key, value, &self.job.request_options).await;
         self.record(|events| events.end(self.number, "write", end(&written), &identity));
-        written.map(|()| Finding::Sound).map_err(Problem::Error)
+        written.map(|()| Finding::Intact).map_err(Problem::Error)
     }
 
     /// Reads this client's share of the records, and adds each existing value to the history as a
     /// completed write.
-    pub(crate) async fn record_what_is_there(
+    pub(crate) async fn record_initial_values(
         &self,
         records: u64,
         clients: usize,
@@ -101,7 +101,7 @@ impl Caller {
         let mut keys = Keys::default();
         for record in (self.number as u64..records).step_by(clients) {
             let key = keys.key(record);
-            if let Some(value) = self.store.get(key.clone(), &self.job.manner).await? {
+            if let Some(value) = self.store.get(key.clone(), &self.job.request_options).await? {
                 let value = identity(&value);
                 self.record(|events| {
                     events.begin(self.number, "write", text(&key), &value);

@@ -29,7 +29,7 @@ impl Chaos {
         length: Option<Duration>,
         observer: &dyn Observer,
     ) -> Result<Chaos, Error> {
-        if let Some(note) = length.and_then(|length| plan.too_late(length)) {
+        if let Some(note) = length.and_then(|length| plan.late_step_warning(length)) {
             observer.warn(&note);
         }
         let status = client.status().await;
@@ -41,7 +41,7 @@ impl Chaos {
     }
 
     /// Executes the plan, timed from now. Dropping the future resumes any paused nodes.
-    pub(crate) async fn carry_out(&self, members: &Members, progress: &dyn Observer) {
+    pub(crate) async fn execute(&self, members: &Members, progress: &dyn Observer) {
         let (begin, mut paused) = (Instant::now(), BTreeMap::new());
         for Step { at, node, action } in self.plan.steps() {
             sleep_until(begin + *at).await;

@@ -14,7 +14,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use crate::report::format::grouped;
 use crate::stats::per_second;
 use crate::target::connections::open_stores;
-use crate::target::store::{Manner, Store};
+use crate::target::store::{RequestOptions, Store};
 use crate::target::{Backend, Connections, Target};
 use crate::workload::Dataset;
 use crate::workload::keys::Keys;
@@ -23,7 +23,7 @@ use crate::workload::values::Values;
 use crate::{Error, Observer};
 
 const TICK: Duration = Duration::from_millis(250);
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 
 /// State shared by all clients.
 struct Job {
@@ -32,9 +32,9 @@ struct Job {
     next: AtomicU64,
     done: AtomicU64,
     values: Values,
-    manner: Manner,
+    request_options: RequestOptions,
     /// How long to keep retrying a record.
-    patience: Duration,
+    retry_timeout: Duration,
 }
 
 /// A completed load. `Display` gives one line with the size and the throughput.
@@ -93,10 +93,10 @@ async fn load_into(
         next: AtomicU64::new(0),
         done: AtomicU64::new(0),
         values: Values::new(dataset.value_size, dataset.seed),
-        patience: target.timeout,
-        manner: Manner {
+        retry_timeout: target.timeout,
+        request_options: RequestOptions {
             writing: PutOptions::new().level(target.write_level).consistency(target.consistency),
-            ..Manner::default()
+            ..RequestOptions::default()
         },
     });
     let begin = Instant::now();
@@ -117,10 +117,10 @@ async fn load_into(
 }
 
 /// The key that failed, and why.
-type Refused = (String, ClientError);
+type LoadFailure = (String, ClientError);
 
 /// Claims and writes records until none are left.
-async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Result<(), Refused> {
+async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Result<(), LoadFailure> {
     let mut keys = Keys::default();
     loop {
         let record = job.next.fetch_add(1, Ordering::Relaxed);
@@ -129,8 +129,8 @@ async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Resul
         }
         let key = keys.key(record);
         let value = job.values.draw(&key, &mut random);
-        let put = || store.put(key.clone(), value.clone(), &job.manner);
-        if let Err(error) = patiently(put, job.patience).await {
+        let put = || store.put(key.clone(), value.clone(), &job.request_options);
+        if let Err(error) = put_with_backoff(put, job.retry_timeout).await {
             return Err((String::from_utf8_lossy(&key).into_owned(), error));
         }
         job.done.fetch_add(1, Ordering::Relaxed);
@@ -139,11 +139,14 @@ async fn write_records(job: Arc<Job>, store: Store, mut random: Random) -> Resul
 
 /// Retries a write with exponential backoff while the cluster is overloaded. Clients that back off
 /// reduce the concurrency, so the load settles at the rate that the cluster can sustain.
-async fn patiently<F>(put: impl Fn() -> F, patience: Duration) -> Result<(), ClientError>
+async fn put_with_backoff<F>(
+    put: impl Fn() -> F,
+    retry_timeout: Duration,
+) -> Result<(), ClientError>
 where
     F: Future<Output = Result<(), ClientError>>,
 {
-    let (until, mut pause) = (Instant::now() + patience, FIRST_PAUSE);
+    let (until, mut pause) = (Instant::now() + retry_timeout, INITIAL_BACKOFF);
     loop {
         match put().await {
             Err(ClientError::Overloaded { .. }) if Instant::now() + pause < until => {
@@ -157,11 +160,11 @@ where
 
 /// Reports progress until all clients finish or one fails.
 async fn watch(
-    tasks: &mut JoinSet<Result<(), Refused>>,
+    tasks: &mut JoinSet<Result<(), LoadFailure>>,
     job: &Job,
     progress: &dyn Observer,
     begin: Instant,
-) -> Result<(), Refused> {
+) -> Result<(), LoadFailure> {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
@@ -189,21 +192,25 @@ mod tests {
 
     /// Rejects a write `refusals` times. Returns whether it finally succeeded, and the number of
     /// attempts.
-    async fn tries(refusals: u32, refusal: fn() -> ClientError, patience: Duration) -> (bool, u32) {
+    async fn tries(
+        refusals: u32,
+        refusal: fn() -> ClientError,
+        retry_timeout: Duration,
+    ) -> (bool, u32) {
         let tries = Cell::new(0);
         let put = || async {
             if tries.replace(tries.get() + 1) < refusals { Err(refusal()) } else { Ok(()) }
         };
-        (patiently(put, patience).await.is_ok(), tries.get())
+        (put_with_backoff(put, retry_timeout).await.is_ok(), tries.get())
     }
 
     #[tokio::test]
-    async fn overload_is_waited_out_for_a_while_and_other_refusals_are_not() {
+    async fn only_overload_is_retried_and_only_until_the_timeout() {
         let overloaded =
             || ClientError::Overloaded { endpoint: String::new(), message: String::new() };
         let invalid = || ClientError::Invalid { endpoint: String::new(), message: String::new() };
         assert_eq!(tries(2, overloaded, Duration::from_secs(60)).await, (true, 3));
         assert_eq!(tries(2, invalid, Duration::from_secs(60)).await, (false, 1));
-        assert!(!tries(u32::MAX, overloaded, 2 * FIRST_PAUSE).await.0);
+        assert!(!tries(u32::MAX, overloaded, 2 * INITIAL_BACKOFF).await.0);
     }
 }

@@ -19,7 +19,7 @@ use crate::report::format::{grouped, latency};
 use crate::report::hdr_log::{HdrLog, Slice};
 use crate::report::schema::{Interval, Repeat, Report, State};
 use crate::report::writer::ReportWriter;
-use crate::stats::outage::Stretch;
+use crate::stats::outage::Period;
 use crate::stats::per_second;
 use crate::stats::recorder::Recorder;
 use crate::stats::rounded;
@@ -69,7 +69,7 @@ impl Measurement {
             time: Duration::ZERO,
             cpu: Duration::ZERO,
             stragglers: 0,
-            silence: Stretch { from: begin, length: Duration::ZERO },
+            outage: Period { from: begin, length: Duration::ZERO },
             not_begun: 0,
             changes: Vec::new(),
             repeats,
@@ -100,20 +100,20 @@ impl Measurement {
         mut clients: JoinSet<()>,
         signals: &mut Signals,
     ) -> Report {
-        let mut beside = self.watch();
+        let mut background = self.watch();
         self.progress.status("warming up");
-        let mut is_cut_short = tokio::select! {
+        let mut is_interrupted = tokio::select! {
             () = sleep(self.options.warm_up) => false,
             () = signals.next() => true,
         };
         self.begin();
-        if let Some(chaos) = self.chaos.clone().filter(|_| !is_cut_short) {
+        if let Some(chaos) = self.chaos.clone().filter(|_| !is_interrupted) {
             let (members, progress) = (Arc::clone(&self.members), self.progress.clone());
-            beside.spawn(async move { chaos.carry_out(&members, &*progress).await });
+            background.spawn(async move { chaos.execute(&members, &*progress).await });
         }
-        if !is_cut_short {
+        if !is_interrupted {
             let duration = self.options.duration;
-            is_cut_short = tokio::select! {
+            is_interrupted = tokio::select! {
                 () = self.tick() => unreachable!("the tick loop never ends"),
                 () = length(duration, &mut clients) => false,
                 () = signals.next() => true,
@@ -126,11 +126,11 @@ impl Measurement {
             () = signals.next() => clients.shutdown().await,
         }
         // Log the operations that completed after the run, without extending its duration.
-        self.job.live.recorded(|late| self.log(late, self.measured.time, Duration::ZERO));
+        self.job.run_state.recorded(|late| self.log(late, self.measured.time, Duration::ZERO));
         let in_time = self.total.ops();
         self.absorb();
         self.measured.stragglers = self.total.ops() - in_time;
-        self.measured.state = if is_cut_short { State::Interrupted } else { State::Done };
+        self.measured.state = if is_interrupted { State::Interrupted } else { State::Done };
         self.progress.finish();
         self.report()
     }
@@ -141,11 +141,11 @@ impl Measurement {
         const TIMER: &str = "waiting on an existing timer does not fail";
         let mut watching = JoinSet::new();
         let job = Arc::clone(&self.job);
-        watching.spawn(async move { lateness::watch(&job.live).await.expect(TIMER) });
+        watching.spawn(async move { lateness::watch(&job.run_state).await.expect(TIMER) });
         let job = Arc::clone(&self.job);
         watching.spawn(async move {
-            if let Some(turnstile) = &job.turnstile {
-                turnstile.watch().await.expect(TIMER);
+            if let Some(pacer) = &job.pacer {
+                pacer.watch().await.expect(TIMER);
             }
         });
         if self.options.target.backend == Backend::Kvorum {
@@ -159,10 +159,10 @@ impl Measurement {
     fn begin(&mut self) {
         let begin = Instant::now();
         (self.measured.begin, self.last_tick, self.cpu_before) = (begin, begin, cpu::used());
-        self.job.live.start_counting(begin);
-        if let Some(turnstile) = &self.job.turnstile {
+        self.job.run_state.start_counting(begin);
+        if let Some(pacer) = &self.job.pacer {
             // A backlog from the warm-up would delay the measured operations.
-            turnstile.drop_arrears(begin);
+            pacer.drop_backlog(begin);
         }
     }
 
@@ -183,10 +183,10 @@ impl Measurement {
 
     /// Stops new operations from starting.
     fn end(&mut self) {
-        self.job.live.stop();
-        if let Some(turnstile) = &self.job.turnstile {
-            let due = turnstile.schedule.due(Instant::now());
-            let begun = turnstile.close();
+        self.job.run_state.stop();
+        if let Some(pacer) = &self.job.pacer {
+            let due = pacer.schedule.due(Instant::now());
+            let begun = pacer.close();
             // A run with an operation limit has no backlog once it reaches the limit.
             self.measured.not_begun =
                 if self.options.ops.is_some() { 0 } else { due.saturating_sub(begun) };
@@ -201,8 +201,8 @@ impl Measurement {
         self.last_tick = now;
         self.measured.time = now - self.measured.begin;
         self.measured.cpu = cpu::used().saturating_sub(self.cpu_before);
-        self.measured.silence = self.job.live.silence(now).unwrap_or(self.measured.silence);
-        let (all, late) = self.job.live.recorded(|it| {
+        self.measured.outage = self.job.run_state.outage(now).unwrap_or(self.measured.outage);
+        let (all, late) = self.job.run_state.recorded(|it| {
             self.log(it, self.measured.time - length, length);
             (it.all(), it.lateness.quantile(1.0))
         });
@@ -242,7 +242,7 @@ impl Measurement {
 
     /// Drains the shared recorder into the totals, and shows new error messages.
     fn absorb(&mut self) {
-        let shown = self.job.live.recorded(|interval| {
+        let shown = self.job.run_state.recorded(|interval| {
             self.total.absorb(interval);
             interval.shown[self.shown..].to_vec()
         });

@@ -10,8 +10,8 @@ use tokio::time::sleep;
 use crate::Observer;
 
 /// How often the cluster status is polled.
-const PERIOD: Duration = Duration::from_millis(500);
-const PATIENCE: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The node states that the cluster has reported so far.
 #[derive(Debug, Default)]
@@ -35,7 +35,9 @@ pub(crate) struct Change {
 impl Members {
     /// Polls the cluster status forever, and reports changes.
     pub(crate) async fn watch(&self, endpoints: &[String], progress: &dyn Observer) {
-        let Ok(client) = Client::lazy(Config::new(endpoints).timeout(PATIENCE)) else { return };
+        let Ok(client) = Client::lazy(Config::new(endpoints).timeout(STATUS_TIMEOUT)) else {
+            return;
+        };
         loop {
             // Ignore errors: failed operations already show that the cluster is unreachable.
             if let Ok(status) = client.status().await {
@@ -43,7 +45,7 @@ impl Members {
                     progress.warn(&format!("{node} is {state}"));
                 }
             }
-            sleep(PERIOD).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -104,19 +106,19 @@ mod tests {
     }
 
     #[test]
-    fn only_what_changes_is_told_and_a_suspicion_is_none() {
+    fn only_state_changes_are_reported_and_suspect_is_ignored() {
         let members = Members::default();
         let at = Instant::now();
-        let told = |states: [&str; 2]| -> Vec<String> {
+        let observe = |states: [&str; 2]| -> Vec<String> {
             let now = [member("n1", states[0]), member("n2", states[1])];
             let new = members.see(&now, at);
             new.iter().map(|change| format!("{} {}", change.node, change.state)).collect()
         };
-        assert_eq!(told(["up", "down"]), ["n2 down"]);
-        assert_eq!(told(["suspect", "down"]), [""; 0]);
-        assert_eq!(told(["down", "up"]), ["n1 down", "n2 up"]);
-        assert_eq!(told(["down", "suspect"]), [""; 0]);
-        assert_eq!(told(["joining", "joining"]), [""; 0]);
+        assert_eq!(observe(["up", "down"]), ["n2 down"]);
+        assert_eq!(observe(["suspect", "down"]), [""; 0]);
+        assert_eq!(observe(["down", "up"]), ["n1 down", "n2 up"]);
+        assert_eq!(observe(["down", "suspect"]), [""; 0]);
+        assert_eq!(observe(["joining", "joining"]), [""; 0]);
         assert_eq!(members.changes().len(), 3);
     }
 }

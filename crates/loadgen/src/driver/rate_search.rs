@@ -1,7 +1,7 @@
 //! Binary search for the highest rate at which a condition holds. The caller does the measuring.
 
 /// The search ends when the lowest failing rate is within this factor of the highest passing one.
-const NEAR: f64 = 1.05;
+const TOLERANCE: f64 = 1.05;
 
 /// The bounds found so far, in operations per second.
 #[derive(Debug, Clone, Copy)]
@@ -24,7 +24,8 @@ impl RateSearch {
             (None, Some(bad)) => Some(bad / 2).filter(|rate| *rate > 0),
             (Some(good), Some(bad)) => {
                 let between = (good as f64 * bad as f64).sqrt().round() as u64;
-                let is_over = bad as f64 / good as f64 <= NEAR || between <= good || between >= bad;
+                let is_over =
+                    bad as f64 / good as f64 <= TOLERANCE || between <= good || between >= bad;
                 (!is_over).then_some(between)
             }
         }
@@ -58,12 +59,12 @@ mod tests {
     }
 
     #[test]
-    fn it_finds_the_highest_good_rate_in_a_few_tries() {
+    fn finds_the_highest_passing_rate_in_few_trials() {
         for limit in [1, 7, 900, 1000, 1001, 34_567, 1_000_000] {
             for first in [500, 5000, 60_000] {
                 let (best, tries) = search(first, limit);
                 let best = best.unwrap();
-                let is_near = best as f64 >= limit as f64 / NEAR - 1.0;
+                let is_near = best as f64 >= limit as f64 / TOLERANCE - 1.0;
                 assert!(best <= limit && is_near, "{first} {limit}: {best}");
                 assert!(tries <= 22, "{first} {limit}: {tries} tries");
             }
@@ -72,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn where_no_rate_is_good_it_finds_none() {
+    fn finds_no_rate_if_all_fail() {
         assert_eq!(search(1000, 0).0, None);
     }
 }

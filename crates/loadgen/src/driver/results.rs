@@ -7,9 +7,9 @@ use kvorum_client::Consistency;
 
 use super::members::Change;
 use super::{Rate, RunOptions};
-use crate::report::schema::{Config, Event, OpenLoop, Repeat, Report, Silent, State};
+use crate::report::schema::{Config, Event, OpenLoop, Outage, Repeat, Report, State};
 use crate::stats::generator::Generator;
-use crate::stats::outage::Stretch;
+use crate::stats::outage::Period;
 use crate::stats::recorder::Recorder;
 use crate::stats::{per_second, rounded, share};
 use crate::target::Backend;
@@ -49,7 +49,7 @@ pub(crate) struct Measured {
     /// CPU time of this process during the run.
     pub(crate) cpu: Duration,
     pub(crate) stragglers: u64,
-    pub(crate) silence: Stretch,
+    pub(crate) outage: Period,
     /// Open loop only: operations that were due but never started.
     pub(crate) not_begun: u64,
     pub(crate) changes: Vec<Change>,
@@ -90,14 +90,14 @@ impl Report {
             refusals: recorder.refusals.count(),
             refusal_us: percentiles(&recorder.refusals),
             misses: recorder.misses,
-            other_length: recorder.oddities.other_length,
-            unchecked: recorder.oddities.unchecked,
+            other_length: recorder.anomalies.other_length,
+            unchecked: recorder.anomalies.unchecked,
             seconds: rounded(time.as_secs_f64(), 6),
             throughput: rounded(per_second(ops - stragglers, time), 1),
             stragglers,
-            longest_without_success: Silent {
-                from: since_begin(measured.silence.from),
-                seconds: rounded(measured.silence.length.as_secs_f64(), 3),
+            longest_without_success: Outage {
+                from: since_begin(measured.outage.from),
+                seconds: rounded(measured.outage.length.as_secs_f64(), 3),
             },
             latency_us: recorder
                 .kinds()

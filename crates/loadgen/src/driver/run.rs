@@ -108,17 +108,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_that_measured_little_has_failed() {
-        for (ops, errors, misses, reads, said) in [
+    fn a_run_without_meaningful_results_fails() {
+        for (ops, errors, misses, reads, expected) in [
             (0, 0, 0, 0, "nothing was measured"),
             (0, 7, 0, 0, "all 7 operations failed"),
             (10, 30, 0, 5, "most operations failed: 30 of 40 (75%)"),
             (10, 0, 5, 5, "no read found a record"),
         ] {
             let Err(Error::Failed(message)) = verdict(ops, errors, misses, reads) else {
-                panic!("{said}");
+                panic!("{expected}");
             };
-            assert!(message.starts_with(said), "{message}");
+            assert!(message.starts_with(expected), "{message}");
         }
         assert!(verdict(30, 30, 4, 5).is_ok());
         assert!(verdict(10, 0, 0, 0).is_ok(), "a write-only run passes");

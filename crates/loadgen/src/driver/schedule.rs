@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::Error;
 
 const SECOND: u128 = 1_000_000_000;
-const HIGHEST: u64 = 100_000_000;
+const MAX_RATE: u64 = 100_000_000;
 
 /// Operations per second, constant or a linear ramp. Parse it from `5000` or `1000..5000`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Rate {
     fn parse(text: &str) -> Result<Rate, String> {
         let (from, to) = text.split_once("..").unwrap_or((text, text));
         let rate =
-            |text: &str| text.trim().parse().ok().filter(|rate| (1..=HIGHEST).contains(rate));
+            |text: &str| text.trim().parse().ok().filter(|rate| (1..=MAX_RATE).contains(rate));
         match (rate(from), rate(to)) {
             (Some(from), Some(to)) => Ok(Rate { from, to }),
             _ => Err("expected a rate such as 5000, or a linear ramp such as 1000..5000".into()),
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn operations_begin_at_the_rate_without_drift() {
+    fn operations_start_at_the_rate_without_drift() {
         let first = Instant::now();
         for rate in [1, 3, 7, 1000, 99_999, 100_000_000] {
             let schedule = Schedule::new(first, rate);
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_is_due_from_its_own_time_on() {
+    fn an_operation_is_due_exactly_at_its_scheduled_time() {
         let first = Instant::now() + Duration::from_secs(1);
         let nano = Duration::from_nanos(1);
         for rate in [1, 3, 7, 1000, 99_999, 100_000_000] {
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ramp_has_the_mean_rate_and_begins_and_ends_at_its_own() {
+    fn a_ramp_has_the_right_initial_mean_and_final_rate() {
         let (first, second) = (Instant::now(), Duration::from_secs(1));
         for (from, to) in [(100, 900), (900, 100), (1, 5)] {
             let schedule = Schedule::ramp(first, Rate { from, to }, second, 10 * second);

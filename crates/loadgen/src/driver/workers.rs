@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use kvorum_client::Error;
 
 use crate::driver::caller::{Caller, Problem};
-use crate::driver::live::Live;
-use crate::driver::turnstile::Turnstile;
+use crate::driver::pacer::Pacer;
+use crate::driver::run_state::RunState;
 use crate::report::history_file::Events;
-use crate::target::store::Manner;
+use crate::target::store::RequestOptions;
 use crate::workload::keys::Keys;
 use crate::workload::random::Random;
 use crate::workload::records::Records;
@@ -17,7 +17,7 @@ use crate::workload::{Operation, Workload};
 
 /// How long a closed-loop client waits after an error, so that it does not flood a cluster that
 /// rejects requests immediately.
-const PAUSE: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// State shared by all clients of a run.
 #[derive(Debug)]
@@ -25,10 +25,10 @@ pub(crate) struct Job {
     pub(crate) workload: Workload,
     pub(crate) records: Records,
     pub(crate) values: Values,
-    pub(crate) manner: Manner,
-    pub(crate) live: Live,
+    pub(crate) request_options: RequestOptions,
+    pub(crate) run_state: RunState,
     /// `None` in a closed loop.
-    pub(crate) turnstile: Option<Turnstile>,
+    pub(crate) pacer: Option<Pacer>,
     /// Receives all invocations and results, if a history is being recorded.
     pub(crate) history: Option<Events>,
 }
@@ -39,59 +39,59 @@ pub(crate) async fn work(caller: Caller, mut random: Random) {
     let mut keys = Keys::default();
     let mut start = Instant::now();
     loop {
-        if let Some(turnstile) = &job.turnstile {
-            let Some(intended) = turnstile.next().await else { return };
+        if let Some(pacer) = &job.pacer {
+            let Some(intended) = pacer.next().await else { return };
             start = intended;
         }
-        let Some(turn) = job.live.begin(start) else { return };
-        if let (true, Some(turnstile)) = (turn.is_last, &job.turnstile) {
-            turnstile.close();
+        let Some(turn) = job.run_state.begin(start) else { return };
+        if let (true, Some(pacer)) = (turn.is_last, &job.pacer) {
+            pacer.close();
         }
         let operation = job.workload.draw(&mut random);
         let key = keys.key(job.records.choose(operation, &mut random));
-        let live = turn.counts.then_some(&job.live);
-        let under_way = UnderWay { live, operation, start, began: Instant::now() };
+        let run_state = turn.counts.then_some(&job.run_state);
+        let in_flight = InFlight { run_state, operation, start, began: Instant::now() };
         let outcome = caller.perform(operation, key, &mut random).await;
         let end = Instant::now();
         let failed = outcome.is_err();
         if !failed {
-            job.live.success(end);
+            job.run_state.success(end);
         }
-        under_way.end(outcome, end);
+        in_flight.end(outcome, end);
         start = end;
-        if failed && job.turnstile.is_none() {
-            tokio::time::sleep(PAUSE).await;
+        if failed && job.pacer.is_none() {
+            tokio::time::sleep(RETRY_DELAY).await;
             start = Instant::now();
         }
     }
 }
 
 /// An operation in flight. If dropped before it completes, it is recorded as failed.
-struct UnderWay<'a> {
+struct InFlight<'a> {
     /// Receives the result. `None` if the operation is not measured.
-    live: Option<&'a Live>,
+    run_state: Option<&'a RunState>,
     operation: Operation,
     /// The scheduled start, from which latency is measured.
     start: Instant,
     began: Instant,
 }
 
-impl UnderWay<'_> {
+impl InFlight<'_> {
     fn end(mut self, outcome: Result<Finding, Problem>, end: Instant) {
         self.record(outcome, end);
     }
 
     fn record(&mut self, outcome: Result<Finding, Problem>, end: Instant) {
-        let Some(live) = self.live.take() else { return };
-        let UnderWay { operation, start, began, .. } = *self;
-        live.recorded(|recorder| match outcome {
+        let Some(run_state) = self.run_state.take() else { return };
+        let InFlight { operation, start, began, .. } = *self;
+        run_state.recorded(|recorder| match outcome {
             Ok(finding) => {
                 recorder.succeeded(operation, start, end);
                 recorder.found(finding);
             }
             Err(problem @ Problem::Error(Error::Overloaded { .. })) => {
                 let after = end.saturating_duration_since(began);
-                recorder.refused(operation, (start, end), after, || describe(operation, &problem));
+                recorder.rejected(operation, (start, end), after, || describe(operation, &problem));
             }
             Err(problem) => {
                 recorder.failed(operation, start, end, || describe(operation, &problem));
@@ -100,9 +100,9 @@ impl UnderWay<'_> {
     }
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        self.record(Err(Problem::GivenUp), Instant::now());
+        self.record(Err(Problem::Abandoned), Instant::now());
     }
 }
 
@@ -110,10 +110,10 @@ impl Drop for UnderWay<'_> {
 fn describe(operation: Operation, problem: &Problem) -> String {
     match problem {
         Problem::Error(error) => format!("{} failed: {error}", operation.name()),
-        Problem::Damaged(key) => {
+        Problem::Corrupt(key) => {
             format!("the value of {} is corrupt; see kvctl why {0}", String::from_utf8_lossy(key))
         }
-        Problem::GivenUp => {
+        Problem::Abandoned => {
             format!("{} failed: no response by the end of the run", operation.name())
         }
     }

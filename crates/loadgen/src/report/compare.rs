@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_has_no_ratio_and_one_run_proves_nothing() {
+    fn failures_have_no_ratio_and_a_single_run_is_inconclusive() {
         let before = runs(1000.0, 5000.0, 0);
         let failed = Row::new(Metric::P99, &before, &runs(1000.0, FAILED_US * 1.1, 30));
         assert_eq!((failed.ratio, failed.verdict), (None, Verdict::Different));

@@ -14,20 +14,20 @@ use crate::report::saved::SavedReport;
 pub struct Condition {
     /// The original text.
     text: String,
-    figure: Metric,
+    metric: Metric,
     is_upper: bool,
     bound: f64,
 }
 
 impl Condition {
     pub(crate) fn holds(&self, run: &SavedReport) -> bool {
-        let value = self.figure.of(run);
+        let value = self.metric.of(run);
         if self.is_upper { value < self.bound } else { value > self.bound }
     }
 
     /// Describes the measured value, such as `p99 was 12.3ms`.
     pub(crate) fn measured(&self, run: &SavedReport) -> String {
-        format!("{} was {}", self.figure.name(), self.figure.show(self.figure.of(run)))
+        format!("{} was {}", self.metric.name(), self.metric.show(self.metric.of(run)))
     }
 }
 
@@ -44,12 +44,12 @@ impl Condition {
         const SHAPE: &str = "expected a condition such as p99<10ms, errors<0.1% or throughput>5000";
         let at = text.find(['<', '>']).ok_or(SHAPE)?;
         let (name, bound) = (text[..at].trim(), text[at + 1..].trim());
-        let figure = Metric::ALL.into_iter().find(|figure| figure.name() == name);
-        let figure = figure.ok_or_else(|| {
+        let metric = Metric::ALL.into_iter().find(|metric| metric.name() == name);
+        let metric = metric.ok_or_else(|| {
             let names = Metric::ALL.map(Metric::name).join(" ");
             format!("unknown metric `{name}`; expected one of {names}")
         })?;
-        let bound = match figure {
+        let bound = match metric {
             Metric::Throughput => bound.parse().ok(),
             Metric::Errors => bound
                 .strip_suffix('%')
@@ -59,7 +59,7 @@ impl Condition {
         };
         let bound = bound.filter(|bound: &f64| bound.is_finite()).ok_or(SHAPE)?;
         let (is_upper, text) = (text[at..].starts_with('<'), text.trim().to_owned());
-        Ok(Condition { text, figure, is_upper, bound })
+        Ok(Condition { text, metric, is_upper, bound })
     }
 }
 
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_hold_or_not_and_say_what_was_measured() {
+    fn conditions_are_evaluated_and_report_the_measured_value() {
         for (condition, holds, measured) in [
             ("p99<20ms", true, "p99 was 10.0ms"),
             ("p99 < 10ms", false, "p99 was 10.0ms"),
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_condition_is_told() {
+    fn invalid_conditions_are_rejected() {
         for text in ["", "p99", "p98<1ms", "p99<fast", "errors<5", "throughput>NaN", "p99=1ms"] {
             assert!(text.parse::<Condition>().is_err(), "{text}");
         }

@@ -34,8 +34,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_lasts_until_the_node_is_up_again_or_otherwise() {
-        let told = [
+    fn a_fault_lasts_until_the_next_state_change() {
+        let events = [
             (0.0, "n3", "down"),
             (0.0, "n3", "up"),
             (1.0, "n1", "unreachable"),
@@ -48,7 +48,7 @@ mod tests {
             node: node.into(),
             state: state.into(),
         };
-        let faults: Vec<_> = faults(&told.map(event))
+        let faults: Vec<_> = faults(&events.map(event))
             .into_iter()
             .map(|fault| (fault.node + " " + &fault.state, fault.from, fault.to))
             .collect();

@@ -58,13 +58,13 @@ impl ReportFile {
         intervals: &[impl Serialize],
         rest: &impl Serialize,
     ) -> Result<(), Error> {
-        const PLAIN: &str = "a report has only string keys";
+        const STRING_KEYS: &str = "a report has only string keys";
         for interval in intervals {
             let has_others = std::mem::replace(&mut self.has_intervals, true);
             self.intervals.extend_from_slice(if has_others { b",\n    " } else { b"\n    " });
-            serde_json::to_writer(&mut self.intervals, interval).expect(PLAIN);
+            serde_json::to_writer(&mut self.intervals, interval).expect(STRING_KEYS);
         }
-        let rest = serde_json::to_vec_pretty(rest).expect(PLAIN);
+        let rest = serde_json::to_vec_pretty(rest).expect(STRING_KEYS);
         let rest = rest.strip_prefix(b"{").expect("a report is an object");
         self.rest = [b"\n  ],", rest, b"\n"].concat();
         if !self.is_regular {
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_whole_after_every_write() {
+    fn the_file_is_valid_json_after_every_write() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("report.json");
         std::fs::write(&path, "an earlier report, longer than what comes first".repeat(20))
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_never_began_leaves_things_as_they_were() {
+    fn a_run_that_never_started_changes_no_file() {
         let directory = tempfile::tempdir().unwrap();
         let (new, old) = (directory.path().join("new"), directory.path().join("old"));
         std::fs::write(&old, "kept").unwrap();

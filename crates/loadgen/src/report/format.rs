@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_keep_a_digit_that_counts() {
+    fn percentages_keep_a_significant_digit() {
         for (part, whole, text) in [
             (0, 0, "0%"),
             (1, 100_000, "0.0010%"),

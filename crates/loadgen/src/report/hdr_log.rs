@@ -20,7 +20,7 @@ use crate::Error;
 use crate::stats::latencies::Latencies;
 
 /// The number of intervals that may be queued for the writer thread.
-const WAITING: usize = 64;
+const QUEUE_CAPACITY: usize = 64;
 /// HdrHistogram's tools expect the maximum latency in milliseconds.
 const NANOS_PER_MILLI: f64 = 1e6;
 
@@ -44,7 +44,7 @@ pub(crate) struct Slice {
 impl HdrLog {
     pub(crate) fn create(path: &Path) -> Result<HdrLog, Error> {
         let file = File::create(path).map_err(|error| unwritable(path, &error))?;
-        let (slices, waiting) = sync_channel(WAITING);
+        let (slices, waiting) = sync_channel(QUEUE_CAPACITY);
         let thread = std::thread::spawn(move || write(file, &waiting));
         Ok(HdrLog { slices, thread, path: path.to_owned() })
     }

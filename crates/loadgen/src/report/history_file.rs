@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use crate::Error;
 
 /// The number of events that may be queued for the writer thread.
-const WAITING: usize = 16 * 1024;
+const QUEUE_CAPACITY: usize = 16 * 1024;
 
 /// A history that is being written.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub(crate) enum End {
 impl HistoryFile {
     pub(crate) fn create(path: &Path) -> Result<HistoryFile, Error> {
         let file = File::create(path).map_err(|error| failure(path, &error))?;
-        let (events, waiting) = sync_channel(WAITING);
+        let (events, waiting) = sync_channel(QUEUE_CAPACITY);
         let thread = std::thread::spawn(move || write(file, &waiting));
         Ok(HistoryFile { events: Events(events), thread, path: path.to_owned() })
     }
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_recorded_can_be_checked() {
+    fn a_recorded_history_can_be_checked() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("history.jsonl");
         let file = HistoryFile::create(&path).unwrap();

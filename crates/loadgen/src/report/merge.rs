@@ -22,7 +22,7 @@ use sum::{Second, Sum};
 use crate::{Error, Observer};
 
 /// Each log holds a file descriptor and a line.
-const MOST_LOGS: usize = 500;
+const MAX_LOGS: usize = 500;
 
 /// Merges HdrHistogram interval logs. The file `report` is opened now and written by
 /// [`Merged::finish`].
@@ -34,8 +34,8 @@ pub fn merge(
     report: Option<&Path>,
     observer: &dyn Observer,
 ) -> Result<Merged, Error> {
-    if logs.len() > MOST_LOGS {
-        return Err(Error::Invalid(format!("cannot merge more than {MOST_LOGS} logs")));
+    if logs.len() > MAX_LOGS {
+        return Err(Error::Invalid(format!("cannot merge more than {MAX_LOGS} logs")));
     }
     let file = report.map(ReportFile::open).transpose()?;
     let mut logs = logs.iter().map(|log| Log::open(log)).collect::<Result<Vec<_>, _>>()?;
@@ -121,7 +121,7 @@ impl Log<'_> {
             .map_err(|error| unreadable(self.path, &format!("line {}: {error}", entry.line)))?;
         self.length = self.length.max((entry.start + entry.length).saturating_sub(self.begin));
         self.next = self.reader.next_entry().map_err(|error| unreadable(self.path, &error))?;
-        if self.reader.is_cut() {
+        if self.reader.is_truncated() {
             let name = self.path.display();
             observer.warn(&format!("note: ignored the incomplete last line of {name}"));
         }

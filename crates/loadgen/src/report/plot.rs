@@ -38,7 +38,7 @@ pub fn plot(to: &Path, runs: &[(String, SavedReport)]) -> Result<(), Error> {
 
 fn page(runs: &[(String, SavedReport)]) -> String {
     let names: Vec<String> = runs.iter().map(|(name, _)| escaped(name)).collect();
-    let runs: Vec<SavedReport> = runs.iter().map(|(_, run)| run.thinned(POINTS)).collect();
+    let runs: Vec<SavedReport> = runs.iter().map(|(_, run)| run.downsampled(POINTS)).collect();
     let title = names.join(" and ");
     let charts = charts(&runs);
     format!(
@@ -52,15 +52,15 @@ fn page(runs: &[(String, SavedReport)]) -> String {
 /// The table of each run's overall metrics.
 fn table(names: &[String], runs: &[SavedReport]) -> String {
     let mut table = "<table>\n<tr><th></th><th></th>".to_owned();
-    Metric::ALL.iter().for_each(|figure| table += &format!("<th>{}</th>", figure.name()));
+    Metric::ALL.iter().for_each(|metric| table += &format!("<th>{}</th>", metric.name()));
     table += "</tr>\n";
     for (number, (name, run)) in names.iter().zip(runs).enumerate() {
         table += &format!(
             "<tr><th class=\"run{number}\">{name}</th><td>{}</td>",
             escaped(&run.setting())
         );
-        let cell = |figure: &Metric| format!("<td>{}</td>", figure.show(figure.of(run)));
-        Metric::ALL.iter().for_each(|figure| table += &cell(figure));
+        let cell = |metric: &Metric| format!("<td>{}</td>", metric.show(metric.of(run)));
+        Metric::ALL.iter().for_each(|metric| table += &cell(metric));
         table += "</tr>\n";
     }
     table + "</table>\n"
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_shows_both_runs_and_needs_nothing_from_elsewhere() {
+    fn a_page_shows_both_runs_and_is_self_contained() {
         let page = page(&[("a<b.json".into(), run(1000.0)), ("after.json".into(), run(1500.0))]);
         assert_eq!(page.matches("<svg").count(), 3);
         // Throughput and errors once, latency twice.

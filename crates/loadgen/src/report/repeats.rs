@@ -13,11 +13,11 @@ impl SavedReport {
         };
         let mut text = format!("summary of {}\n", counted(self.runs().len() as u64, "run", "runs"));
         text += &row("", ["min", "median", "max"].map(str::to_owned));
-        for figure in Metric::ALL {
-            let values: Vec<f64> = self.runs().iter().map(|run| figure.of(run)).collect();
+        for metric in Metric::ALL {
+            let values: Vec<f64> = self.runs().iter().map(|run| metric.of(run)).collect();
             let min = values.iter().copied().fold(f64::MAX, f64::min);
             let max = values.iter().copied().fold(0.0, f64::max);
-            text += &row(figure.name(), [min, median(values), max].map(|value| figure.show(value)));
+            text += &row(metric.name(), [min, median(values), max].map(|value| metric.show(value)));
         }
         text
     }

@@ -12,13 +12,13 @@ use serde::{Deserialize, Deserializer};
 
 use crate::Error;
 use crate::report::format::{counted, grouped, one_line};
-use crate::report::schema::{Event, Interval, Report, Silent};
+use crate::report::schema::{Event, Interval, Outage, Report};
 use crate::stats::latencies::Percentiles;
 
 /// The size limit of a report: about two weeks of intervals.
-const LONGEST_MIB: u64 = 128;
+const MAX_MIB: u64 = 128;
 /// The maximum number of runs in one report.
-const MOST_REPEATS: usize = 10_000;
+const MAX_REPEATS: usize = 10_000;
 
 /// A report for comparing and plotting. Fields that an older version did not write have defaults.
 #[derive(Debug, Clone, Deserialize)]
@@ -40,9 +40,9 @@ pub struct SavedReport {
     #[serde(default)]
     overall_latency_us: Option<Percentiles>,
     #[serde(default)]
-    pub(crate) longest_without_success: Silent,
+    pub(crate) longest_without_success: Outage,
     #[serde(default)]
-    pub(crate) open_loop: Option<Pace>,
+    pub(crate) open_loop: Option<TargetRate>,
     #[serde(default)]
     pub(crate) intervals: Vec<Second>,
     #[serde(default)]
@@ -60,13 +60,13 @@ fn repeats<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SavedReport
         type Value = Vec<SavedReport>;
 
         fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            write!(f, "a flat list of at most {MOST_REPEATS} runs")
+            write!(f, "a flat list of at most {MAX_REPEATS} runs")
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<SavedReport>, A::Error> {
             let mut runs = Vec::new();
             while let Some(run) = list.next_element::<SavedReport>()? {
-                if runs.len() == MOST_REPEATS || !run.repeats.is_empty() {
+                if runs.len() == MAX_REPEATS || !run.repeats.is_empty() {
                     return Err(A::Error::invalid_length(runs.len() + 1, &self));
                 }
                 runs.push(run);
@@ -79,7 +79,7 @@ fn repeats<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<SavedReport
 
 /// The target rate of an open loop.
 #[derive(Debug, Clone, Copy, Deserialize)]
-pub(crate) struct Pace {
+pub(crate) struct TargetRate {
     pub(crate) rate: u64,
 }
 
@@ -96,9 +96,9 @@ pub(crate) struct Second {
 impl SavedReport {
     /// Converts a report as if it were saved and read back.
     pub(crate) fn of(report: &Report, intervals: &[Interval]) -> SavedReport {
-        const PLAIN: &str = "a report has only string keys";
-        let mut value = serde_json::to_value(report).expect(PLAIN);
-        value["intervals"] = serde_json::to_value(intervals).expect(PLAIN);
+        const STRING_KEYS: &str = "a report has only string keys";
+        let mut value = serde_json::to_value(report).expect(STRING_KEYS);
+        value["intervals"] = serde_json::to_value(intervals).expect(STRING_KEYS);
         serde_json::from_value(value).expect("a report can be read back")
     }
 
@@ -115,14 +115,14 @@ impl SavedReport {
             Error::Invalid(message)
         };
         let file = File::open(path).map_err(|error| unreadable(&error))?;
-        let (longest, mut text) = (LONGEST_MIB << 20, Vec::new());
+        let (longest, mut text) = (MAX_MIB << 20, Vec::new());
         // A pipe has no length in advance.
         let length = file.metadata().map_or(0, |metadata| metadata.len());
         if length <= longest {
             file.take(longest + 1).read_to_end(&mut text).map_err(|error| unreadable(&error))?;
         }
         if length.max(text.len() as u64) > longest {
-            return Err(unreadable(&format!("it is larger than {LONGEST_MIB} MiB")));
+            return Err(unreadable(&format!("it is larger than {MAX_MIB} MiB")));
         }
         serde_json::from_slice(&text).map_err(|error| unreadable(&error))
     }
@@ -164,7 +164,7 @@ impl SavedReport {
     }
 
     /// Downsamples to at most `most` intervals. A merged interval keeps the worst latency.
-    pub(crate) fn thinned(&self, most: usize) -> SavedReport {
+    pub(crate) fn downsampled(&self, most: usize) -> SavedReport {
         let together = self.intervals.len().div_ceil(most).max(1);
         let worst =
             |seconds: &[Second], of: fn(&Second) -> f64| seconds.iter().map(of).fold(0.0, f64::max);
@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_of_an_earlier_version_is_read_and_thinned() {
+    fn a_report_of_an_earlier_version_is_read_and_downsampled() {
         let intervals: Vec<_> = (1..=10)
             .map(|at| json!({"at": at, "throughput": at, "errors": 1, "p50": 1, "p99": at}))
             .collect();
@@ -214,10 +214,10 @@ mod tests {
         }))
         .unwrap();
         assert_eq!((run.latency().p99, run.events.len()), (3.0, 0));
-        let seconds = run.thinned(5).intervals;
+        let seconds = run.downsampled(5).intervals;
         let last = seconds[4];
         assert_eq!((seconds.len(), last.at, last.throughput), (5, 10.0, 9.5));
         assert_eq!((last.errors, last.p99), (2, 10.0));
-        assert_eq!(run.thinned(10).intervals.len(), 10);
+        assert_eq!(run.downsampled(10).intervals.len(), 10);
     }
 }

@@ -48,7 +48,7 @@ pub(crate) struct Report {
     /// Operations that succeeded after the end of the run.
     pub(crate) stragglers: u64,
     /// The longest time in which no operation succeeded.
-    pub(crate) longest_without_success: Silent,
+    pub(crate) longest_without_success: Outage,
     /// Latency for each kind of operation that occurred. Failures rank as slower than all
     /// successes.
     pub(crate) latency_us: BTreeMap<&'static str, Percentiles>,
@@ -73,7 +73,7 @@ pub(crate) struct Repeat {
     pub(crate) errors: u64,
     pub(crate) seconds: f64,
     pub(crate) throughput: f64,
-    pub(crate) longest_without_success: Silent,
+    pub(crate) longest_without_success: Outage,
     pub(crate) overall_latency_us: Percentiles,
 }
 
@@ -103,7 +103,7 @@ pub(crate) enum State {
 
 /// A period without a successful operation, in seconds since the end of the warm-up.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Silent {
+pub(crate) struct Outage {
     pub(crate) from: f64,
     pub(crate) seconds: f64,
 }

@@ -17,7 +17,7 @@ const OUTAGE_S: f64 = 0.5;
 pub(crate) fn text(report: &Report, recorder: &Recorder) -> String {
     let mut text = wrapped(&heading(report));
     text += &table(report, recorder);
-    text += &wrapped(&figures(report));
+    text += &wrapped(&totals_line(report));
     for note in notes(report) {
         text += &wrapped(&format!("note: {note}"));
     }
@@ -85,7 +85,7 @@ fn row(name: &str, count: u64, pace: String, it: Percentiles) -> [String; 9] {
 }
 
 /// The line of overall metrics below the table.
-fn figures(report: &Report) -> String {
+fn totals_line(report: &Report) -> String {
     let late = report.generator.late_us;
     format!(
         "{} ops/s for {:.1} s, at most {} without a success; kvbench was busy {} of the time, with \
@@ -102,11 +102,11 @@ fn figures(report: &Report) -> String {
 /// Caveats that affect how the results should be read.
 fn notes(report: &Report) -> Vec<String> {
     let mut notes = Vec::new();
-    let silent = report.longest_without_success;
-    if silent.seconds >= OUTAGE_S && report.errors + report.ops > 0 {
+    let outage = report.longest_without_success;
+    if outage.seconds >= OUTAGE_S && report.errors + report.ops > 0 {
         notes.push(format!(
             "no operation succeeded for {:.1} s, starting at second {:.1}",
-            silent.seconds, silent.from
+            outage.seconds, outage.from
         ));
     }
     for Fault { node, state, from, to } in faults(&report.events) {
@@ -124,8 +124,8 @@ fn notes(report: &Report) -> Vec<String> {
         ));
     }
     notes.extend(limit(report));
-    notes.extend(arrears(report));
-    notes.extend(odd_values(report));
+    notes.extend(missed_rate_note(report));
+    notes.extend(value_notes(report));
     notes
 }
 
@@ -150,11 +150,11 @@ fn limit(report: &Report) -> Option<String> {
 }
 
 /// A note if an open loop missed its target rate.
-fn arrears(report: &Report) -> Option<String> {
+fn missed_rate_note(report: &Report) -> Option<String> {
     let open = report.open_loop.filter(|open| !open.kept_up)?;
-    let who = if report.generator.limit == Limit::Busy { "kvbench" } else { "the cluster" };
+    let culprit = if report.generator.limit == Limit::Busy { "kvbench" } else { "the cluster" };
     let (done, asked) = (grouped(report.throughput.round() as u64), grouped(open.rate));
-    let mut note = format!("{who} did not keep up: {done} of {asked} operations per second");
+    let mut note = format!("{culprit} did not keep up: {done} of {asked} operations per second");
     if open.not_begun > 0 {
         let waited = grouped(open.not_begun);
         put(
@@ -170,7 +170,7 @@ fn arrears(report: &Report) -> Option<String> {
 }
 
 /// Notes on records that differ from those that `kvbench load` writes with the same flags.
-fn odd_values(report: &Report) -> Vec<String> {
+fn value_notes(report: &Report) -> Vec<String> {
     let mut notes = Vec::new();
     if report.misses > 0 {
         let misses = counted(report.misses, "read", "reads");

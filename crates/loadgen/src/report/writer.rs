@@ -10,33 +10,33 @@ use crate::{Error, Observer};
 
 /// A handle that sends updates to the writer thread, one at a time.
 pub(crate) struct ReportWriter {
-    news: SyncSender<News>,
+    updates: SyncSender<Update>,
     thread: JoinHandle<Result<(), Error>>,
 }
 
-struct News {
+struct Update {
     intervals: Vec<Interval>,
     report: Report,
 }
 
 impl ReportWriter {
     pub(crate) fn start(file: ReportFile, progress: Arc<dyn Observer>) -> ReportWriter {
-        let (news, receiver) = sync_channel(1);
+        let (updates, receiver) = sync_channel(1);
         let thread = std::thread::spawn(move || write(file, &receiver, &*progress));
-        ReportWriter { news, thread }
+        ReportWriter { updates, thread }
     }
 
     /// Queues an update, unless the previous one is still queued. Returns whether it was accepted.
     pub(crate) fn offer(&self, intervals: &[Interval], report: Report) -> bool {
-        self.news.try_send(News { intervals: intervals.to_vec(), report }).is_ok()
+        self.updates.try_send(Update { intervals: intervals.to_vec(), report }).is_ok()
     }
 
     /// Sends the final update, and waits until it is written.
     pub(crate) fn finish(self, intervals: &[Interval], report: Report) -> Result<(), Error> {
-        let ReportWriter { news, thread } = self;
+        let ReportWriter { updates, thread } = self;
         // The send cannot fail: the thread runs until the sender is dropped.
-        let _ = news.send(News { intervals: intervals.to_vec(), report });
-        drop(news);
+        let _ = updates.send(Update { intervals: intervals.to_vec(), report });
+        drop(updates);
         thread.join().expect("writing a report does not panic")
     }
 }
@@ -45,11 +45,11 @@ impl ReportWriter {
 /// store.
 fn write(
     mut file: ReportFile,
-    news: &Receiver<News>,
+    updates: &Receiver<Update>,
     progress: &dyn Observer,
 ) -> Result<(), Error> {
     let mut last = Ok(());
-    for News { intervals, report } in news {
+    for Update { intervals, report } in updates {
         let is_first_failure = last.is_ok();
         last = file.update(&intervals, &report);
         if let (true, Err(error)) = (is_first_failure, &last) {

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_late_is_told_apart() {
+    fn generator_stalls_are_distinguished_from_cluster_stalls() {
         let limit = |cpu_ms, late: [u64; 2], latency: [u64; 2]| {
             let (late, latency) = (latencies(late[0], late[1]), latencies(latency[0], latency[1]));
             let second = Duration::from_secs(1);

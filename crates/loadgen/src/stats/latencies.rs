@@ -102,8 +102,8 @@ impl Latencies {
             return FAILED_US;
         }
         // Subtract half a rank, so that rounding does not reach the next one.
-        let among_them = (rank as f64 - 0.5) / succeeded.max(1) as f64;
-        micros(self.succeeded.value_at_quantile(among_them) as f64)
+        let among_successes = (rank as f64 - 0.5) / succeeded.max(1) as f64;
+        micros(self.succeeded.value_at_quantile(among_successes) as f64)
     }
 
     pub(crate) fn percentiles(&self) -> Percentiles {
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_is_slower_than_all_that_succeeded() {
+    fn failures_rank_as_slower_than_all_successes() {
         let mut latencies = latencies(1..=980);
         (0..20).for_each(|_| latencies.fail());
         let percentiles = latencies.percentiles();
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn of_nothing_all_are_zero_and_of_failures_alone_none() {
+    fn percentiles_are_zero_when_empty_and_failed_without_successes() {
         assert_eq!(Latencies::new().percentiles(), Percentiles::default());
         let mut failed = Latencies::new();
         failed.fail();

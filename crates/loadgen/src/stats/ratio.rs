@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_known_is_not_told() {
+    fn insufficient_data_gives_no_verdict() {
         assert_eq!(Ratio::of(&[1.0], &[2.0]).unwrap().is_shown(), None);
         assert_eq!(Ratio::of(&[1.0, 0.0], &[2.0, 1.0]), None);
         assert_eq!(Ratio::of(&[], &[2.0]), None);
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn chance_alone_shows_a_difference_in_one_of_a_hundred_cases() {
+    fn the_false_positive_rate_is_one_percent() {
         let mut random = Random::new(1, 0);
         // The sum of twelve uniform numbers is nearly normal.
         let mut runs =

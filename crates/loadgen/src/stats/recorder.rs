@@ -7,7 +7,7 @@ use crate::workload::Operation;
 use crate::workload::values::Finding;
 
 /// The maximum number of distinct error messages shown.
-const SHOWN: usize = 5;
+const MAX_SHOWN_ERRORS: usize = 5;
 
 /// The results of one run, or of one interval.
 #[derive(Debug)]
@@ -22,16 +22,16 @@ pub(crate) struct Recorder {
     /// Reads that found nothing.
     pub(crate) misses: u64,
     /// Counts of unexpected values.
-    pub(crate) oddities: Oddities,
+    pub(crate) anomalies: ValueAnomalies,
     /// The first few distinct error messages. Only one overload rejection is kept, so that
     /// rejections do not hide other errors.
     pub(crate) shown: Vec<String>,
-    refusal_is_shown: bool,
+    rejection_is_shown: bool,
 }
 
 /// Counts of values read that differ from those that this run would write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Oddities {
+pub(crate) struct ValueAnomalies {
     /// Values of an unexpected size.
     pub(crate) other_length: u64,
     /// Values without a checksum, whose content cannot be checked.
@@ -46,9 +46,9 @@ impl Recorder {
             refusals: Latencies::new(),
             lateness: Latencies::new(),
             misses: 0,
-            oddities: Oddities::default(),
+            anomalies: ValueAnomalies::default(),
             shown: Vec::new(),
-            refusal_is_shown: false,
+            rejection_is_shown: false,
         }
     }
 
@@ -60,10 +60,10 @@ impl Recorder {
     /// Records the outcome of validating a successful read.
     pub(crate) fn found(&mut self, finding: Finding) {
         match finding {
-            Finding::Nothing => self.misses += 1,
-            Finding::OtherLength => self.oddities.other_length += 1,
-            Finding::Unchecked => self.oddities.unchecked += 1,
-            Finding::Sound | Finding::Damaged => {}
+            Finding::Missing => self.misses += 1,
+            Finding::OtherLength => self.anomalies.other_length += 1,
+            Finding::Unchecked => self.anomalies.unchecked += 1,
+            Finding::Intact | Finding::Corrupt => {}
         }
     }
 
@@ -76,7 +76,7 @@ impl Recorder {
         message: impl FnOnce() -> String,
     ) {
         self.count_failure(operation, start, end);
-        if self.shown.len() < SHOWN {
+        if self.shown.len() < MAX_SHOWN_ERRORS {
             let message = message();
             if !self.shown.contains(&message) {
                 self.shown.push(message);
@@ -85,7 +85,7 @@ impl Recorder {
     }
 
     /// Records an overload rejection, which came `after` the operation's actual start.
-    pub(crate) fn refused(
+    pub(crate) fn rejected(
         &mut self,
         operation: Operation,
         (start, end): (Instant, Instant),
@@ -93,10 +93,10 @@ impl Recorder {
         message: impl FnOnce() -> String,
     ) {
         self.refusals.record(after);
-        if self.refusal_is_shown {
+        if self.rejection_is_shown {
             self.count_failure(operation, start, end);
         } else {
-            self.refusal_is_shown = true;
+            self.rejection_is_shown = true;
             self.failed(operation, start, end, message);
         }
     }
@@ -129,9 +129,9 @@ impl Recorder {
         self.refusals.absorb(&mut interval.refusals);
         self.lateness.absorb(&mut interval.lateness);
         self.misses += std::mem::take(&mut interval.misses);
-        let oddities = std::mem::take(&mut interval.oddities);
-        self.oddities.other_length += oddities.other_length;
-        self.oddities.unchecked += oddities.unchecked;
+        let anomalies = std::mem::take(&mut interval.anomalies);
+        self.anomalies.other_length += anomalies.other_length;
+        self.anomalies.unchecked += anomalies.unchecked;
     }
 
     /// All kinds of operation together.
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn intervals_add_up_to_what_one_histogram_would_hold() {
+    fn absorbed_intervals_equal_a_single_histogram() {
         let (mut whole, mut total, mut interval) =
             (Recorder::new(), Recorder::new(), Recorder::new());
         let start = Instant::now();
@@ -172,14 +172,14 @@ mod tests {
                 whole.succeeded(operation, start, end);
                 interval.succeeded(operation, start, end);
             }
-            (0..part).for_each(|_| interval.found(Finding::Nothing));
+            (0..part).for_each(|_| interval.found(Finding::Missing));
             interval.found(Finding::OtherLength);
             fail(&mut interval, "refused".into());
             total.absorb(&mut interval);
             assert_eq!((interval.ops(), interval.errors(), interval.misses), (0, 0, 0));
         }
         assert_eq!((total.ops(), total.errors(), total.misses), (10_000, 10, 45));
-        assert_eq!((total.failures.count(), total.oddities.other_length), (10, 10));
+        assert_eq!((total.failures.count(), total.anomalies.other_length), (10, 10));
         let updates = |recorder: &Recorder| {
             let found = recorder.kinds().find(|(operation, _)| *operation == Operation::Update);
             found.unwrap().1.percentiles()
@@ -189,12 +189,12 @@ mod tests {
     }
 
     #[test]
-    fn refusals_do_not_hide_other_errors() {
+    fn overload_rejections_do_not_hide_other_errors() {
         let mut recorder = Recorder::new();
         let start = Instant::now();
         for number in 0..100 {
             let times = (start, start + 2 * MILLI);
-            recorder.refused(Operation::Update, times, MILLI, || format!("overload {number}"));
+            recorder.rejected(Operation::Update, times, MILLI, || format!("overload {number}"));
         }
         fail(&mut recorder, "another".into());
         assert_eq!((recorder.errors(), recorder.refusals.count()), (101, 100));

@@ -94,7 +94,7 @@ async fn connect_other(
 }
 
 /// The maximum number of connections being opened concurrently.
-const AT_ONCE: usize = 64;
+const MAX_CONCURRENT_CONNECTS: usize = 64;
 
 /// Returns one handle for each of `clients`, once all connections are open. Unless `sharing` is
 /// `PerNode`, connections are assigned to the endpoints round-robin, and each fails over to another
@@ -130,12 +130,12 @@ pub(crate) async fn open(
     let first = first.map_err(|error| failure(&error))?;
     opened.push(Ok((0, Ok(first.clone()))));
     for number in 1..connections {
-        if opening.len() == AT_ONCE {
+        if opening.len() == MAX_CONCURRENT_CONNECTS {
             opened.extend(opening.join_next().await);
         }
-        let mut in_turn = endpoints.clone();
-        in_turn.rotate_left(number % endpoints.len());
-        let mut config = settings(Config::new(in_turn).route(Route::InOrder));
+        let mut rotated = endpoints.clone();
+        rotated.rotate_left(number % endpoints.len());
+        let mut config = settings(Config::new(rotated).route(Route::InOrder));
         if let Some(id) = first.cluster_id() {
             config = config.cluster(id);
         }

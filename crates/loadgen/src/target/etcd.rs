@@ -12,7 +12,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 use tonic_prost::ProstCodec;
 
-use super::store::unanswered;
+use super::store::no_response;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Etcd {
@@ -79,39 +79,39 @@ impl Etcd {
 
     pub(super) async fn get(&self, key: Bytes) -> Result<Option<Bytes>, Error> {
         let range = RangeRequest { key, range_end: Bytes::new(), limit: 1 };
-        let found: RangeResponse = self.ask("/etcdserverpb.KV/Range", range, false).await?;
+        let found: RangeResponse = self.call("/etcdserverpb.KV/Range", range, false).await?;
         Ok(found.kvs.into_iter().next().map(|pair| pair.value))
     }
 
     pub(super) async fn put(&self, key: Bytes, value: Bytes) -> Result<(), Error> {
         let put = PutRequest { key, value };
-        self.ask("/etcdserverpb.KV/Put", put, true).await.map(|Done {}| ())
+        self.call("/etcdserverpb.KV/Put", put, true).await.map(|Done {}| ())
     }
 
     pub(super) async fn delete(&self, key: Bytes) -> Result<(), Error> {
         let delete = DeleteRangeRequest { key };
-        self.ask("/etcdserverpb.KV/DeleteRange", delete, true).await.map(|Done {}| ())
+        self.call("/etcdserverpb.KV/DeleteRange", delete, true).await.map(|Done {}| ())
     }
 
     pub(super) async fn scan(&self, key: Bytes, most: u64) -> Result<Vec<(Bytes, Bytes)>, Error> {
         // etcd visits every key of a range to count them, whatever the limit.
         let (range_end, limit) = (crate::workload::keys::range_end(&key, most), most as i64);
         let range = RangeRequest { key, range_end, limit };
-        let found: RangeResponse = self.ask("/etcdserverpb.KV/Range", range, false).await?;
+        let found: RangeResponse = self.call("/etcdserverpb.KV/Range", range, false).await?;
         Ok(found.kvs.into_iter().map(|pair| (pair.key, pair.value)).collect())
     }
 
-    async fn ask<Q, A>(&self, path: &'static str, question: Q, is_write: bool) -> Result<A, Error>
+    async fn call<Q, A>(&self, path: &'static str, request: Q, is_write: bool) -> Result<A, Error>
     where
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let failed = |message: String| unanswered(&self.endpoint, is_write, message);
+        let failed = |message: String| no_response(&self.endpoint, is_write, message);
         let mut service = Grpc::new(self.channel.clone());
         service.ready().await.map_err(|error| failed(error.to_string()))?;
         let (path, codec) = (PathAndQuery::from_static(path), ProstCodec::default());
-        let answer = service.unary(Request::new(question), path, codec).await;
-        let told = |status: Status| failed(status.message().to_owned());
-        answer.map(tonic::Response::into_inner).map_err(told)
+        let response = service.unary(Request::new(request), path, codec).await;
+        let from_status = |status: Status| failed(status.message().to_owned());
+        response.map(tonic::Response::into_inner).map_err(from_status)
     }
 }

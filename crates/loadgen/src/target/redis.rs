@@ -8,7 +8,7 @@ use kvorum_client::Error;
 use redis::aio::{ConnectionManager, ConnectionManagerConfig};
 use redis::{Cmd, FromRedisValue, RedisError};
 
-use super::store::unanswered;
+use super::store::no_response;
 
 #[derive(Clone)]
 pub(crate) struct Redis {
@@ -28,7 +28,7 @@ impl Redis {
     }
 
     pub(super) async fn get(&self, key: Bytes) -> Result<Option<Bytes>, Error> {
-        let value: Option<Vec<u8>> = self.ask(redis::cmd("GET").arg(&key[..]), false).await?;
+        let value: Option<Vec<u8>> = self.call(redis::cmd("GET").arg(&key[..]), false).await?;
         Ok(value.map(Bytes::from))
     }
 
@@ -43,24 +43,24 @@ impl Redis {
         if let Some(ttl) = ttl {
             set.arg("PX").arg(ttl.as_millis() as u64);
         }
-        self.ask(&set, true).await
+        self.call(&set, true).await
     }
 
     pub(super) async fn delete(&self, key: Bytes) -> Result<(), Error> {
-        let _: u64 = self.ask(redis::cmd("DEL").arg(&key[..]), true).await?;
+        let _: u64 = self.call(redis::cmd("DEL").arg(&key[..]), true).await?;
         Ok(())
     }
 
-    async fn ask<T: FromRedisValue>(&self, command: &Cmd, is_write: bool) -> Result<T, Error> {
-        let answer = command.query_async(&mut self.connection.clone()).await;
-        answer.map_err(|error: RedisError| {
+    async fn call<T: FromRedisValue>(&self, command: &Cmd, is_write: bool) -> Result<T, Error> {
+        let response = command.query_async(&mut self.connection.clone()).await;
+        response.map_err(|error: RedisError| {
             let message = error.to_string();
             // An error response from the server, such as out of memory, means that the command had
             // no effect.
             if error.code().is_some() {
                 Error::Rejected { endpoint: self.endpoint.clone(), message }
             } else {
-                unanswered(&self.endpoint, is_write, message)
+                no_response(&self.endpoint, is_write, message)
             }
         })
     }

@@ -24,7 +24,7 @@ pub(crate) enum Store {
 
 /// The options for each kind of request. All but `ttl` apply only to Kvorum.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Manner {
+pub(crate) struct RequestOptions {
     pub(crate) reading: GetOptions,
     pub(crate) writing: PutOptions,
     pub(crate) deleting: DeleteOptions,
@@ -48,10 +48,14 @@ impl Store {
     }
 
     /// The value of a key, if it has one.
-    pub(crate) async fn get(&self, key: Bytes, manner: &Manner) -> Result<Option<Bytes>, Error> {
+    pub(crate) async fn get(
+        &self,
+        key: Bytes,
+        request_options: &RequestOptions,
+    ) -> Result<Option<Bytes>, Error> {
         match self {
             Store::Kvorum(client) => {
-                let got = client.get_with(key, &manner.reading).await?;
+                let got = client.get_with(key, &request_options.reading).await?;
                 Ok(got.value().cloned())
             }
             #[cfg(feature = "redis")]
@@ -61,22 +65,31 @@ impl Store {
         }
     }
 
-    pub(crate) async fn put(&self, key: Bytes, value: Bytes, manner: &Manner) -> Result<(), Error> {
+    pub(crate) async fn put(
+        &self,
+        key: Bytes,
+        value: Bytes,
+        request_options: &RequestOptions,
+    ) -> Result<(), Error> {
         match self {
             Store::Kvorum(client) => {
-                client.put_with(key, value, &manner.writing).await.map(drop_written)
+                client.put_with(key, value, &request_options.writing).await.map(drop_written)
             }
             #[cfg(feature = "redis")]
-            Store::Redis(redis) => redis.put(key, value, manner.ttl).await,
+            Store::Redis(redis) => redis.put(key, value, request_options.ttl).await,
             #[cfg(feature = "etcd")]
             Store::Etcd(etcd) => Box::pin(etcd.put(key, value)).await,
         }
     }
 
-    pub(crate) async fn delete(&self, key: Bytes, manner: &Manner) -> Result<(), Error> {
+    pub(crate) async fn delete(
+        &self,
+        key: Bytes,
+        request_options: &RequestOptions,
+    ) -> Result<(), Error> {
         match self {
             Store::Kvorum(client) => {
-                client.delete_with(key, &manner.deleting).await.map(drop_written)
+                client.delete_with(key, &request_options.deleting).await.map(drop_written)
             }
             #[cfg(feature = "redis")]
             Store::Redis(redis) => redis.delete(key).await,
@@ -85,20 +98,21 @@ impl Store {
         }
     }
 
-    /// Reads up to `most` records, starting at `key`. Kvorum has no key order across partitions, so
-    /// it starts in a random partition.
+    /// Reads up to `limit` records, starting at `key`. Kvorum has no key order across partitions,
+    /// so it starts in a random partition.
     pub(crate) async fn scan(
         &self,
         key: Bytes,
-        most: u64,
-        manner: &Manner,
+        limit: u64,
+        request_options: &RequestOptions,
         random: &mut Random,
     ) -> Result<Vec<(Bytes, Bytes)>, Error> {
         match self {
             Store::Kvorum(client) => {
-                let partition = random.below(u64::from(manner.partitions.max(1))) as u32;
+                let partition = random.below(u64::from(request_options.partitions.max(1))) as u32;
                 let from = Cursor { partition, after: Some(key) };
-                let mut scan = client.scan(manner.scanning.clone().from(from).limit(most));
+                let mut scan =
+                    client.scan(request_options.scanning.clone().from(from).limit(limit));
                 let mut found = Vec::new();
                 while let Some(page) = scan.next_page().await? {
                     for row in page.rows {
@@ -111,7 +125,7 @@ impl Store {
             #[cfg(feature = "redis")]
             Store::Redis(_) => Err(Error::Config("Redis does not support ordered scans".into())),
             #[cfg(feature = "etcd")]
-            Store::Etcd(etcd) => Box::pin(etcd.scan(key, most)).await,
+            Store::Etcd(etcd) => Box::pin(etcd.scan(key, limit)).await,
         }
     }
 }
@@ -121,7 +135,7 @@ fn drop_written(_: kvorum_client::Written) {}
 /// The error for a request that Redis or etcd did not complete: indeterminate for a write, and a
 /// timeout for a read.
 #[cfg(any(feature = "redis", feature = "etcd"))]
-pub(super) fn unanswered(endpoint: &str, is_write: bool, message: String) -> Error {
+pub(super) fn no_response(endpoint: &str, is_write: bool, message: String) -> Error {
     let endpoint = endpoint.to_owned();
     if is_write {
         Error::Indeterminate { endpoint, message }

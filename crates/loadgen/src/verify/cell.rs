@@ -25,11 +25,11 @@ pub(crate) struct Newest {
 
 /// Why the result of a read violates linearizability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Wrong {
+pub(crate) enum Violation {
     /// The read missed this value.
     Stale(Newest),
     /// The value was never written.
-    Invented,
+    NeverWritten,
 }
 
 impl Cell {
@@ -40,7 +40,7 @@ impl Cell {
     }
 
     /// Undoes `begin` for a write that definitely had no effect.
-    pub(crate) fn take_back(&mut self) {
+    pub(crate) fn roll_back(&mut self) {
         self.begun -= 1;
     }
 
@@ -54,12 +54,17 @@ impl Cell {
     }
 
     /// Checks the result of a read against `before`, the lower bound when it started.
-    pub(crate) fn judge(&mut self, before: Newest, found: u32, now: Duration) -> Result<(), Wrong> {
+    pub(crate) fn check_read(
+        &mut self,
+        before: Newest,
+        found: u32,
+        now: Duration,
+    ) -> Result<(), Violation> {
         if found > self.begun {
-            return Err(Wrong::Invented);
+            return Err(Violation::NeverWritten);
         }
         if found < before.number {
-            return Err(Wrong::Stale(before));
+            return Err(Violation::Stale(before));
         }
         self.raise(Newest { number: found, at_ms: millis(now), was_read: true });
         Ok(())
@@ -100,40 +105,44 @@ mod tests {
     }
 
     #[test]
-    fn a_read_may_find_what_was_written_while_it_lasted() {
+    fn a_read_may_see_a_concurrent_write() {
         let mut cell = cell(3);
         let before = cell.newest();
         cell.begin();
         for found in [3, 4] {
-            assert_eq!(cell.judge(before, found, NOW), Ok(()));
+            assert_eq!(cell.check_read(before, found, NOW), Ok(()));
         }
     }
 
     #[test]
     fn an_acknowledged_write_must_be_seen() {
         let mut cell = cell(3);
-        let Err(Wrong::Stale(missed)) = cell.judge(cell.newest(), 2, NOW) else { panic!() };
+        let Err(Violation::Stale(missed)) = cell.check_read(cell.newest(), 2, NOW) else {
+            panic!()
+        };
         assert_eq!(missed.to_string(), "3 had been acknowledged at 1.500 s");
-        let nothing = cell.judge(cell.newest(), 0, NOW);
-        assert_eq!(nothing, Err(Wrong::Stale(missed)));
+        let nothing = cell.check_read(cell.newest(), 0, NOW);
+        assert_eq!(nothing, Err(Violation::Stale(missed)));
     }
 
     #[test]
-    fn what_one_read_found_no_later_one_may_miss() {
+    fn reads_must_be_monotonic() {
         let mut cell = cell(3);
         cell.begin();
         let early = cell.newest();
-        assert_eq!(cell.judge(early, 4, NOW), Ok(()));
-        assert_eq!(cell.judge(early, 3, NOW), Ok(()), "this read started earlier");
-        let Err(Wrong::Stale(missed)) = cell.judge(cell.newest(), 3, NOW) else { panic!() };
+        assert_eq!(cell.check_read(early, 4, NOW), Ok(()));
+        assert_eq!(cell.check_read(early, 3, NOW), Ok(()), "this read started earlier");
+        let Err(Violation::Stale(missed)) = cell.check_read(cell.newest(), 3, NOW) else {
+            panic!()
+        };
         assert_eq!(missed.to_string(), "4 had been read at 1.500 s");
     }
 
     #[test]
-    fn what_nobody_wrote_or_what_was_refused_cannot_be_read() {
+    fn a_rejected_write_must_not_be_read() {
         let mut cell = cell(3);
         cell.begin();
-        cell.take_back();
-        assert_eq!(cell.judge(cell.newest(), 4, NOW), Err(Wrong::Invented));
+        cell.roll_back();
+        assert_eq!(cell.check_read(cell.newest(), 4, NOW), Err(Violation::NeverWritten));
     }
 }

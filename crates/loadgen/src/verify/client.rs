@@ -15,7 +15,7 @@ use crate::workload::random::Random;
 
 /// How long a client waits after an error, so that it does not flood a cluster that rejects
 /// requests immediately.
-const PAUSE: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// State shared by all clients.
 pub(crate) struct Job {
@@ -54,7 +54,7 @@ impl Worker {
                         own = None;
                     }
                     if written != End::Done {
-                        sleep(PAUSE).await;
+                        sleep(RETRY_DELAY).await;
                         continue;
                     }
                     to_read = Some(cell);
@@ -66,7 +66,7 @@ impl Worker {
                 None => false,
             };
             if !succeeded {
-                sleep(PAUSE).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     }
@@ -81,11 +81,11 @@ impl Worker {
             Err(error) if error.outcome() == Outcome::NotApplied => End::Failed,
             Err(_) => End::Unknown,
         };
-        written.err().into_iter().for_each(|error| self.tell("write", &error));
+        written.err().into_iter().for_each(|error| self.report("write", &error));
         match end {
             End::Done => job.ledger.acknowledge(cell),
-            End::Failed => job.ledger.refuse(cell),
-            End::Unknown => job.ledger.doubt(),
+            End::Failed => job.ledger.reject(cell),
+            End::Unknown => job.ledger.record_indeterminate(),
         }
         self.record(|history| history.end(self.number, "write", end, &number));
         end
@@ -95,9 +95,9 @@ impl Worker {
     async fn read(&self, cell: usize) -> bool {
         let before = self.job.ledger.newest(cell);
         match self.get(cell).await {
-            Ok(found) => self.judge(cell, before, found),
+            Ok(found) => self.check_read(cell, before, found),
             Err(error) => {
-                self.tell("read", &error);
+                self.report("read", &error);
                 self.job.ledger.fail();
                 return false;
             }
@@ -115,9 +115,9 @@ impl Worker {
         true
     }
 
-    pub(crate) fn judge(&self, cell: usize, before: Newest, found: u32) {
-        let who = || format!("client {}, via {},", self.number, self.reads_from);
-        if let Some(wrong) = self.job.ledger.judge(cell, before, found, who) {
+    pub(crate) fn check_read(&self, cell: usize, before: Newest, found: u32) {
+        let reader = || format!("client {}, via {},", self.number, self.reads_from);
+        if let Some(wrong) = self.job.ledger.check_read(cell, before, found, reader) {
             self.job.progress.warn(&wrong);
         }
     }
@@ -136,9 +136,9 @@ impl Worker {
         found
     }
 
-    fn tell(&self, what: &str, error: &Error) {
-        let message = format!("{what} failed: {error}");
-        if self.job.ledger.is_news(&message) {
+    fn report(&self, action: &str, error: &Error) {
+        let message = format!("{action} failed: {error}");
+        if self.job.ledger.should_report_error(&message) {
             self.job.progress.warn(&message);
         }
     }

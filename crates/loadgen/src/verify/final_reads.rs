@@ -13,8 +13,8 @@ use super::client::Worker;
 
 /// A write that is still missing after this long is lost. Keys that are still unreadable get no
 /// verdict.
-const PATIENCE: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(200);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Rereads each key until it has its last acknowledged value. Returns the number of keys that could
 /// not be read.
@@ -23,11 +23,11 @@ pub(crate) async fn settle(workers: &[Arc<Worker>]) -> usize {
     let ledger = &workers[0].job.ledger;
     let mut left = unseen(&workers[0]).await;
     let mut is_first = true;
-    while !left.is_empty() && begin.elapsed() < PATIENCE {
+    while !left.is_empty() && begin.elapsed() < SETTLE_TIMEOUT {
         if !is_first {
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
-        left = read_all(workers, left, is_first, begin + PATIENCE).await;
+        left = read_all(workers, left, is_first, begin + SETTLE_TIMEOUT).await;
         is_first = false;
     }
     let mut unread = 0;
@@ -81,10 +81,10 @@ async fn read_all(workers: &[Arc<Worker>], keys: Left, is_first: bool, until: In
                 }
                 let newest = worker.job.ledger.newest(cell);
                 match worker.get(cell).await {
-                    Ok(found) if found >= newest.number => worker.judge(cell, newest, found),
+                    Ok(found) if found >= newest.number => worker.check_read(cell, newest, found),
                     Ok(found) => {
                         if is_first {
-                            worker.judge(cell, newest, found);
+                            worker.check_read(cell, newest, found);
                         }
                         left.push((cell, Some(found)));
                     }

@@ -18,7 +18,7 @@ use crate::Error;
 const HEAD: usize = 64 * 1024;
 
 /// The size limit of a history, which is checked in memory.
-const LONGEST_GIB: u64 = 1;
+const MAX_GIB: u64 = 1;
 
 /// The verdict on a history. `Display` gives a summary and explains the first violation.
 #[derive(Debug)]
@@ -86,9 +86,8 @@ fn read(path: &Path, object: Object) -> Result<Recording, Error> {
         Error::Invalid(format!("cannot read {name}: {error}{advice}"))
     };
     let source = open(path).map_err(|error| unreadable(&error, ""))?;
-    let longest = LONGEST_GIB << 30;
-    let too_long =
-        || unreadable(&format!("it is larger than {LONGEST_GIB} GiB"), "; split it by key");
+    let longest = MAX_GIB << 30;
+    let too_long = || unreadable(&format!("it is larger than {MAX_GIB} GiB"), "; split it by key");
     if source.length().is_some_and(|length| length > longest) {
         return Err(too_long());
     }

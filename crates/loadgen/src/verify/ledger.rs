@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use super::cell::{Cell, Newest, Wrong};
+use super::cell::{Cell, Newest, Violation};
 use crate::workload::random::Random;
 
 /// The maximum number of violations, and of distinct errors, that are reported individually.
-const TOLD: usize = 5;
+const MAX_REPORTED: usize = 5;
 /// Bounds the ledger's memory to 160 MB.
-const MOST_KEYS: usize = 10_000_000;
+const MAX_KEYS: usize = 10_000_000;
 
 /// Shared by all clients.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ struct State {
     /// The key whose write was acknowledged last.
     latest: usize,
     counts: Counts,
-    told: Vec<String>,
+    reported: Vec<String>,
     errors: Vec<String>,
 }
 
@@ -81,7 +81,7 @@ impl Ledger {
     pub(crate) fn add(&self) -> Option<usize> {
         let mut state = self.lock();
         let number = state.cells.len();
-        (number < MOST_KEYS).then(|| {
+        (number < MAX_KEYS).then(|| {
             state.cells.push(Cell::default());
             number
         })
@@ -113,13 +113,13 @@ impl Ledger {
     }
 
     /// Records that the last write was rejected, and so had no effect.
-    pub(crate) fn refuse(&self, cell: usize) {
+    pub(crate) fn reject(&self, cell: usize) {
         let mut state = self.lock();
-        state.cells[cell].take_back();
+        state.cells[cell].roll_back();
         state.counts.failed += 1;
     }
 
-    pub(crate) fn doubt(&self) {
+    pub(crate) fn record_indeterminate(&self) {
         self.lock().counts.in_doubt += 1;
     }
 
@@ -131,30 +131,30 @@ impl Ledger {
         self.lock().cells[cell].newest()
     }
 
-    /// Checks a read by the client that `who` describes. Returns a message if it is a violation
+    /// Checks a read by the client that `reader` describes. Returns a message if it is a violation
     /// that should be reported.
-    pub(crate) fn judge(
+    pub(crate) fn check_read(
         &self,
         cell: usize,
         before: Newest,
         found: u32,
-        who: impl FnOnce() -> String,
+        reader: impl FnOnce() -> String,
     ) -> Option<String> {
         let (now, mut state) = (self.begin.elapsed(), self.lock());
         state.counts.reads += 1;
-        let wrong = state.cells[cell].judge(before, found, now).err()?;
-        let read = format!("{} read {} from {}", who(), shown(found), self.key(cell));
+        let wrong = state.cells[cell].check_read(before, found, now).err()?;
+        let read = format!("{} read {} from {}", reader(), shown(found), self.key(cell));
         let message = match wrong {
-            Wrong::Stale(missed) => {
+            Violation::Stale(missed) => {
                 state.counts.stale_reads += 1;
                 format!("stale read at {}: {read}, but {missed}", seconds(now))
             }
-            Wrong::Invented => {
+            Violation::NeverWritten => {
                 state.counts.invented += 1;
                 format!("impossible read at {}: {read}, which was never written", seconds(now))
             }
         };
-        state.tell(message)
+        state.report(message)
     }
 
     /// Records a lost write: the final reads never found the key's acknowledged value.
@@ -163,17 +163,18 @@ impl Ledger {
         state.counts.lost_writes += 1;
         let missed = state.cells[cell].newest();
         let key = self.key(cell);
-        state.tell(format!("lost write: {key} holds {} at the end, but {missed}", shown(found)))
+        state.report(format!("lost write: {key} holds {} at the end, but {missed}", shown(found)))
     }
 
     /// Records an error, and returns whether to report it: it is new, and the limit is not reached.
-    pub(crate) fn is_news(&self, error: &str) -> bool {
+    pub(crate) fn should_report_error(&self, error: &str) -> bool {
         let mut state = self.lock();
-        let is_news = state.errors.len() < TOLD && !state.errors.iter().any(|it| it == error);
-        if is_news {
+        let should_report_error =
+            state.errors.len() < MAX_REPORTED && !state.errors.iter().any(|it| it == error);
+        if should_report_error {
             state.errors.push(error.to_owned());
         }
-        is_news
+        should_report_error
     }
 
     pub(crate) fn counts(&self) -> Counts {
@@ -181,8 +182,8 @@ impl Ledger {
     }
 
     /// Descriptions of the first violations.
-    pub(crate) fn told(&self) -> Vec<String> {
-        self.lock().told.clone()
+    pub(crate) fn reported(&self) -> Vec<String> {
+        self.lock().reported.clone()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -191,9 +192,9 @@ impl Ledger {
 }
 
 impl State {
-    fn tell(&mut self, message: String) -> Option<String> {
-        (self.told.len() < TOLD).then(|| {
-            self.told.push(message.clone());
+    fn report(&mut self, message: String) -> Option<String> {
+        (self.reported.len() < MAX_REPORTED).then(|| {
+            self.reported.push(message.clone());
             message
         })
     }
@@ -214,31 +215,31 @@ mod tests {
     #[test]
     fn each_violation_is_counted_and_named() {
         let ledger = Ledger::new("p/".into(), Instant::now());
-        let (cell, who) = (ledger.add().unwrap(), || "client 1".into());
+        let (cell, reader) = (ledger.add().unwrap(), || "client 1".into());
         for _ in 0..2 {
             ledger.begin(cell);
             ledger.acknowledge(cell);
         }
         let newest = ledger.newest(cell);
-        assert_eq!(ledger.judge(cell, newest, 2, who), None);
-        let stale = ledger.judge(cell, newest, 1, who).unwrap();
+        assert_eq!(ledger.check_read(cell, newest, 2, reader), None);
+        let stale = ledger.check_read(cell, newest, 1, reader).unwrap();
         assert!(stale.contains("client 1 read 1 from p/00000000, but 2 had been ack"), "{stale}");
-        let invented = ledger.judge(cell, newest, 9, who).unwrap();
+        let invented = ledger.check_read(cell, newest, 9, reader).unwrap();
         assert!(invented.contains("was never written"), "{invented}");
         let lost = ledger.lose(cell, 0).unwrap();
         assert!(lost.contains("p/00000000 holds nothing at the end, but 2 had"), "{lost}");
         let counts = ledger.counts();
         assert_eq!((counts.stale_reads, counts.invented, counts.lost_writes), (1, 1, 1));
-        assert_eq!((counts.writes, counts.reads, ledger.told().len()), (2, 3, 3));
+        assert_eq!((counts.writes, counts.reads, ledger.reported().len()), (2, 3, 3));
         // All violations are counted, but only the first few are reported.
-        let told = (0..100).filter_map(|_| ledger.lose(cell, 0)).count();
-        assert_eq!((told, ledger.counts().lost_writes), (TOLD - 3, 101));
+        let reported = (0..100).filter_map(|_| ledger.lose(cell, 0)).count();
+        assert_eq!((reported, ledger.counts().lost_writes), (MAX_REPORTED - 3, 101));
     }
 
     #[test]
-    fn an_error_is_news_once() {
+    fn each_error_is_reported_once() {
         let ledger = Ledger::new(String::new(), Instant::now());
-        let news = |number: usize| ledger.is_news(&format!("error {}", number / 2));
+        let news = |number: usize| ledger.should_report_error(&format!("error {}", number / 2));
         assert_eq!((0..100).filter(|number| news(*number)).collect::<Vec<_>>(), [0, 2, 4, 6, 8]);
     }
 

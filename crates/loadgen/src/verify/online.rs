@@ -22,7 +22,7 @@ use crate::workload::random::Random;
 use crate::{Error, Observer};
 
 /// The keys expire this long after the run.
-const KEPT: Duration = Duration::from_secs(3600);
+const KEY_RETENTION: Duration = Duration::from_secs(3600);
 const TICK: Duration = Duration::from_secs(1);
 
 /// Writes and reads keys with the prefix `kvbench-verify/`, which expire an hour after the test.
@@ -65,7 +65,7 @@ pub async fn verify(options: VerifyOptions, observer: Arc<dyn Observer>) -> Resu
     let mut watching = watch(&options, &job, begin);
     if let Some(chaos) = chaos {
         let progress = job.progress.clone();
-        watching.spawn(async move { chaos.carry_out(&Members::default(), &*progress).await });
+        watching.spawn(async move { chaos.execute(&Members::default(), &*progress).await });
     }
     let is_over = Arc::new(AtomicBool::new(false));
     let mut working = JoinSet::new();
@@ -112,7 +112,7 @@ fn job(options: &VerifyOptions, history: Option<Events>, progress: Arc<dyn Obser
         writing: PutOptions::new()
             .level(options.target.write_level)
             .consistency(consistency)
-            .ttl(options.duration + KEPT),
+            .ttl(options.duration + KEY_RETENTION),
         ledger: Ledger::new(prefix, Instant::now()),
         history,
         progress,

@@ -51,7 +51,7 @@ impl Verdict {
             seconds: crate::stats::rounded(time.as_secs_f64(), 3),
             counts,
             unread,
-            violations: ledger.told(),
+            violations: ledger.reported(),
             history,
         }
     }

@@ -133,7 +133,7 @@ mod tests {
 
     /// The expected values are those of YCSB's own generator, with 1,000 records.
     #[test]
-    fn numbers_become_the_records_that_ycsb_makes_of_them() {
+    fn ranks_and_records_match_ycsb() {
         let ranks = Ranks::new();
         for (unit, rank, record) in [
             (0.0, 0, Some(144)),
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_record_is_the_hottest_also_when_more_come() {
+    fn the_newest_record_stays_the_hottest_after_inserts() {
         let (mut random, latest) = (Random::new(1, 0), Sampler::new(Distribution::Latest, 10));
         for newest in [10, 1000] {
             let mut times = vec![0; newest as usize];
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn few_records_are_no_trouble() {
+    fn every_record_of_a_tiny_dataset_is_drawn() {
         let mut random = Random::new(1, 0);
         for kind in [Distribution::Uniform, Distribution::Zipfian, Distribution::Latest] {
             for records in 1..=4 {

@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_says_what_the_clients_do() {
+    fn a_workload_file_is_parsed() {
         let content = "
             # Sessions: read often, renewed, and ended by some.
             read = 80
@@ -79,8 +79,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_place() {
-        for (content, said) in [
+    fn errors_name_the_line_or_field() {
+        for (content, expected) in [
             ("read = 50", "add up to 50 percent"),
             ("read = 100\nwrite = 3", "line 2: unknown field `write`"),
             ("read = 100\nttl = \"soon\"", "ttl: write it like"),
@@ -88,7 +88,7 @@ mod tests {
             ("read = 300", "line 1: "),
         ] {
             let error = parse("x", content).unwrap_err();
-            assert!(error.contains(said), "{content}: {error}");
+            assert!(error.contains(expected), "{content}: {error}");
         }
     }
 }

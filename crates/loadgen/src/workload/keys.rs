@@ -9,22 +9,22 @@ pub(crate) const MAX_RECORDS: u64 = 1_000_000_000_000;
 const PREFIX: &[u8; 4] = b"user";
 const LENGTH: usize = 16;
 /// Keys are split off buffers of this size, so that most need no allocation.
-const PIECE: usize = 64 * 1024;
+const BUFFER_BYTES: usize = 64 * 1024;
 
 /// A key generator.
 #[derive(Debug, Default)]
 pub(crate) struct Keys {
-    piece: BytesMut,
+    buffer: BytesMut,
 }
 
 impl Keys {
     /// The key of a record.
     pub(crate) fn key(&mut self, record: u64) -> Bytes {
-        if self.piece.capacity() < LENGTH {
-            self.piece = BytesMut::with_capacity(PIECE);
+        if self.buffer.capacity() < LENGTH {
+            self.buffer = BytesMut::with_capacity(BUFFER_BYTES);
         }
-        self.piece.extend_from_slice(&format(record));
-        self.piece.split().freeze()
+        self.buffer.extend_from_slice(&format(record));
+        self.buffer.split().freeze()
     }
 }
 
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_stay_what_they_are_while_more_are_made() {
+    fn generating_keys_does_not_change_earlier_ones() {
         let mut keys = Keys::default();
         let made: Vec<Bytes> = (0..10_000).map(|record| keys.key(record)).collect();
         assert!(

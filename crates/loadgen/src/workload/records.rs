@@ -15,14 +15,14 @@ pub(crate) struct Records {
     loaded: u64,
     next: AtomicU64,
     /// How many of the newest inserts may still be in flight.
-    under_way: u64,
+    in_flight: u64,
 }
 
 impl Records {
     /// Each client has at most one insert in flight.
     pub(crate) fn new(kind: Distribution, loaded: u64, clients: usize) -> Records {
         let (distribution, next) = (Sampler::new(kind, loaded), AtomicU64::new(loaded));
-        Records { distribution, loaded, next, under_way: clients as u64 }
+        Records { distribution, loaded, next, in_flight: clients as u64 }
     }
 
     /// Chooses a new record for an insert, and an existing one for any other operation.
@@ -31,7 +31,7 @@ impl Records {
             return self.next.fetch_add(1, Ordering::Relaxed) % MAX_RECORDS;
         }
         let next = self.next.load(Ordering::Relaxed);
-        let newest = next.saturating_sub(self.under_way).max(self.loaded).min(MAX_RECORDS);
+        let newest = next.saturating_sub(self.in_flight).max(self.loaded).min(MAX_RECORDS);
         self.distribution.draw(newest, random)
     }
 }
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_records_are_read_once_they_are_there() {
+    fn new_records_are_read_only_after_their_insert_completes() {
         let (records, mut random) = (Records::new(Distribution::Latest, 10, 2), Random::new(1, 0));
         let newest =
             |random: &mut Random| (0..1000).map(|_| records.choose(Operation::Read, random)).max();

@@ -8,7 +8,7 @@ use crate::Error;
 use crate::workload::random::Random;
 
 /// Far beyond the limit of any cluster, and harmless to allocate.
-const LONGEST: u64 = 64 * 1024 * 1024;
+const MAX_BYTES: u64 = 64 * 1024 * 1024;
 
 /// A value size or a range of sizes, at most 64 MiB. Parse it from `100` or `100..4KiB`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl ValueSize {
         let size = |text: &str| {
             let size: Result<ByteSize, _> = text.trim().parse();
             let size = size.map_err(|_| "a size is a number and a unit, such as 100 or 64KiB")?;
-            usize::try_from(size.0).ok().filter(|_| size.0 <= LONGEST).ok_or("at most 64MiB")
+            usize::try_from(size.0).ok().filter(|_| size.0 <= MAX_BYTES).ok_or("at most 64MiB")
         };
         let (shortest, longest) = text.split_once("..").unwrap_or((text, text));
         let (shortest, longest) = (size(shortest)?, size(longest)?);

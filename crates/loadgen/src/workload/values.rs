@@ -27,15 +27,15 @@ pub(crate) struct Values {
 /// The result of validating a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Finding {
-    Nothing,
+    Missing,
     /// An intact value of the expected size.
-    Sound,
+    Intact,
     /// An intact or unchecked value of an unexpected size.
     OtherLength,
     /// The value has no checksum: it is too short for one, or another program wrote it.
     Unchecked,
     /// The checksum does not match the key and the value.
-    Damaged,
+    Corrupt,
 }
 
 impl Values {
@@ -64,14 +64,14 @@ impl Values {
     pub(crate) fn check(&self, key: &[u8], value: &[u8]) -> Finding {
         let found = match value.split_last_chunk::<{ MARK.len() }>() {
             Some((rest, mark)) if mark == MARK && value.len() >= TRAILER => {
-                let (checked, told) = rest.split_last_chunk::<4>().expect("the trailer is there");
-                if checksum(key, checked) == u32::from_be_bytes(*told) {
-                    Finding::Sound
+                let (checked, stored) = rest.split_last_chunk::<4>().expect("the trailer is there");
+                if checksum(key, checked) == u32::from_be_bytes(*stored) {
+                    Finding::Intact
                 } else {
-                    return Finding::Damaged;
+                    return Finding::Corrupt;
                 }
             }
-            _ if self.sizes.shortest < TRAILER => Finding::Sound,
+            _ if self.sizes.shortest < TRAILER => Finding::Intact,
             _ => Finding::Unchecked,
         };
         if self.sizes.contains(value.len()) { found } else { Finding::OtherLength }
@@ -114,7 +114,7 @@ mod tests {
             let (a, b) = (made.draw(b"k", &mut random), made.draw(b"k", &mut random));
             assert_eq!((a.len(), b.len()), (length, length));
             assert!(length < 15 || a != b);
-            assert_eq!(made.check(b"k", &a), Finding::Sound);
+            assert_eq!(made.check(b"k", &a), Finding::Intact);
         }
     }
 
@@ -128,21 +128,21 @@ mod tests {
     }
 
     #[test]
-    fn damage_anywhere_and_the_value_of_another_key_are_noticed() {
+    fn corruption_and_values_of_other_keys_are_detected() {
         let made = values(100, 1);
         let value = made.draw(b"user1", &mut Random::new(1, 0));
-        assert_eq!(made.check(b"user2", &value), Finding::Damaged);
+        assert_eq!(made.check(b"user2", &value), Finding::Corrupt);
         for byte in 0..100 {
-            let mut damaged = value.to_vec();
-            damaged[byte] ^= 1;
-            let found = made.check(b"user1", &damaged);
-            let expected = if byte < 96 { Finding::Damaged } else { Finding::Unchecked };
+            let mut corrupt = value.to_vec();
+            corrupt[byte] ^= 1;
+            let found = made.check(b"user1", &corrupt);
+            let expected = if byte < 96 { Finding::Corrupt } else { Finding::Unchecked };
             assert_eq!(found, expected, "byte {byte}");
         }
     }
 
     #[test]
-    fn every_value_has_an_identity_of_its_own() {
+    fn every_value_has_a_unique_identity() {
         let mut random = Random::new(1, 0);
         let made = values(16, 1);
         let some: std::collections::BTreeSet<String> =
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_other_lengths_and_of_others_are_told_apart() {
+    fn unexpected_sizes_are_distinguished_from_missing_checksums() {
         let (short, long) = (values(50, 1), values(100, 2));
         let value = short.draw(b"k", &mut Random::new(1, 0));
         assert_eq!(long.check(b"k", &value), Finding::OtherLength);

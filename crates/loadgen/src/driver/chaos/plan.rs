@@ -7,11 +7,11 @@ use crate::Error;
 use crate::duration;
 
 /// The size limit of a script.
-const LONGEST_KIB: usize = 64;
+const MAX_SCRIPT_KIB: usize = 64;
 /// The upper limit of each time in a script.
-const LATEST_DAYS: u64 = 365;
+const MAX_DAYS: u64 = 365;
 /// How long a started node may take to appear as a process.
-const STARTING: Duration = Duration::from_secs(3);
+const START_CHECK_DELAY: Duration = Duration::from_secs(3);
 
 /// Faults to inject into a `kvnode dev` cluster on this machine. Parse it from text such as
 /// `kill n2 at 10s; start n2 at 20s; pause n3 at 30s for 5s`.
@@ -46,8 +46,8 @@ impl FromStr for ChaosPlan {
 
 impl ChaosPlan {
     fn parse(text: &str) -> Result<ChaosPlan, String> {
-        if text.len() > LONGEST_KIB << 10 {
-            return Err(format!("a script must not exceed {LONGEST_KIB} KiB"));
+        if text.len() > MAX_SCRIPT_KIB << 10 {
+            return Err(format!("a script must not exceed {MAX_SCRIPT_KIB} KiB"));
         }
         let steps = text.split(';').map(str::trim).filter(|step| !step.is_empty());
         let mut steps = steps.map(steps_of).collect::<Result<Vec<_>, _>>()?.concat();
@@ -65,7 +65,7 @@ impl ChaosPlan {
     }
 
     /// Returns a warning if any fault is scheduled after the end of a run of `length`.
-    pub(crate) fn too_late(&self, length: Duration) -> Option<String> {
+    pub(crate) fn late_step_warning(&self, length: Duration) -> Option<String> {
         let is_late = |step: &&Step| {
             step.at >= length && matches!(step.action, Action::Kill | Action::Start | Action::Pause)
         };
@@ -83,7 +83,7 @@ fn steps_of(text: &str) -> Result<Vec<Step>, String> {
     let (node, at, actions) = match words[..] {
         ["kill", node, "at", at] => (node, at, vec![(Duration::ZERO, Action::Kill)]),
         ["start", node, "at", at] => {
-            (node, at, vec![(Duration::ZERO, Action::Start), (STARTING, Action::Check)])
+            (node, at, vec![(Duration::ZERO, Action::Start), (START_CHECK_DELAY, Action::Check)])
         }
         ["pause", node, "at", at, "for", length] => {
             let length = bounded(duration::parse_positive(length)?)?;
@@ -103,8 +103,8 @@ fn steps_of(text: &str) -> Result<Vec<Step>, String> {
 }
 
 fn bounded(time: Duration) -> Result<Duration, String> {
-    if time > Duration::from_secs(LATEST_DAYS * 86_400) {
-        return Err(format!("a time must not exceed {LATEST_DAYS} days"));
+    if time > Duration::from_secs(MAX_DAYS * 86_400) {
+        return Err(format!("a time must not exceed {MAX_DAYS} days"));
     }
     Ok(time)
 }
@@ -137,9 +137,9 @@ mod tests {
             }
             let parsed = script.parse::<ChaosPlan>().ok();
             assert_eq!(parsed.map(|plan| plan.0.len()), is_valid.then_some(steps), "{script}");
-            let mut damaged = script.clone().into_bytes();
-            damaged[random.below(script.len() as u64) as usize] = random.next() as u8;
-            for text in [&script[..], &String::from_utf8_lossy(&damaged)] {
+            let mut corrupt = script.clone().into_bytes();
+            corrupt[random.below(script.len() as u64) as usize] = random.next() as u8;
+            for text in [&script[..], &String::from_utf8_lossy(&corrupt)] {
                 let Ok(ChaosPlan(steps)) = text.parse() else { continue };
                 assert!(steps.is_sorted_by_key(|step| step.at), "{text}");
                 assert!(steps.iter().all(|step| step.at.as_secs() <= 730 * 86_400), "{text}");
@@ -156,19 +156,19 @@ mod tests {
     }
 
     #[test]
-    fn it_is_said_what_a_run_does_not_come_to() {
+    fn steps_after_the_end_of_the_run_cause_a_warning() {
         let plan: ChaosPlan = "pause n3 at 1s for 5s; start n2 at 3s".parse().unwrap();
         assert_eq!(
-            plan.too_late(Duration::from_secs(4)),
+            plan.late_step_warning(Duration::from_secs(4)),
             None,
             "late resumes and checks need no warning"
         );
-        let note = plan.too_late(Duration::from_secs(3)).unwrap();
+        let note = plan.late_step_warning(Duration::from_secs(3)).unwrap();
         assert!(note.contains("for n2 at 3s") && note.contains("after 3s"), "{note}");
     }
 
     #[test]
-    fn a_plan_is_carried_out_in_the_order_of_time() {
+    fn steps_are_sorted_by_time() {
         let plan: ChaosPlan =
             "pause n3 at 30s for 5s; kill n2 at 10s;start n2 at 20s;".parse().unwrap();
         let second = Duration::from_secs;
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_plan_is_told() {
+    fn invalid_plans_are_rejected() {
         for text in ["", ";", "kill n2", "kill n2 at 10", "burn n2 at 1s", "pause n2 at 1s"] {
             assert!(text.parse::<ChaosPlan>().is_err(), "{text}");
         }

@@ -37,7 +37,7 @@ fn measured(not_begun: u64) -> Measured {
         time: Duration::from_secs(2),
         cpu: Duration::from_millis(10),
         stragglers: 0,
-        silence: Stretch { from: begin, length: Duration::from_millis(20) },
+        outage: Period { from: begin, length: Duration::from_millis(20) },
         not_begun,
         changes: Vec::new(),
         repeats: Vec::new(),
@@ -49,7 +49,7 @@ fn json(options: &RunOptions, recorder: &Recorder, measured: &Measured) -> Value
 }
 
 #[test]
-fn it_has_the_fields_of_the_contract() {
+fn the_report_has_the_documented_fields() {
     let report = json(&options(""), &recorder(1500, 500, 0), &measured(0));
     assert_eq!(report["target"], "kvorum");
     assert_eq!(report["workload"], "a");
@@ -84,7 +84,7 @@ fn kinds_that_did_not_occur_are_left_out() {
 }
 
 #[test]
-fn an_open_loop_says_whether_the_cluster_kept_up() {
+fn an_open_loop_reports_whether_the_cluster_kept_up() {
     let kept_up = |rate: &str, not_begun| {
         json(&options(rate), &recorder(1000, 1000, 0), &measured(not_begun))["open_loop"]["kept_up"]
             .clone()
@@ -95,7 +95,7 @@ fn an_open_loop_says_whether_the_cluster_kept_up() {
 }
 
 #[test]
-fn what_failed_counts_as_such_and_not_as_done() {
+fn failures_count_as_errors_and_not_as_throughput() {
     let report = json(&options("1000"), &recorder(1900, 0, 100), &measured(0));
     assert_eq!((&report["errors"], &report["error_share"]), (&100.into(), &0.05.into()));
     assert_eq!(report["throughput"], 950.0);
@@ -107,14 +107,14 @@ fn what_failed_counts_as_such_and_not_as_done() {
 }
 
 #[test]
-fn stragglers_are_operations_but_no_throughput() {
+fn stragglers_count_as_operations_but_not_as_throughput() {
     let late = Measured { stragglers: 500, ..measured(0) };
     let report = json(&options(""), &recorder(2000, 0, 0), &late);
     assert_eq!((&report["ops"], &report["throughput"]), (&2000.into(), &750.0.into()));
 }
 
 #[test]
-fn nodes_that_came_and_went_are_told_with_their_time() {
+fn node_events_are_reported_with_their_time() {
     let mut measured = measured(0);
     for (millis, state) in [(1500, "down"), (2750, "up")] {
         let at = measured.begin + Duration::from_millis(millis);

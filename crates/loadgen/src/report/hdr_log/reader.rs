@@ -14,11 +14,11 @@ pub(crate) const SUMS: &str =
     "kvbench: a line without a tag is the sum of the tagged ones before it";
 
 /// The size limit of a line, and of its histogram after decompression.
-const LONGEST_MIB: usize = 1;
-const LONGEST_TAG: usize = 256;
+const MAX_MIB: usize = 1;
+const MAX_TAG_BYTES: usize = 256;
 /// Limits far above real values, so that sums cannot overflow.
-const LATEST: Duration = Duration::from_secs(100_000_000_000);
-const MOST_OPERATIONS: u64 = 1 << 40;
+const MAX_TIME: Duration = Duration::from_secs(100_000_000_000);
+const MAX_OPERATIONS: u64 = 1 << 40;
 /// No run is this long (31 years), so such a timestamp counts from the epoch.
 const ABSOLUTE: Duration = Duration::from_secs(1_000_000_000);
 
@@ -42,7 +42,7 @@ pub(crate) struct Reader<R> {
     base_time: Option<Duration>,
     has_sums: bool,
     follows_tagged: bool,
-    is_cut: bool,
+    is_truncated: bool,
 }
 
 impl<R: BufRead> Reader<R> {
@@ -54,13 +54,13 @@ impl<R: BufRead> Reader<R> {
             base_time: None,
             has_sums: false,
             follows_tagged: false,
-            is_cut: false,
+            is_truncated: false,
         }
     }
 
     /// Whether an incomplete last line was ignored.
-    pub(crate) fn is_cut(&self) -> bool {
-        self.is_cut
+    pub(crate) fn is_truncated(&self) -> bool {
+        self.is_truncated
     }
 
     /// The next histogram. Sums of earlier ones are skipped.
@@ -69,19 +69,19 @@ impl<R: BufRead> Reader<R> {
         loop {
             line.clear();
             self.line += 1;
-            let mut limited = self.source.by_ref().take((LONGEST_MIB << 20) as u64 + 1);
+            let mut limited = self.source.by_ref().take((MAX_MIB << 20) as u64 + 1);
             if limited.read_until(b'\n', &mut line).map_err(|error| error.to_string())? == 0 {
                 return Ok(None);
             }
-            if line.len() > LONGEST_MIB << 20 {
-                return Err(format!("line {} is longer than {LONGEST_MIB} MiB", self.line));
+            if line.len() > MAX_MIB << 20 {
+                return Err(format!("line {} is longer than {MAX_MIB} MiB", self.line));
             }
             if !line.ends_with(b"\n") {
                 line.push(b'\n');
                 let whole = self
                     .parse(&line)
                     .and_then(|entry| entry.map(|entry| entry.values().map(|_| entry)).transpose());
-                self.is_cut = whole.is_err();
+                self.is_truncated = whole.is_err();
                 return Ok(whole.unwrap_or(None));
             }
             let parsed = self.parse(&line).map_err(|error| format!("line {}: {error}", self.line));
@@ -98,14 +98,14 @@ impl<R: BufRead> Reader<R> {
             return Ok(None);
         }
         let Some(entry) = IntervalLogIterator::new(line).next() else { return Ok(None) };
-        let time = |time| if time <= LATEST { Ok(time) } else { Err("a time is out of range") };
+        let time = |time| if time <= MAX_TIME { Ok(time) } else { Err("a time is out of range") };
         match entry.map_err(|_| "not a valid histogram log line")? {
             LogEntry::StartTime(start) => self.start_time = Some(time(start)?),
             LogEntry::BaseTime(base) => self.base_time = Some(time(base)?),
             LogEntry::Interval(interval) => {
                 let tag = interval.tag().map(|tag| tag.as_str().to_owned());
-                if tag.as_ref().is_some_and(|tag| tag.len() > LONGEST_TAG) {
-                    return Err(format!("the tag is longer than {LONGEST_TAG} bytes"));
+                if tag.as_ref().is_some_and(|tag| tag.len() > MAX_TAG_BYTES) {
+                    return Err(format!("the tag is longer than {MAX_TAG_BYTES} bytes"));
                 }
                 let followed_tagged = std::mem::replace(&mut self.follows_tagged, tag.is_some());
                 if self.has_sums && followed_tagged && tag.is_none() {
@@ -140,8 +140,8 @@ impl Entry {
         }
         let histogram = Deserializer::new().deserialize::<u64, _>(&mut &bytes[..]);
         let histogram = histogram.map_err(|error| error.to_string())?;
-        if histogram.len() > MOST_OPERATIONS {
-            return Err(format!("the histogram has more than {MOST_OPERATIONS} values"));
+        if histogram.len() > MAX_OPERATIONS {
+            return Err(format!("the histogram has more than {MAX_OPERATIONS} values"));
         }
         let values = histogram.iter_recorded();
         Ok(values.map(|value| (value.value_iterated_to(), value.count_at_value())).collect())
@@ -156,9 +156,9 @@ fn decompressed(bytes: Vec<u8>) -> Result<Vec<u8>, String> {
     }
     let mut plain = Vec::new();
     let stream = ZlibDecoder::new(bytes.get(8..).unwrap_or_default());
-    let read = stream.take((LONGEST_MIB << 20) as u64 + 1).read_to_end(&mut plain);
-    if read.map_err(|error| error.to_string())? > LONGEST_MIB << 20 {
-        return Err(format!("the histogram is larger than {LONGEST_MIB} MiB"));
+    let read = stream.take((MAX_MIB << 20) as u64 + 1).read_to_end(&mut plain);
+    if read.map_err(|error| error.to_string())? > MAX_MIB << 20 {
+        return Err(format!("the histogram is larger than {MAX_MIB} MiB"));
     }
     if plain.starts_with(&COMPRESSED) {
         return Err("the histogram is compressed twice".into());

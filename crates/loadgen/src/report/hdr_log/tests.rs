@@ -32,7 +32,7 @@ fn plain(latencies: &Latencies) -> Vec<u8> {
 }
 
 #[test]
-fn random_logs_are_read_back_and_a_cut_loses_only_the_last_line() {
+fn random_logs_round_trip_and_truncation_loses_only_the_last_line() {
     for seed in 0..10 {
         let mut random = Random::new(seed, 0);
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -67,8 +67,8 @@ fn random_logs_are_read_back_and_a_cut_loses_only_the_last_line() {
 }
 
 #[test]
-fn random_damage_is_refused_or_yields_no_more_than_the_one_line() {
-    let mut refused = 0;
+fn a_corrupt_line_is_rejected_or_yields_at_most_one_entry() {
+    let mut rejected = 0;
     for seed in 0..500 {
         let mut random = Random::new(seed, 0);
         let damage = |bytes: &mut [u8], random: &mut Random| {
@@ -83,10 +83,10 @@ fn random_damage_is_refused_or_yields_no_more_than_the_one_line() {
         }
         match read(&line) {
             Ok(entries) => assert!(entries.len() <= 1, "seed {seed}"),
-            Err(_) => refused += 1,
+            Err(_) => rejected += 1,
         }
     }
-    assert!((100..500).contains(&refused), "{refused}");
+    assert!((100..500).contains(&rejected), "{rejected}");
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn sizes_are_checked_before_memory_is_allocated() {
     );
     packed.write_all(&vec![0; 2 << 20]).unwrap();
     let line = |bytes: &[u8]| format!("0.0,1.0,1.0,{}\n", BASE64_STANDARD.encode(bytes));
-    for (log, said) in [
+    for (log, expected) in [
         (line(&claim), "incomplete"),
         (line(&packed.finish().unwrap()), "larger than 1 MiB"),
         ("x".repeat(2 << 20), "longer than 1 MiB"),
@@ -118,6 +118,6 @@ fn sizes_are_checked_before_memory_is_allocated() {
         ("{}\n".into(), "line 1: not a valid histogram log"),
     ] {
         let error = read(log.as_bytes()).unwrap_err();
-        assert!(error.contains(said), "{error}");
+        assert!(error.contains(expected), "{error}");
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::report::schema::Silent;
+use crate::report::schema::Outage;
 use crate::stats::latencies::Latencies;
 use crate::stats::rounded;
 use crate::stats::share;
@@ -17,9 +17,9 @@ const OPEN_SECONDS: usize = 64;
 /// Seconds without data are filled in only up to this total length. Logs that span more did not run
 /// concurrently.
 const FILLED_SECONDS: u64 = 100_000;
-const MOST_SECONDS: usize = 1_000_000;
-const MOST_KINDS: usize = 64;
-const MOST_OPERATIONS: u64 = 1 << 60;
+const MAX_SECONDS: usize = 1_000_000;
+const MAX_KINDS: usize = 64;
+const MAX_OPERATIONS: u64 = 1 << 60;
 
 pub(super) struct Sum {
     begin: Duration,
@@ -58,14 +58,14 @@ impl Sum {
         let at = at.filter(|at| self.closed.last().is_none_or(|last| last.at < *at));
         let at = at.ok_or("the intervals are not in time order")?;
         self.operations += values.iter().map(|(_, count)| count).sum::<u64>();
-        if self.operations > MOST_OPERATIONS {
-            return Err(format!("the logs have more than {MOST_OPERATIONS} operations"));
+        if self.operations > MAX_OPERATIONS {
+            return Err(format!("the logs have more than {MAX_OPERATIONS} operations"));
         }
         let second = self.open.entry(at).or_insert_with(Latencies::new);
         let before = second.count();
         if !values.is_empty() {
-            if self.kinds.len() == MOST_KINDS && !self.kinds.contains_key(kind) {
-                return Err(format!("the logs have more than {MOST_KINDS} different tags"));
+            if self.kinds.len() == MAX_KINDS && !self.kinds.contains_key(kind) {
+                return Err(format!("the logs have more than {MAX_KINDS} different tags"));
             }
             let kind = self.kinds.entry(kind.to_owned()).or_insert_with(Latencies::new);
             for (nanos, count) in values {
@@ -74,8 +74,8 @@ impl Sum {
             }
         }
         let succeeded = second.count() - before;
-        if self.closed.len() + self.open.len() > MOST_SECONDS {
-            return Err(format!("the logs cover more than {MOST_SECONDS} seconds"));
+        if self.closed.len() + self.open.len() > MAX_SECONDS {
+            return Err(format!("the logs cover more than {MAX_SECONDS} seconds"));
         }
         self.close(OPEN_SECONDS);
         Ok(succeeded)
@@ -100,11 +100,11 @@ impl Sum {
     ) -> (Vec<Second>, Value) {
         self.close(0);
         let last = self.closed.last().map_or(0, |second| second.at);
-        let (mut silent, mut from) = (Silent::default(), 0);
+        let (mut outage, mut from) = (Outage::default(), 0);
         let successes = self.closed.iter().filter(|it| it.throughput > 0).map(|it| it.at);
         for at in successes.chain([last + 1]) {
-            if (at - 1 - from) as f64 > silent.seconds {
-                silent = Silent { from: from as f64, seconds: (at - 1 - from) as f64 };
+            if (at - 1 - from) as f64 > outage.seconds {
+                outage = Outage { from: from as f64, seconds: (at - 1 - from) as f64 };
             }
             from = at;
         }
@@ -123,7 +123,7 @@ impl Sum {
             "seconds": rounded(longest.as_secs_f64(), 3),
             "throughput": rounded(throughput, 1),
             // With a resolution of one second.
-            "longest_without_success": silent,
+            "longest_without_success": outage,
             "latency_us": by_kind,
             "overall_latency_us": all.percentiles(),
         });
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_at_the_same_time_add_up_and_percentiles_are_those_of_all() {
+    fn concurrent_runs_are_summed_with_combined_percentiles() {
         let (intervals, rest) = report(&[(0, 10), (0, 30), (1, 10), (1, 30)]);
         assert_eq!((&intervals[..], &rest["ops"]), (&[200, 200][..], &400.into()));
         let near = |value: &serde_json::Value, millis: f64| {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_in_which_nothing_ended_are_an_outage() {
+    fn seconds_without_completions_are_an_outage() {
         let (intervals, rest) = report(&[(0, 10), (1, 10), (6, 10), (7, 10)]);
         assert_eq!(intervals, [100, 100, 0, 0, 0, 0, 100, 100]);
         assert_eq!(rest["longest_without_success"], json!({ "from": 2.0, "seconds": 4.0 }));

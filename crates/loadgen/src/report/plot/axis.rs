@@ -34,8 +34,8 @@ impl Axis {
         Axis::Log { from, to: to.max(from + 1), has_failures }
     }
 
-    pub(crate) fn place(self, value: f64) -> f64 {
-        let place = match self {
+    pub(crate) fn position(self, value: f64) -> f64 {
+        let position = match self {
             Axis::Linear { end } => value / end,
             Axis::Log { .. } if value >= FAILED_US => 1.0,
             Axis::Log { from, to, has_failures } => {
@@ -43,7 +43,7 @@ impl Axis {
                 (value.max(f64::MIN_POSITIVE).log10() - f64::from(from)) / decades
             }
         };
-        place.clamp(0.0, 1.0)
+        position.clamp(0.0, 1.0)
     }
 
     /// The values at the tick marks.
@@ -77,22 +77,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_linear_axis_has_round_numbers_and_room_for_all() {
+    fn a_linear_axis_has_round_ticks_and_covers_all_values() {
         for (most, end, ticks) in
             [(0.0, 1.0, 2), (9.0, 10.0, 6), (2953.0, 3000.0, 7), (41.0, 50.0, 6)]
         {
             let axis = Axis::linear([most, 1.0f64.min(most)].into_iter());
             assert_eq!((axis, axis.ticks().len()), (Axis::Linear { end }, ticks), "{most}");
         }
-        assert_eq!(Axis::Linear { end: 10.0 }.place(5.0), 0.5);
+        assert_eq!(Axis::Linear { end: 10.0 }.position(5.0), 0.5);
     }
 
     #[test]
-    fn what_failed_stands_behind_all_latencies() {
+    fn failures_are_plotted_beyond_all_latencies() {
         let axis = Axis::log([0.0, 250.0, 43_000.0, FAILED_US].into_iter());
         assert_eq!(axis, Axis::Log { from: 2, to: 5, has_failures: true });
-        assert_eq!(axis.place(FAILED_US), 1.0);
-        assert!(axis.place(100_000.0) < 0.9 && axis.place(100.0) == 0.0);
+        assert_eq!(axis.position(FAILED_US), 1.0);
+        assert!(axis.position(100_000.0) < 0.9 && axis.position(100.0) == 0.0);
         assert_eq!(axis.ticks(), [1e2, 1e3, 1e4, 1e5, FAILED_US]);
         assert_eq!(Axis::log([0.0].into_iter()).ticks(), [100.0, 1000.0]);
     }

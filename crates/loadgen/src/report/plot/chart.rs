@@ -115,11 +115,11 @@ impl Chart<'_> {
     }
 
     fn x(&self, at: f64) -> f64 {
-        LEFT + self.time.place(at) * (WIDTH - LEFT - RIGHT)
+        LEFT + self.time.position(at) * (WIDTH - LEFT - RIGHT)
     }
 
     fn y(&self, value: f64) -> f64 {
-        HEIGHT - BOTTOM - self.values.place(value) * (HEIGHT - TOP - BOTTOM)
+        HEIGHT - BOTTOM - self.values.position(value) * (HEIGHT - TOP - BOTTOM)
     }
 }
 

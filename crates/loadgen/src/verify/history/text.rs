@@ -67,7 +67,12 @@ pub(super) fn text(verdict: &HistoryVerdict) -> String {
     shortened(&mut text, &order, "operations", |text, line| {
         put(
             text,
-            format_args!("  {:>8}  {}{}\n", line.invoked, brief(&line.asked), came(line, end)),
+            format_args!(
+                "  {:>8}  {}{}\n",
+                line.invoked,
+                brief(&line.asked),
+                outcome_suffix(line, end)
+            ),
         );
     });
     text
@@ -90,14 +95,14 @@ fn prefix(text: &mut String, key: &KeyHistory, stuck: &Stuck, end: usize) {
                 line.invoked,
                 line.process,
                 brief(&line.asked),
-                came(line, end)
+                outcome_suffix(line, end)
             ),
         );
     });
 }
 
 /// The outcome of an operation as of line `end`.
-fn came(line: &Line, end: usize) -> String {
+fn outcome_suffix(line: &Line, end: usize) -> String {
     match line.completed {
         Some(completed) if completed <= end && line.outcome == "ok" => String::new(),
         Some(completed) if completed <= end => format!(" -> {}", brief(&line.outcome)),
@@ -110,7 +115,7 @@ fn came(line: &Line, end: usize) -> String {
 fn shortened(
     text: &mut String,
     lines: &[Line],
-    what: &str,
+    noun: &str,
     mut show: impl FnMut(&mut String, &Line),
 ) {
     let hidden = if lines.len() > FIRST + LAST + 1 { FIRST..lines.len() - LAST } else { 0..0 };
@@ -118,22 +123,22 @@ fn shortened(
         if !hidden.contains(&index) {
             show(text, line);
         } else if index == hidden.start {
-            put(text, format_args!("  ... {} more {what} ...\n", grouped(hidden.len() as u64)));
+            put(text, format_args!("  ... {} more {noun} ...\n", grouped(hidden.len() as u64)));
         }
     }
 }
 
 /// Elides the middle of a long value, and escapes control characters.
 fn brief(text: &str) -> String {
-    const MOST: usize = 120;
+    const MAX_CHARS: usize = 120;
     let text = one_line(text);
     let count = text.chars().count();
-    if count <= MOST {
+    if count <= MAX_CHARS {
         return text;
     }
-    let begin: String = text.chars().take(MOST / 2).collect();
-    let end: String = text.chars().skip(count - MOST / 2).collect();
-    format!("{begin} ... {} more ... {end}", grouped((count - 2 * (MOST / 2)) as u64))
+    let begin: String = text.chars().take(MAX_CHARS / 2).collect();
+    let end: String = text.chars().skip(count - MAX_CHARS / 2).collect();
+    format!("{begin} ... {} more ... {end}", grouped((count - 2 * (MAX_CHARS / 2)) as u64))
 }
 
 fn plural<'a>(number: usize, one: &'a str, more: &'a str) -> &'a str {

@@ -19,7 +19,7 @@ use crate::driver::timer::Timer;
 
 /// Hands out scheduled operations to clients.
 #[derive(Debug)]
-pub(crate) struct Turnstile {
+pub(crate) struct Pacer {
     pub(crate) schedule: Schedule,
     state: Mutex<State>,
     /// Notified when the queue of idle clients becomes non-empty.
@@ -34,9 +34,9 @@ struct State {
     closed: bool,
 }
 
-impl Turnstile {
-    pub(crate) fn new(schedule: Schedule) -> io::Result<Turnstile> {
-        Ok(Turnstile {
+impl Pacer {
+    pub(crate) fn new(schedule: Schedule) -> io::Result<Pacer> {
+        Ok(Pacer {
             schedule,
             state: Mutex::default(),
             waiting: Notify::new(),
@@ -69,14 +69,14 @@ impl Turnstile {
     /// Wakes idle clients as operations become due, until closed.
     pub(crate) async fn watch(&self) -> io::Result<()> {
         loop {
-            let (intended, someone_waits) = {
+            let (intended, has_waiters) = {
                 let state = self.lock();
                 if state.closed {
                     return Ok(());
                 }
                 (self.schedule.intended(state.taken), !state.idle.is_empty())
             };
-            if !someone_waits {
+            if !has_waiters {
                 // Busy clients check the schedule themselves when they finish.
                 self.waiting.notified().await;
                 continue;
@@ -89,7 +89,7 @@ impl Turnstile {
     }
 
     /// Drops the operations that were due by `now` but have not been taken.
-    pub(crate) fn drop_arrears(&self, now: Instant) {
+    pub(crate) fn drop_backlog(&self, now: Instant) {
         let mut state = self.lock();
         state.taken = state.taken.max(self.schedule.due(now));
     }
@@ -130,26 +130,26 @@ mod tests {
 
     const RATE: u64 = 2000;
 
-    fn started() -> Arc<Turnstile> {
-        let turnstile = Arc::new(Turnstile::new(Schedule::new(Instant::now(), RATE)).unwrap());
-        let watched = Arc::clone(&turnstile);
+    fn started() -> Arc<Pacer> {
+        let pacer = Arc::new(Pacer::new(Schedule::new(Instant::now(), RATE)).unwrap());
+        let watched = Arc::clone(&pacer);
         tokio::spawn(async move { watched.watch().await.unwrap() });
-        turnstile
+        pacer
     }
 
     #[tokio::test]
-    async fn operations_are_let_through_in_order_and_never_early() {
-        let turnstile = started();
+    async fn operations_start_in_order_and_never_early() {
+        let pacer = started();
         let clients: Vec<_> = (0..3)
             .map(|_| {
-                let turnstile = Arc::clone(&turnstile);
+                let pacer = Arc::clone(&pacer);
                 tokio::spawn(async move {
                     let mut taken = Vec::new();
-                    while let Some(intended) = turnstile.next().await {
+                    while let Some(intended) = pacer.next().await {
                         assert!(intended <= Instant::now());
                         taken.push(intended);
                         if taken.len() == 50 {
-                            turnstile.close();
+                            pacer.close();
                         }
                     }
                     taken
@@ -162,48 +162,48 @@ mod tests {
         }
         taken.sort_unstable();
         let expected: Vec<Instant> =
-            (0..taken.len() as u64).map(|number| turnstile.schedule.intended(number)).collect();
+            (0..taken.len() as u64).map(|number| pacer.schedule.intended(number)).collect();
         assert_eq!(taken, expected);
-        assert_eq!(turnstile.close(), taken.len() as u64);
+        assert_eq!(pacer.close(), taken.len() as u64);
     }
 
     #[tokio::test]
-    async fn a_client_that_was_held_up_catches_up_and_keeps_the_intended_times() {
-        let turnstile = started();
-        let first = turnstile.next().await.unwrap();
+    async fn a_stalled_client_catches_up_and_keeps_the_scheduled_times() {
+        let pacer = started();
+        let first = pacer.next().await.unwrap();
         std::thread::sleep(Duration::from_millis(20));
         let begin = Instant::now();
         // 20 ms at this rate is 40 operations. All are due, each with its own scheduled time.
         for number in 1..=40 {
             assert_eq!(
-                turnstile.next().await,
+                pacer.next().await,
                 Some(first + Duration::from_secs(1) * number / RATE as u32)
             );
         }
         assert!(begin.elapsed() < Duration::from_millis(20), "{:?}", begin.elapsed());
-        assert_eq!(turnstile.close(), 41);
-        assert_eq!(turnstile.next().await, None);
+        assert_eq!(pacer.close(), 41);
+        assert_eq!(pacer.next().await, None);
     }
 
     #[tokio::test]
-    async fn arrears_can_be_dropped() {
-        let turnstile = started();
+    async fn the_backlog_can_be_dropped() {
+        let pacer = started();
         std::thread::sleep(Duration::from_millis(20));
         let now = Instant::now();
-        turnstile.drop_arrears(now);
-        assert!(turnstile.next().await.is_some_and(|intended| intended > now));
+        pacer.drop_backlog(now);
+        assert!(pacer.next().await.is_some_and(|intended| intended > now));
     }
 
     #[tokio::test]
-    async fn closing_wakes_whoever_waits() {
+    async fn closing_wakes_waiting_clients() {
         let schedule = Schedule::new(Instant::now() + Duration::from_secs(3600), 1);
-        let turnstile = Arc::new(Turnstile::new(schedule).unwrap());
+        let pacer = Arc::new(Pacer::new(schedule).unwrap());
         let waiting = {
-            let turnstile = Arc::clone(&turnstile);
-            tokio::spawn(async move { turnstile.next().await })
+            let pacer = Arc::clone(&pacer);
+            tokio::spawn(async move { pacer.next().await })
         };
         tokio::task::yield_now().await;
-        assert_eq!(turnstile.close(), 0);
+        assert_eq!(pacer.close(), 0);
         assert_eq!(waiting.await.unwrap(), None);
     }
 }

@@ -4,12 +4,12 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use crate::stats::outage::{Silence, Stretch};
+use crate::stats::outage::{OutageTracker, Period};
 use crate::stats::recorder::Recorder;
 
 /// The state of a run.
 #[derive(Debug)]
-pub(crate) struct Live(Mutex<State>);
+pub(crate) struct RunState(Mutex<State>);
 
 #[derive(Debug)]
 struct State {
@@ -25,28 +25,28 @@ struct State {
 #[derive(Debug)]
 struct Counting {
     since: Instant,
-    silence: Silence,
+    outage: OutageTracker,
 }
 
 /// Permission to start one operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Turn {
+pub(crate) struct Permit {
     /// Whether the operation is measured: it was scheduled after the warm-up.
     pub(crate) counts: bool,
     /// Whether this is the last operation of the run.
     pub(crate) is_last: bool,
 }
 
-impl Live {
-    pub(crate) fn new(ops: Option<u64>) -> Live {
+impl RunState {
+    pub(crate) fn new(ops: Option<u64>) -> RunState {
         let state = State { counting: None, left: ops, stopped: false, interval: Recorder::new() };
-        Live(Mutex::new(state))
+        RunState(Mutex::new(state))
     }
 
     /// Ends the warm-up. Operations scheduled from `now` on are measured.
     pub(crate) fn start_counting(&self, now: Instant) {
         let mut state = self.lock();
-        state.counting = Some(Counting { since: now, silence: Silence::new(now) });
+        state.counting = Some(Counting { since: now, outage: OutageTracker::new(now) });
         state.interval.lateness = crate::stats::latencies::Latencies::new();
     }
 
@@ -55,7 +55,7 @@ impl Live {
     }
 
     /// Admits an operation scheduled for `start`. Returns `None` if the run has stopped.
-    pub(crate) fn begin(&self, start: Instant) -> Option<Turn> {
+    pub(crate) fn begin(&self, start: Instant) -> Option<Permit> {
         let mut state = self.lock();
         if state.stopped {
             return None;
@@ -65,20 +65,20 @@ impl Live {
             *left -= 1;
             state.stopped = *left == 0;
         }
-        Some(Turn { counts, is_last: state.stopped })
+        Some(Permit { counts, is_last: state.stopped })
     }
 
     /// Records a success for outage tracking. Operations that started during warm-up count too,
     /// because they also show that the cluster is responding.
     pub(crate) fn success(&self, at: Instant) {
         if let Some(counting) = &mut self.lock().counting {
-            counting.silence.success(at);
+            counting.outage.success(at);
         }
     }
 
     /// The longest time without a success, up to now.
-    pub(crate) fn silence(&self, now: Instant) -> Option<Stretch> {
-        self.lock().counting.as_ref().map(|counting| counting.silence.until(now))
+    pub(crate) fn outage(&self, now: Instant) -> Option<Period> {
+        self.lock().counting.as_ref().map(|counting| counting.outage.until(now))
     }
 
     /// Calls `with` on the current interval's recorder, to add results or to drain them.
@@ -99,31 +99,31 @@ mod tests {
 
     const MILLI: Duration = Duration::from_millis(1);
 
-    const fn turn(counts: bool, is_last: bool) -> Option<Turn> {
-        Some(Turn { counts, is_last })
+    const fn turn(counts: bool, is_last: bool) -> Option<Permit> {
+        Some(Permit { counts, is_last })
     }
 
     #[test]
-    fn what_began_while_warming_up_does_not_count() {
-        let live = Live::new(None);
+    fn warm_up_operations_are_not_measured() {
+        let run_state = RunState::new(None);
         let start = Instant::now();
-        assert_eq!(live.begin(start), turn(false, false));
-        live.start_counting(start + MILLI);
-        assert_eq!(live.begin(start), turn(false, false), "scheduled during warm-up");
-        assert_eq!(live.begin(start + MILLI), turn(true, false));
-        live.success(start + 5 * MILLI);
-        assert_eq!(live.silence(start + 6 * MILLI).unwrap().length, 4 * MILLI);
-        live.stop();
-        assert_eq!(live.begin(start + 2 * MILLI), None);
+        assert_eq!(run_state.begin(start), turn(false, false));
+        run_state.start_counting(start + MILLI);
+        assert_eq!(run_state.begin(start), turn(false, false), "scheduled during warm-up");
+        assert_eq!(run_state.begin(start + MILLI), turn(true, false));
+        run_state.success(start + 5 * MILLI);
+        assert_eq!(run_state.outage(start + 6 * MILLI).unwrap().length, 4 * MILLI);
+        run_state.stop();
+        assert_eq!(run_state.begin(start + 2 * MILLI), None);
     }
 
     #[test]
-    fn a_number_of_operations_is_kept_exactly() {
-        let live = Live::new(Some(3));
+    fn the_operation_limit_is_exact() {
+        let run_state = RunState::new(Some(3));
         let now = Instant::now();
-        assert_eq!(live.begin(now), turn(false, false));
-        live.start_counting(now);
-        let turns: Vec<_> = (0..10).map_while(|_| live.begin(now)).collect();
+        assert_eq!(run_state.begin(now), turn(false, false));
+        run_state.start_counting(now);
+        let turns: Vec<_> = (0..10).map_while(|_| run_state.begin(now)).collect();
         assert_eq!(turns.iter().filter(|turn| turn.counts).count(), 3);
         assert_eq!(turns.iter().position(|turn| turn.is_last), Some(2));
     }
