@@ -1,5 +1,4 @@
-//! The operations, for who wants criterion's statistics, or to see what a change of this crate does
-//! to it.
+//! Runs the operations under criterion, for its statistics and to compare changes to the crate.
 
 use clocks::operations;
 use criterion::{Criterion, criterion_group, criterion_main};

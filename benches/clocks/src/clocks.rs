@@ -1,4 +1,4 @@
-//! Owns what is measured of vector clocks: comparing and merging clocks of three actors.
+//! Vector clock benchmarks: comparing and merging clocks of three actors.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -118,8 +118,7 @@ fn merge_vclock(times: u64, other: &Theirs) -> Duration {
     repeat_on(times, || one.clone(), |clock| clock.merge(black_box(other)))
 }
 
-/// `merge` takes its argument by value: a copy of it is prepared with each operand, so that copying
-/// is not timed.
+/// `merge` takes its argument by value, so a copy is prepared with each operand and is not timed.
 fn merge_crdts(times: u64, other: &crdts::VClock<u64>) -> Duration {
     let one = crdts(ONE);
     repeat_on(

@@ -1,5 +1,4 @@
-//! Owns what is measured of bytes: contexts of three actors, and a record with a value of 100
-//! bytes.
+//! Encoding benchmarks: contexts of three actors, and a record with a 100-byte value.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -24,14 +23,14 @@ pub(crate) fn operations() -> Vec<Operation> {
     ]
 }
 
-/// How many bytes a context of three actors takes: kvorum-vclock's own encoding, and that of a
-/// `crdts` clock with the same actors and times by postcard.
+/// The encoded size of a context of three actors: in kvorum-vclock's encoding, and as a
+/// postcard-encoded `crdts` clock with the same actors and timestamps.
 #[must_use]
 pub fn context_bytes() -> (usize, usize) {
     let mut own = Vec::new();
     context().encode(&mut own);
     let mut buffer = [0; 128];
-    let other = postcard::to_slice(&clock(), &mut buffer).expect("it fits");
+    let other = postcard::to_slice(&clock(), &mut buffer).expect("the buffer is large enough");
     (own.len(), other.len())
 }
 
@@ -68,7 +67,7 @@ fn decode(times: u64) -> Duration {
 
 fn decode_crdts(times: u64) -> Duration {
     let mut buffer = [0; 128];
-    let bytes = postcard::to_slice(&clock(), &mut buffer).expect("it fits");
+    let bytes = postcard::to_slice(&clock(), &mut buffer).expect("the buffer is large enough");
     assert_eq!(postcard::from_bytes::<crdts::VClock<u64>>(bytes), Ok(clock()));
     repeat(times, || postcard::from_bytes::<crdts::VClock<u64>>(black_box(bytes)))
 }
@@ -77,7 +76,7 @@ fn record() -> Siblings<u64, Vec<u8>> {
     let mut record = Siblings::new();
     for (actor, age) in ACTORS.into_iter().zip([3_000, 200, 10]) {
         let dot = Dot { time: seconds_ago(age), actor };
-        record.put(&record.context(), dot, vec![7; 100]).expect("later than all before");
+        record.put(&record.context(), dot, vec![7; 100]).expect("timestamps ascend");
     }
     record
 }
@@ -107,6 +106,6 @@ fn view_record(times: u64) -> Duration {
 fn view_ranges(times: u64) -> Duration {
     let mut bytes = Vec::new();
     record().encode(&mut bytes);
-    let view = SiblingsView::parse_within(&bytes, LIMITS).expect("as it was encoded");
+    let view = SiblingsView::parse_within(&bytes, LIMITS).expect("the encoding is valid");
     repeat(times, || black_box(&view).ranges().map(|(_, range)| range.len()).sum::<usize>())
 }

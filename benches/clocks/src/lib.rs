@@ -1,6 +1,5 @@
-//! Owns the operations that are measured, each for every crate that has it, on the same data. Does
-//! not own how they are measured: `main.rs` takes turns and prints a table, `benches/clocks.rs`
-//! hands them to criterion.
+//! The benchmarked operations, each implemented for every crate that supports it, on the same data.
+//! `main.rs` times them in interleaved rounds, and `benches/clocks.rs` runs them under criterion.
 
 use std::time::Duration;
 
@@ -13,16 +12,16 @@ mod repeat;
 /// A crate whose operations are measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Subject {
-    /// This project's.
+    /// `kvorum-vclock`.
     Kvorum,
     /// `vclock` 0.4: a hash map from keys to counters.
     Vclock,
-    /// `crdts` 7.3: a B-tree from actors to counters, and registers of many values over it.
+    /// `crdts` 7.3: a B-tree from actors to counters, and multi-value registers built on it.
     Crdts,
 }
 
 impl Subject {
-    /// All, in the order of the table's columns.
+    /// All subjects, in the order of the table's columns.
     pub const ALL: [Self; 3] = [Self::Kvorum, Self::Vclock, Self::Crdts];
 
     /// The crate's name.
@@ -36,21 +35,21 @@ impl Subject {
     }
 }
 
-/// Does the operation that often, and says how long that took, preparations not counted.
+/// Runs an operation the given number of times and returns the elapsed time, excluding setup.
 pub type Run = fn(u64) -> Duration;
 
-/// What is measured.
+/// One benchmarked operation.
 #[derive(Debug, Clone)]
 pub struct Operation {
-    /// What is done, to what.
+    /// The label of its row.
     pub name: &'static str,
-    /// The most nanoseconds that kvorum-vclock aims at.
+    /// kvorum-vclock's target: the maximum time in nanoseconds.
     pub bar_ns: Option<f64>,
-    /// The crates that have it, kvorum-vclock first.
+    /// The implementation for each crate that supports the operation, kvorum-vclock first.
     pub runs: Vec<(Subject, Run)>,
 }
 
-/// All that is measured, in the order of the table.
+/// All operations, in the order of the table.
 #[must_use]
 pub fn operations() -> Vec<Operation> {
     [clocks::operations(), records::operations(), encodings::operations()].concat()

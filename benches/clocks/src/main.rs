@@ -1,4 +1,4 @@
-//! Owns the measuring by turns and the table. Does not own the operations.
+//! Times the operations in interleaved rounds, and prints the table.
 
 use std::time::Duration;
 
@@ -6,15 +6,15 @@ use anyhow::{Result, ensure};
 use clap::Parser;
 use clocks::{Operation, Run, Subject, context_bytes, operations};
 
-/// kvorum-vclock beside other crates with vector clocks: the same operations on the same data, by
-/// turns in one run.
+/// Compares kvorum-vclock with other vector clock crates: the same operations on the same data,
+/// interleaved in one run.
 #[derive(Debug, Parser)]
 struct Args {
-    /// How often each operation of each crate has its turn.
+    /// Number of samples for each operation and crate.
     #[arg(long, default_value_t = 301)]
     rounds: usize,
-    /// About how long a turn lasts, in microseconds: short, so that most turns are disturbed by
-    /// nothing.
+    /// Approximate length of a sample, in microseconds. Short samples are rarely disturbed by other
+    /// processes.
     #[arg(long, default_value_t = 200)]
     turn_us: u64,
     /// Only operations whose name contains this.
@@ -24,21 +24,17 @@ struct Args {
 
 fn main() -> Result<()> {
     let args = Args::parse();
-    ensure!(args.rounds > 0 && args.turn_us > 0, "at least one round, and a microsecond");
+    ensure!(args.rounds > 0 && args.turn_us > 0, "--rounds and --turn-us must be at least 1");
     println!(
-        "Nanoseconds for one operation: medians of {} turns, about {} us each. In brackets: how \
-         many times",
+        "Nanoseconds per operation: medians of {} samples of about {} us. Brackets show the median",
         args.rounds, args.turn_us
     );
-    println!(
-        "as long as kvorum-vclock in the same round, the median of that. Clocks and records of \
-         three actors.\n"
-    );
+    println!("ratio to kvorum-vclock in the same round. Clocks and records have three actors.\n");
     println!(
         "{:<34}{:>14}  {:<16}{:>18}{:>18}",
         "",
         Subject::Kvorum.name(),
-        "bar",
+        "target",
         Subject::Vclock.name(),
         Subject::Crdts.name()
     );
@@ -47,13 +43,13 @@ fn main() -> Result<()> {
     }
     let (own, other) = context_bytes();
     println!(
-        "\nBytes of a context whose times lie within an hour: {own}; the same as a crdts clock by \
-         postcard: {other}."
+        "\nSize of a context with timestamps within an hour: {own} bytes; as a postcard-encoded \
+         crdts clock: {other}."
     );
     Ok(())
 }
 
-/// Nanoseconds for each subject, round by round.
+/// The nanoseconds per operation for each subject, in each round.
 fn measure(operation: &Operation, args: &Args) -> Vec<(Subject, Vec<f64>)> {
     let turn = Duration::from_micros(args.turn_us);
     let mut measured: Vec<_> = operation
@@ -62,7 +58,7 @@ fn measure(operation: &Operation, args: &Args) -> Vec<(Subject, Vec<f64>)> {
         .map(|(subject, run)| (*subject, *run, times_for(*run, turn), vec![]))
         .collect();
     for round in 0..args.rounds {
-        // Another one begins each time.
+        // Rotate the order in each round.
         for place in 0..measured.len() {
             let count = measured.len();
             let (_, run, times, nanoseconds) = &mut measured[(round + place) % count];
@@ -72,7 +68,7 @@ fn measure(operation: &Operation, args: &Args) -> Vec<(Subject, Vec<f64>)> {
     measured.into_iter().map(|(subject, _, _, nanoseconds)| (subject, nanoseconds)).collect()
 }
 
-/// How often an operation has to be repeated to last that long. Warms up on the way.
+/// The number of iterations needed to fill `turn`. Also serves as the warm-up.
 fn times_for(run: Run, turn: Duration) -> u64 {
     let mut times = 64;
     while run(times) < turn {
@@ -120,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_names_the_bar_and_the_median_ratio() {
+    fn a_row_shows_the_target_and_the_median_ratio() {
         let operation = Operation { name: "it", bar_ns: Some(30.0), runs: vec![] };
         let row = row(
             &operation,

@@ -1,4 +1,4 @@
-//! Owns what is measured of records with siblings: three actors, values of eight bytes.
+//! Benchmarks of records with siblings: three actors, and 8-byte values.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -42,13 +42,13 @@ pub(crate) fn operations() -> Vec<Operation> {
     ]
 }
 
-/// A record that three actors wrote in turn, each with the context of the one before, so that one
-/// value is left.
+/// A record that three actors wrote in sequence, each with the previous context, so one value
+/// remains.
 fn record() -> Siblings<u64, u64> {
     let mut record = Siblings::new();
     for (actor, age) in ACTORS.into_iter().zip([3_000, 200, 10]) {
         let dot = Dot { time: seconds_ago(age), actor };
-        record.put(&record.context(), dot, age).expect("later than all before");
+        record.put(&record.context(), dot, age).expect("timestamps ascend");
     }
     record
 }
@@ -67,12 +67,12 @@ fn update(times: u64, with_context: bool) -> Duration {
     let context = if with_context { record.context() } else { Context::new() };
     let dot = Dot { time: seconds_ago(0), actor: ACTORS[1] };
     let mut updated = record.clone();
-    updated.put(&context, dot, 1).expect("later than all before");
+    updated.put(&context, dot, 1).expect("timestamps ascend");
     assert_eq!(updated.len(), if with_context { 1 } else { 2 });
     repeat_on(times, || record.clone(), |record| record.put(black_box(&context), dot, 1))
 }
 
-/// The clock that the update carries is copied before it, since it is consumed.
+/// The update consumes its clock, so a copy is prepared beforehand.
 fn update_crdts(times: u64, with_context: bool) -> Duration {
     let register = register();
     let dot = register.read_ctx().derive_add_ctx(ACTORS[1]).dot;
@@ -96,7 +96,7 @@ fn with_another() -> Siblings<u64, u64> {
     let mut other = record();
     other
         .put(&Context::new(), Dot { time: seconds_ago(0), actor: ACTORS[0] }, 1)
-        .expect("later than all before");
+        .expect("timestamps ascend");
     other
 }
 

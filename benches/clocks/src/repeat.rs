@@ -1,13 +1,13 @@
-//! Owns the loops around an operation. Does not own what is done.
+//! The timing loops.
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-/// How many operands are prepared at once: enough that reading the clock twice costs a fraction of
-/// a nanosecond for each, few enough to stay in the nearest cache.
+/// The number of operands prepared per batch: enough to amortise two clock reads to a fraction of a
+/// nanosecond, and few enough to stay in the L1 cache.
 const BATCH: u64 = 64;
 
-/// Repeats what changes nothing.
+/// Times an operation that does not modify its operand.
 pub(crate) fn repeat<R>(times: u64, mut operation: impl FnMut() -> R) -> Duration {
     let begin = Instant::now();
     for _ in 0..times {
@@ -16,8 +16,8 @@ pub(crate) fn repeat<R>(times: u64, mut operation: impl FnMut() -> R) -> Duratio
     begin.elapsed()
 }
 
-/// Repeats what consumes or changes its operand, on a fresh one each time. Making the operands, and
-/// dropping them and the results, is not timed.
+/// Times an operation that consumes or modifies its operand, using a fresh one each time. Creating
+/// and dropping the operands and results is not timed.
 pub(crate) fn repeat_on<T, R>(
     times: u64,
     mut prepare: impl FnMut() -> T,

@@ -1,5 +1,5 @@
-//! What kvorum-vclock allocates. It stands here because counting needs an allocator of its own,
-//! with a little unsafe code that kvorum-vclock itself does without.
+//! Allocation tests for kvorum-vclock. They are here because counting needs a custom allocator, and
+//! kvorum-vclock itself has no unsafe code.
 
 use allocation_counter::{AllocationInfo, measure};
 use kvorum_vclock::{Causality, Context, Dot, Limits, Siblings, SiblingsView, Timestamp, VClock};
@@ -8,7 +8,7 @@ fn t(bits: u64) -> Timestamp {
     Timestamp::from_bits(bits)
 }
 
-/// Numbers that look random and are the same each time (splitmix64).
+/// A deterministic PRNG (splitmix64).
 fn numbers(seed: u64) -> impl FnMut() -> u64 {
     let mut state = seed;
     move || {
@@ -35,7 +35,7 @@ fn record(actors: u64, dots: u64) -> Vec<u8> {
     bytes
 }
 
-/// The most that decoding the bytes as anything may allocate at once, and in all.
+/// Asserts an upper bound on the total allocation of every decoder for `bytes`.
 fn check(bytes: &[u8]) {
     let bound = |factor: u64, what: &str, info: &AllocationInfo| {
         let most = factor * bytes.len() as u64;
@@ -55,7 +55,7 @@ fn check(bytes: &[u8]) {
 }
 
 #[test]
-fn decoding_whatever_bytes_allocates_a_small_multiple_of_their_length() {
+fn decoding_any_input_allocates_a_small_multiple_of_its_length() {
     let mut next = numbers(1);
     let mut accepted = 0;
     for (actors, dots) in [(0, 0), (1, 1), (1, 500), (500, 1), (40, 12)] {
@@ -71,14 +71,14 @@ fn decoding_whatever_bytes_allocates_a_small_multiple_of_their_length() {
             accepted += usize::from(SiblingsView::parse(&damaged).is_ok());
         }
     }
-    assert!(accepted > 50, "damage to values is no damage to the record: {accepted}");
+    assert!(accepted > 50, "corrupt values should leave the record parseable: {accepted}");
     for len in 0..300 {
         check(&(0..len).map(|_| next() as u8).collect::<Vec<_>>());
     }
 }
 
 #[test]
-fn what_is_refused_for_its_size_allocates_less_than_the_limits() {
+fn oversized_input_is_rejected_before_it_is_allocated() {
     let bytes = record(500, 3);
     let limits = Limits { bytes: bytes.len(), entries: 100 };
     let info =
@@ -87,11 +87,11 @@ fn what_is_refused_for_its_size_allocates_less_than_the_limits() {
     let bytes = record(1, 500);
     let info =
         measure(|| assert!(Siblings::<u64, Vec<u8>>::decode_within(&bytes, limits).is_err()));
-    assert!(info.bytes_total < 100, "{info:?}: the dots are counted before there is room for them");
+    assert!(info.bytes_total < 100, "{info:?}: dots must be counted before they are allocated");
 }
 
 #[test]
-fn comparing_and_merging_what_is_not_new_allocate_nothing() {
+fn comparing_and_no_op_merges_do_not_allocate() {
     let clock: VClock<u64> = (0..5).map(|actor| (actor, 7)).collect();
     let older: VClock<u64> = (1..4).map(|actor| (actor, 6)).collect();
     let mut merged = clock.clone();

@@ -10,8 +10,8 @@ use crate::figures::Workload;
 use crate::prepare::End;
 use crate::sizes::{SizeArgs, Sizes};
 
-/// kvorum-lsm beside other embedded storage engines: the same data, the same memory, the same
-/// promises.
+/// Compares kvorum-lsm with other embedded storage engines, with the same data, memory budget and
+/// durability.
 #[derive(Debug, Parser)]
 #[command(
     name = "engines",
@@ -28,51 +28,51 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run all engines by turns, and print medians and ratios
+    /// Run all engines in interleaved rounds, and print medians and ratios
     #[command(after_help = "Examples:
   engines compare --short
   engines compare --engines lsm,rocksdb --workloads get1,get4 --rounds 5
   engines compare --dir /mnt/disk --json engines.json
 
-Each engine runs each workload in a process of its own. Within a round the engines take turns, and
-another one goes first in each. Data are made in a directory of their own, which is removed at the
-end. The exit code is 1 if an engine failed or gave a wrong value, and 0 otherwise, whether bars are
-met or not.")]
+Each engine runs each workload in a separate process, and the order of the engines rotates in each
+round. Data is written to a temporary directory, which is removed at the end. The exit code is 1 if
+an engine failed or returned a wrong value, and 0 otherwise, even if some of the targets were
+missed.")]
     Compare(CompareArgs),
     /// Run one workload with one engine, and print one JSON object
     #[command(after_help = "Examples:
   engines run --engine fjall --workload sync16 --dir data --short
   engines run --engine lsm --workload get1,absent,scan100 --dir data
 
-Workloads that only read (get1, get4, getall1, absent, scan100) may run on one database. The data
-stay in the directory.")]
+Read-only workloads (get1, get4, getall1, absent, scan100) may share one database. The data is left
+in the directory.")]
     Run(RunArgs),
-    /// Make the data that another process measures
+    /// Prepare the data for another process to measure
     #[command(hide = true)]
     Prepare(PrepareArgs),
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CompareArgs {
-    /// Which engines
+    /// Engines to compare
     #[arg(
         long, value_enum, value_delimiter = ',', value_name = "ENGINE,..",
         default_values_t = Name::value_variants().to_vec()
     )]
     pub(crate) engines: Vec<Name>,
-    /// Which workloads
+    /// Workloads to run
     #[arg(
         long, value_enum, value_delimiter = ',', value_name = "WORKLOAD,..",
         default_values_t = Workload::value_variants().to_vec(), hide_default_value = true
     )]
     pub(crate) workloads: Vec<Workload>,
-    /// How many rounds [default: 3, short: 1]
+    /// Number of rounds [default: 3, short: 1]
     #[arg(long, value_name = "R")]
     pub(crate) rounds: Option<NonZeroUsize>,
-    /// Where the data are made: on the disk that is to be measured
+    /// Directory for the data, on the disk to be measured
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub(crate) dir: PathBuf,
-    /// What is printed
+    /// Output format
     #[arg(short, long, value_enum, default_value_t = Output::Table)]
     pub(crate) output: Output,
     /// Also write every run as JSON
@@ -84,36 +84,36 @@ pub(crate) struct CompareArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
-    /// For people
+    /// Text tables
     Table,
-    /// For programs
+    /// The full report as JSON
     Json,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RunArgs {
-    /// Which engine
+    /// Engine to run
     #[arg(long, value_enum)]
     pub(crate) engine: Name,
-    /// Which workload
+    /// Workload to run
     #[arg(long, value_enum, value_delimiter = ',', value_name = "WORKLOAD", required = true)]
     pub(crate) workload: Vec<Workload>,
-    /// Where the data are made: a directory that is empty, or is not there yet
+    /// Directory for the data; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
     #[command(flatten)]
     pub(crate) sizes: SizeArgs,
-    /// End when the process that started this one does
+    /// Exit when the parent process does
     #[arg(long, hide = true)]
     pub(crate) die_with_parent: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PrepareArgs {
-    /// Which engine
+    /// Engine to run
     #[arg(long, value_enum)]
     pub(crate) engine: Name,
-    /// Where the data are made
+    /// Directory for the data
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
     /// How the process ends
@@ -126,7 +126,7 @@ pub(crate) struct PrepareArgs {
         value_parser = |text: &str| serde_json::from_str::<Sizes>(text)
     )]
     pub(crate) sizes: Sizes,
-    /// End when the process that started this one does
+    /// Exit when the parent process does
     #[arg(long)]
     pub(crate) die_with_parent: bool,
 }
@@ -153,7 +153,7 @@ mod tests {
             "get1,reads-during-fill",
         ];
         let Command::Compare(args) = Args::try_parse_from(line).unwrap().command else {
-            panic!("another command")
+            panic!("expected the compare command")
         };
         assert_eq!(args.engines, [Name::Lsm, Name::Redb]);
         assert_eq!(args.workloads, [Workload::Get1, Workload::ReadsDuringFill]);

@@ -1,5 +1,4 @@
-//! Owns other processes of this program: they are started, heard out, and ended when they take too
-//! long.
+//! Runs this program as a child process, captures its output, and kills it on timeout.
 
 use std::io::Read;
 use std::os::unix::process::ExitStatusExt;
@@ -10,8 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use rustix::process::Signal;
 
-/// Runs this program with arguments. Gives what it printed, if it ended as it should: by itself, or
-/// killed.
+/// Runs this program with `arguments` and returns its output. It must exit successfully or, if
+/// `killed` is set, die of SIGKILL.
 pub(crate) fn output(arguments: &[String], killed: bool, patience: Duration) -> Result<String> {
     let program = std::env::current_exe().context("cannot find this program")?;
     let mut child = Command::new(program)
@@ -25,22 +24,22 @@ pub(crate) fn output(arguments: &[String], killed: bool, patience: Duration) -> 
     let (sender, receiver) = mpsc::channel();
     let reader = std::thread::spawn(move || {
         let mut text = String::new();
-        // Nobody listens any more if it took too long.
+        // The receiver is gone after a timeout.
         let _ = sender.send(stdout.read_to_string(&mut text).map(|_| text));
     });
     let text = receiver.recv_timeout(patience);
     if text.is_err() {
-        child.kill().context("cannot end a process")?;
+        child.kill().context("cannot kill the child process")?;
     }
     let status = child.wait().context("cannot wait for a process")?;
-    // A process that it started itself may hold the pipe for a moment longer; there is nothing to
-    // be read from it.
+    // After a timeout, a grandchild may hold the pipe open a little longer, so do not join the
+    // reader.
     let Ok(text) = text else {
-        bail!("it took longer than {} s and was ended", patience.as_secs())
+        bail!("the child process was killed after {} s", patience.as_secs())
     };
-    reader.join().ok().context("reading its output failed")?;
+    reader.join().ok().context("cannot read the child's output")?;
     expect(status, killed)?;
-    text.context("its output is no text")
+    text.context("the child's output is not UTF-8")
 }
 
 fn expect(status: ExitStatus, killed: bool) -> Result<()> {
@@ -51,16 +50,16 @@ fn expect(status: ExitStatus, killed: bool) -> Result<()> {
     }
 }
 
-/// Lets this process end when the one that started it does.
+/// Arranges for this process to be killed when its parent exits.
 pub(crate) fn die_with_parent() -> Result<()> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
-        .context("cannot ask for a signal")
+        .context("cannot set the parent death signal")
 }
 
-/// Ends this process as a crash would: nothing is closed or flushed.
+/// Simulates a crash: kills this process without closing or flushing anything.
 pub(crate) fn crash() -> Result<()> {
     rustix::process::kill_process(rustix::process::getpid(), Signal::KILL)
-        .context("cannot end this process")
+        .context("cannot kill this process")
 }
 
 #[cfg(test)]
@@ -68,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_must_end_as_it_is_expected_to() {
+    fn the_exit_status_must_be_the_expected_one() {
         let (good, failed, killed) =
             (ExitStatus::from_raw(0), ExitStatus::from_raw(1 << 8), ExitStatus::from_raw(9));
         assert!(expect(good, false).is_ok() && expect(killed, true).is_ok());

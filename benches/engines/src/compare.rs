@@ -1,4 +1,5 @@
-//! `engines compare`: each workload with each engine, by turns, each in a process of its own.
+//! `engines compare`: runs each workload with each engine in interleaved rounds, one process per
+//! run.
 
 use std::fs::File;
 use std::io::Write;
@@ -18,18 +19,18 @@ use crate::report::{Entry, Report};
 
 pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode> {
     let begun = Instant::now();
-    let context = || format!("cannot make data in {}", args.dir.display());
+    let context = || format!("cannot create a data directory in {}", args.dir.display());
     let parent = std::path::absolute(&args.dir).with_context(context)?;
     let place =
         tempfile::Builder::new().prefix("engines-").tempdir_in(parent).with_context(context)?;
     let rounds = args.rounds.map_or(if args.sizes.short { 1 } else { 3 }, NonZeroUsize::get);
     let (engines, groups) = (distinct(&args.engines), groups(&args.workloads));
-    // Before hours of work, not after.
+    // Fail now rather than after hours of work.
     let mut json = args.json.as_deref().map(create).transpose()?;
     let mut entries = Vec::new();
     for round in 0..rounds {
         for (at, group) in groups.iter().enumerate() {
-            // Whoever goes first finds the disk in another state than the rest.
+            // Rotate the order, because the first engine finds the disk in a different state.
             for turn in 0..engines.len() {
                 let engine = engines[(turn + round + at) % engines.len()];
                 let entry = once(args, engine, group, round + 1, place.path());
@@ -56,7 +57,7 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<ExitCode> {
     Ok(if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// One process. What goes wrong in it is part of the report.
+/// Runs one process. A failure becomes part of the report.
 fn once(
     args: &CompareArgs,
     engine: Name,
@@ -67,7 +68,7 @@ fn once(
     let dir = place.join(engine.text());
     let begun = Instant::now();
     let outcome = in_process(args, engine, workloads, &dir).map_err(|error| format!("{error:#}"));
-    // The next run wants the room; what cannot be removed is told with the whole directory.
+    // Free the space for the next run. If this fails, removing the parent directory reports it.
     let _ = std::fs::remove_dir_all(&dir);
     let seconds = begun.elapsed().as_secs_f64();
     Entry { round, engine, workloads: workloads.to_vec(), seconds, outcome: outcome.into() }
@@ -77,11 +78,11 @@ fn in_process(args: &CompareArgs, engine: Name, workloads: &[Workload], dir: &Pa
     let names: Vec<&str> = workloads.iter().map(|workload| workload.text()).collect();
     let mut arguments = vec!["run".to_owned(), format!("--engine={}", engine.text())];
     arguments.push(format!("--workload={}", names.join(",")));
-    arguments.push(format!("--dir={}", dir.to_str().context("the directory's name is no text")?));
+    arguments.push(format!("--dir={}", dir.to_str().context("the directory name is not UTF-8")?));
     arguments.extend(args.sizes.arguments());
-    // It waits for one that it starts itself.
+    // Double the timeout, because the child may wait for a child of its own.
     let text = child::output(&arguments, false, 2 * args.sizes.sizes().patience())?;
-    serde_json::from_str(&text).context("it printed something else than a report")
+    serde_json::from_str(&text).context("the child's output is not a valid report")
 }
 
 fn create(path: &Path) -> Result<File> {
@@ -103,7 +104,7 @@ fn distinct(engines: &[Name]) -> Vec<Name> {
     distinct
 }
 
-/// What one process each does of the workloads that are wanted.
+/// Groups the selected workloads by the process that runs them.
 fn groups(wanted: &[Workload]) -> Vec<Vec<Workload>> {
     let of = |group: &&[Workload]| {
         group.iter().copied().filter(|workload| wanted.contains(workload)).collect::<Vec<_>>()
@@ -116,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_share_a_process_and_nothing_is_done_twice() {
+    fn reads_share_a_process_and_duplicates_are_removed() {
         use Workload::{Absent, Fill1, Get1, Overwrite};
 
         let wanted = [Absent, Overwrite, Get1, Fill1, Get1];

@@ -1,6 +1,5 @@
-//! Owns the data: which key and which value belong to a number. Everything follows from the number
-//! of the key and the version of its value, so that every byte that an engine gives back can be
-//! checked without a second copy of the data.
+//! Generates keys and values from a key number and a version, so that every byte an engine returns
+//! can be checked without a second copy of the data.
 
 use std::ops::Range;
 
@@ -8,14 +7,14 @@ use std::ops::Range;
 pub(crate) const KEY: usize = 16;
 /// Length of a value in bytes.
 pub(crate) const VALUE: usize = 128;
-/// What one pair counts as, before any engine's overhead.
+/// The size of one entry, without any engine's overhead.
 pub(crate) const PAIR: u64 = (KEY + VALUE) as u64;
 
 pub(crate) type Key = [u8; KEY];
 pub(crate) type Value = [u8; VALUE];
 
-/// The step of the sequence whose mix is a random number (Steele et al., Fast Splittable
-/// Pseudorandom Number Generators, 2014).
+/// The increment of splitmix64 (Steele et al., Fast Splittable Pseudorandom Number Generators,
+/// 2014).
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A bijection of 64-bit numbers whose outputs look random: the finalizer of splitmix64.
@@ -25,13 +24,13 @@ pub(crate) fn mix(mut number: u64) -> u64 {
     number ^ (number >> 31)
 }
 
-/// Where the keys of consecutive numbers lie is random, and no two numbers have the same key, since
-/// its first half is a bijection of the number.
+/// The key of a number. Consecutive numbers are scattered over the key space. Keys are unique,
+/// because their first half is a bijection of the number.
 pub(crate) fn key(number: u64) -> Key {
     key_at(mix(number.wrapping_add(GOLDEN)))
 }
 
-/// The key whose first half, big-endian, is this: keys are in the order of these.
+/// The key whose first half is `place`, big-endian. Keys sort in the order of these prefixes.
 pub(crate) fn key_at(place: u64) -> Key {
     let mut key = [0; KEY];
     key[..8].copy_from_slice(&place.to_be_bytes());
@@ -39,7 +38,7 @@ pub(crate) fn key_at(place: u64) -> Key {
     key
 }
 
-/// The places of the keys of these numbers, with their numbers, in the order of the keys.
+/// The `(key prefix, number)` of each of `numbers`, in key order.
 pub(crate) fn sorted(numbers: Range<u64>) -> Vec<(u64, u64)> {
     let mut places: Vec<(u64, u64)> =
         numbers.map(|number| (mix(number.wrapping_add(GOLDEN)), number)).collect();
@@ -47,8 +46,8 @@ pub(crate) fn sorted(numbers: Range<u64>) -> Vec<(u64, u64)> {
     places
 }
 
-/// Begins with its version; then half of it is random and half repeats itself, so that compression
-/// has something to do.
+/// A value: its version, then half random and half repeated bytes, so that it is partly
+/// compressible.
 pub(crate) fn value(number: u64, version: u32) -> Value {
     let mut value = [0; VALUE];
     let (head, rest) = value.split_at_mut(8);
@@ -65,18 +64,18 @@ pub(crate) fn value(number: u64, version: u32) -> Value {
     value
 }
 
-/// The version that a value says it has.
+/// The version stored in a value.
 pub(crate) fn version_of(value: &[u8]) -> Option<u32> {
     value.first_chunk().map(|version| u32::from_le_bytes(*version))
 }
 
-/// Whether this is the value of a number in a version, byte for byte.
+/// Whether `bytes` is exactly the value for this number and version.
 pub(crate) fn is_value(bytes: &[u8], number: u64, version: u32) -> bool {
     bytes == value(number, version)
 }
 
-/// The number at each place of a pass over `count` numbers: each once, and in another order in each
-/// pass. A stride that has no divisor in common with the count visits all.
+/// A permutation of `0..count` that differs for each pass. A stride coprime to `count` reaches
+/// every number.
 pub(crate) fn in_pass(pass: u32, count: u64) -> impl Fn(u64) -> u64 {
     let common = |mut a: u64, mut b: u64| {
         while b > 0 {
@@ -91,7 +90,7 @@ pub(crate) fn in_pass(pass: u32, count: u64) -> impl Fn(u64) -> u64 {
     }
 }
 
-/// Random numbers that are the same in each run.
+/// A deterministic PRNG.
 pub(crate) struct Random(u64);
 
 impl Random {
@@ -99,7 +98,7 @@ impl Random {
         Self(mix(seed.wrapping_add(1)))
     }
 
-    /// Evenly below a limit, to within what 64 bits can tell.
+    /// A uniform number below `limit`, with negligible bias.
     pub(crate) fn below(&mut self, limit: u64) -> u64 {
         self.0 = self.0.wrapping_add(GOLDEN);
         ((u128::from(mix(self.0)) * u128::from(limit)) >> 64) as u64
@@ -114,7 +113,7 @@ mod tests {
 
     #[test]
     fn no_two_numbers_share_a_key() {
-        // The finalizer can be undone step by step, so it is a bijection; the steps are undone for
+        // Each step of the finalizer is invertible, so it is a bijection. Check the inverse on
         // numbers of all sizes.
         let undo_shift = |number: u64, by: u32| {
             let mut known = number;
@@ -136,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_in_the_order_of_their_places() {
+    fn keys_sort_by_their_prefix() {
         let sorted = sorted(0..1000);
         assert!(sorted.windows(2).all(|two| key(two[0].1) < key(two[1].1)));
         assert!(sorted.iter().all(|(place, number)| key(*number) == key_at(*place)));
@@ -144,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_byte_is_noticed_wherever_it_is() {
+    fn any_changed_byte_is_detected() {
         let good = value(7, 3);
         assert!(is_value(&good, 7, 3));
         for at in 0..VALUE {
@@ -167,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_visits_each_number_once_in_an_order_of_its_own() {
+    fn each_pass_is_a_different_permutation() {
         for count in [1, 2, 3, 10, 1000, 1024, 250_000] {
             let passes: Vec<Vec<u64>> =
                 (0..3).map(|pass| (0..count).map(in_pass(pass, count)).collect()).collect();

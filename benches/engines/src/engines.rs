@@ -1,5 +1,5 @@
-//! Owns what is asked of a storage engine here, and which engines there are. How each is set up has
-//! a file of its own; what they are given in common is [`Memory`].
+//! The interface to a storage engine, and the list of engines. Each is configured in its own
+//! module, with the same [`Memory`] budget.
 
 mod fjall;
 mod lsm;
@@ -13,9 +13,9 @@ use anyhow::Result;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-/// There is one memtable that takes writes, and two that may be on their way to a table.
+/// One active memtable, and up to two that are being flushed.
 pub(crate) const BUFFERS: u64 = 3;
-/// So many new tables are merged into the first level, and that is as large as they are together.
+/// The number of L0 tables that triggers a compaction. The first level has their combined size.
 pub(crate) const L0_TABLES: u64 = 4;
 /// Bits of a Bloom filter for each key.
 pub(crate) const FILTER_BITS: u8 = 10;
@@ -24,22 +24,22 @@ pub(crate) const BLOCK_BYTES: u64 = 4 << 10;
 /// Threads that flush and compact.
 pub(crate) const WORKERS: usize = 2;
 
-/// What every engine may use.
+/// The memory budget of every engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Memory {
-    /// For what was read from disk.
+    /// The size of the block or page cache.
     pub(crate) cache_bytes: u64,
     /// For each of [`BUFFERS`] memtables, in engines that have them.
     pub(crate) buffer_bytes: u64,
 }
 
-/// When a put counts as done.
+/// When a put is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Durability {
-    /// The operating system has it: it outlives the process, not the machine. Some engines promise
-    /// less, see [`Name::less`].
+    /// Written to the operating system: survives a process crash, but not a power failure. Some
+    /// engines guarantee less; see [`Name::less`].
     Buffered,
-    /// It is on disk.
+    /// Synced to disk.
     Synced,
 }
 
@@ -47,14 +47,13 @@ pub(crate) enum Durability {
 pub(crate) trait Engine: Send + Sync {
     fn put(&self, key: &[u8], value: &[u8], durability: Durability) -> Result<()>;
 
-    /// Shows the value of a key, or that there is none, without a copy that the engine can do
-    /// without.
+    /// Passes the value of `key`, or `None`, to `found`. Avoids a copy where the engine allows it.
     fn get(&self, key: &[u8], found: &mut dyn FnMut(Option<&[u8]>)) -> Result<()>;
 
-    /// Shows up to so many pairs in ascending order, from a key on.
+    /// Passes up to `rows` entries to `row`, in ascending order starting at `from`.
     fn scan(&self, from: &[u8], rows: usize, row: &mut dyn FnMut(&[u8], &[u8])) -> Result<()>;
 
-    /// Puts many pairs when it is not the puts that are measured.
+    /// Bulk-loads entries, for workloads that do not measure the puts.
     fn load(
         &self,
         pairs: &mut dyn Iterator<Item = (crate::data::Key, crate::data::Value)>,
@@ -65,11 +64,10 @@ pub(crate) trait Engine: Send + Sync {
         Ok(())
     }
 
-    /// Begins to write what is in memory to its final place, if it has one, and waits for the
-    /// writing. Compaction may go on behind.
+    /// Flushes in-memory data to disk and waits for it. Compaction may continue in the background.
     fn flush(&self) -> Result<()>;
 
-    /// Ends everything in good order.
+    /// Shuts down cleanly.
     fn close(self: Box<Self>) -> Result<()>;
 }
 
@@ -77,7 +75,7 @@ pub(crate) trait Engine: Send + Sync {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Name {
-    /// kvorum-lsm, that the others are compared with
+    /// kvorum-lsm, which the others are compared with
     Lsm,
     /// fjall, an LSM-tree in Rust
     Fjall,
@@ -100,7 +98,7 @@ impl Name {
         }
     }
 
-    /// Opens a database in a directory, or makes a new one there.
+    /// Opens or creates a database in `dir`.
     pub(crate) fn open(self, dir: &Path, memory: Memory) -> Result<Box<dyn Engine>> {
         Ok(match self {
             Name::Lsm => Box::new(lsm::Lsm::open(dir, memory)?),
@@ -111,7 +109,8 @@ impl Name {
         })
     }
 
-    /// What a buffered put of this engine lacks: it is acknowledged while only the process has it.
+    /// Describes the weaker guarantee of an engine that acknowledges a buffered put while it is
+    /// only in process memory.
     pub(crate) fn less(self) -> Option<&'static str> {
         match self {
             Name::Lsm | Name::Fjall | Name::Rocksdb => None,
@@ -120,12 +119,12 @@ impl Name {
         }
     }
 
-    /// The version that this was built with, as the lock file has it.
+    /// The engine's version, from the lock file.
     pub(crate) fn version(self) -> String {
         let package = match self {
             Name::Lsm => "kvorum-lsm",
             Name::Fjall => "fjall",
-            // Its version holds that of the C++ library.
+            // Its version includes that of the C++ library.
             Name::Rocksdb => "librocksdb-sys",
             Name::Sled => "sled",
             Name::Redb => "redb",
@@ -147,7 +146,7 @@ mod tests {
     const TINY: Memory = Memory { cache_bytes: 1 << 20, buffer_bytes: 256 << 10 };
 
     #[test]
-    fn every_engine_keeps_what_was_put() {
+    fn every_engine_keeps_its_data_across_a_reopen() {
         for name in Name::value_variants() {
             let dir = tempfile::tempdir().unwrap();
             let engine = name.open(dir.path(), TINY).unwrap();

@@ -1,12 +1,12 @@
-//! Owns the workloads, the figures that each gives, and the bars: what kvorum-lsm aims at beside
-//! two other engines. All of it is in two tables.
+//! The workloads, their metrics (`Figure`), and kvorum-lsm's targets (`Bar`) relative to fjall and
+//! RocksDB.
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
 use crate::engines::Name;
 
-/// What is measured.
+/// A benchmark workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Workload {
@@ -16,23 +16,23 @@ pub(crate) enum Workload {
     Fill4,
     /// Synced puts from 16 threads
     Sync16,
-    /// Reads of data that the cache holds, from one thread
+    /// Reads of cached data, from one thread
     Get1,
-    /// Reads of data that the cache holds, from four threads
+    /// Reads of cached data, from four threads
     Get4,
     /// Reads of all data, from one thread
     Getall1,
-    /// Reads of keys that are not there, from one thread
+    /// Reads of absent keys, from one thread
     Absent,
-    /// 100 rows from a random key, from one thread
+    /// Scans of 100 entries from a random key, from one thread
     Scan100,
-    /// All keys three times: what is on disk then, and what was written to it
+    /// Writes all keys three times, and measures space and write amplification
     Overwrite,
-    /// From a killed process to the first value
+    /// Time from reopening after a crash to the first read
     Recover,
     /// One thread reads while another writes as fast as it can
     ReadsDuringFill,
-    /// One thread reads while another writes 50000 puts a second
+    /// One thread reads while another writes 50,000 puts per second
     ReadsDuringPacedFill,
 }
 
@@ -48,27 +48,27 @@ pub(crate) const GROUPS: [&[Workload]; 8] = [
     &[Workload::ReadsDuringPacedFill],
 ];
 
-/// Those that change nothing.
+/// The read-only workloads.
 pub(crate) const READS: &[Workload] =
     &[Workload::Get1, Workload::Get4, Workload::Getall1, Workload::Absent, Workload::Scan100];
 
-/// A figure of a workload.
+/// A metric of a workload.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Figure {
     pub(crate) workload: Workload,
-    /// With its unit.
+    /// The name, including the unit.
     pub(crate) name: &'static str,
-    /// Digits behind the point.
+    /// The number of decimal places shown.
     pub(crate) digits: usize,
     pub(crate) bar: Option<Bar>,
 }
 
-/// What is aimed at: the figure of kvorum-lsm as a multiple of another engine's.
+/// A target for the ratio of kvorum-lsm's result to another engine's.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Bar {
-    /// At least so many times that of fjall, and of RocksDB.
+    /// The minimum ratios to fjall and to RocksDB.
     Least(f64, f64),
-    /// The ratio is to be at most this.
+    /// The maximum ratios to fjall and to RocksDB.
     Most(f64, f64),
 }
 
@@ -88,7 +88,7 @@ const fn figure(workload: Workload, name: &'static str, digits: usize, bar: Opti
     Figure { workload, name, digits, bar }
 }
 
-/// All figures, in the order of the report.
+/// All metrics, in the order of the report.
 #[rustfmt::skip]
 pub(crate) const FIGURES: [Figure; 23] = [
     figure(Workload::Fill1,                OPS,              0, Some(Bar::Least(1.2, 0.9))),
@@ -134,7 +134,7 @@ impl Workload {
         }
     }
 
-    /// Whether an engine whose buffered puts promise less has it easier here.
+    /// Whether the workload uses buffered puts, which favours engines with weaker durability.
     pub(crate) fn puts_buffered(self) -> bool {
         use Workload::{Fill1, Fill4, Overwrite, ReadsDuringFill, ReadsDuringPacedFill, Recover};
 
@@ -143,14 +143,14 @@ impl Workload {
 }
 
 impl Figure {
-    /// Whether it depends on how much is in the database.
+    /// Whether the metric depends on the amount of data in the database.
     pub(crate) fn of_contents(&self) -> bool {
         [DISK, DEVICE, FIRST_GET].contains(&self.name)
     }
 }
 
 impl Bar {
-    /// What the ratio to an engine is held against, if anything.
+    /// The target ratio to `engine`, if there is one.
     pub(crate) fn for_engine(self, engine: Name) -> Option<f64> {
         let (Bar::Least(fjall, rocksdb) | Bar::Most(fjall, rocksdb)) = self;
         match engine {
@@ -160,7 +160,7 @@ impl Bar {
         }
     }
 
-    /// Whether a ratio reaches it.
+    /// Whether `ratio` meets the target `limit`.
     pub(crate) fn is_met(self, limit: f64, ratio: f64) -> bool {
         match self {
             Bar::Least(..) => ratio >= limit,
@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_workload_is_in_one_group_and_has_figures() {
+    fn every_workload_is_in_one_group_and_has_metrics() {
         for workload in Workload::value_variants() {
             assert_eq!(
                 GROUPS.iter().filter(|group| group.contains(workload)).count(),
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn no_figure_is_named_twice_and_the_report_keeps_workloads_together() {
+    fn metrics_are_unique_and_grouped_by_workload() {
         for (at, figure) in FIGURES.iter().enumerate() {
             let twins = FIGURES
                 .iter()
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn more_is_better_where_the_bar_is_a_least_and_worse_where_it_is_a_most() {
+    fn minimum_and_maximum_targets_are_evaluated() {
         let (least, most) = (Bar::Least(1.2, 0.9), Bar::Most(1.0, 1.05));
         assert_eq!(
             (least.for_engine(Name::Fjall), least.for_engine(Name::Rocksdb)),

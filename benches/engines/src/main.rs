@@ -1,5 +1,5 @@
-//! `engines`: kvorum-lsm beside other embedded storage engines. It owns the way from arguments to
-//! one command; `compare` is the one that people use, and starts the others.
+//! `engines`: compares kvorum-lsm with other embedded storage engines. `compare` is the main
+//! command, and runs the others as child processes.
 
 mod args;
 mod child;
@@ -58,9 +58,9 @@ fn dies(with_parent: bool) -> Result<()> {
     if with_parent { child::die_with_parent() } else { Ok(()) }
 }
 
-/// Makes a directory, and takes none that has something in it.
+/// Creates a directory, and fails if it exists and is not empty.
 fn make_empty(dir: &Path) -> Result<()> {
-    let context = || format!("cannot make the directory {}", dir.display());
+    let context = || format!("cannot create the directory {}", dir.display());
     std::fs::create_dir_all(dir).with_context(context)?;
     if std::fs::read_dir(dir).with_context(context)?.next().is_some() {
         bail!("{} is not empty", dir.display());

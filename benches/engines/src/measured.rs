@@ -1,5 +1,4 @@
-//! Owns what one process measured: the JSON that it prints, and the counts of values that were
-//! right, wrong or not there.
+//! The JSON results of one process, including counts of correct, wrong and missing values.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +9,7 @@ use crate::data;
 use crate::engines::{Engine, Name};
 use crate::figures::Workload;
 
-/// What a process printed.
+/// The output of one process.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Run {
     pub(crate) engine: Name,
@@ -18,40 +17,41 @@ pub(crate) struct Run {
     pub(crate) measured: Vec<Measured>,
 }
 
-/// One workload.
+/// The results of one workload.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Measured {
     pub(crate) workload: Workload,
-    /// By the names that `figures` has.
+    /// The metrics, keyed by their names in `figures`.
     pub(crate) figures: BTreeMap<String, f64>,
-    /// Of the measured phase.
+    /// The number of operations in the measured phase.
     pub(crate) operations: u64,
     pub(crate) seconds: f64,
-    /// All threads, in the measured phase; after writes, until the background was done.
+    /// CPU time of all threads in the measured phase. After writes, it includes background work
+    /// until the engine is idle.
     pub(crate) cpu_seconds: f64,
-    /// Of the whole process, or since the workload before.
+    /// Peak resident memory since the process started, or since the previous workload.
     pub(crate) peak_bytes: u64,
-    /// A phase that is measured by count was ended by its limit of time.
+    /// Whether a fixed-count phase hit its time limit.
     pub(crate) cut: bool,
-    /// The background was done within the limit of time.
+    /// Whether background work finished within the time limit.
     pub(crate) settled: bool,
     pub(crate) checks: Checks,
 }
 
-/// What came of reading values.
+/// The results of validating reads.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Checks {
     pub(crate) checked: u64,
-    /// Another value than was written, or one where there must be none.
+    /// Reads that returned a wrong value, or a value for an absent key.
     pub(crate) wrong: u64,
-    /// No value, where there must be one.
+    /// Reads that found no value for a key that was written.
     pub(crate) missing: u64,
-    /// No value after a crash, by an engine that did not promise it.
+    /// Values lost in a crash by an engine that does not guarantee to keep them.
     pub(crate) lost: u64,
 }
 
 impl Checks {
-    /// Counts a value that must be there.
+    /// Checks the result of reading a key that must exist.
     pub(crate) fn value(&mut self, found: Option<&[u8]>, number: u64, version: u32) {
         self.checked += 1;
         match found {
@@ -60,20 +60,20 @@ impl Checks {
         }
     }
 
-    /// Counts a value that must not be there.
+    /// Checks the result of reading a key that must not exist.
     pub(crate) fn absent(&mut self, found: Option<&[u8]>) {
         self.checked += 1;
         self.wrong += u64::from(found.is_some());
     }
 
-    /// Reads a value that must be there.
+    /// Reads and checks a key that must exist.
     pub(crate) fn read(&mut self, engine: &dyn Engine, number: u64, version: u32) -> Result<()> {
         let mut shown = false;
         engine.get(&data::key(number), &mut |found| {
             shown = true;
             self.value(found, number, version);
         })?;
-        shown.then_some(()).context("the engine showed nothing")
+        shown.then_some(()).context("the engine did not call back with a result")
     }
 
     pub(crate) fn add(&mut self, other: Checks) {

@@ -1,5 +1,5 @@
-//! Owns databases that are made before they are measured, in a process of their own: loaded and
-//! settled, or left behind by a crash.
+//! Prepares a database in a separate process before it is measured: either loaded and settled, or
+//! left behind by a crash.
 
 use std::io::Write;
 use std::time::Instant;
@@ -13,16 +13,16 @@ use crate::data;
 use crate::engines::Durability;
 use crate::workloads::{Setting, put_all, settle};
 
-/// How the process that prepares ends.
+/// How the preparing process ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum End {
-    /// All keys are in their place, and the database is closed
+    /// All keys are flushed and compacted, and the database is closed
     Settled,
-    /// Keys are in memtables and the log, and the process is killed
+    /// Keys are only in memtables and the write-ahead log, and the process is killed
     Killed,
 }
 
-/// What it printed.
+/// The output of the preparing process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Prepared {
     pub(crate) acknowledged: u64,
@@ -33,15 +33,15 @@ pub(crate) struct Prepared {
 pub(crate) fn elsewhere(setting: Setting<'_>, end: End) -> Result<Prepared> {
     let Setting { name, dir, sizes } = setting;
     let mut arguments = vec!["prepare".into(), format!("--engine={}", name.text())];
-    arguments.push(format!("--dir={}", dir.to_str().context("the directory's name is no text")?));
+    arguments.push(format!("--dir={}", dir.to_str().context("the directory name is not UTF-8")?));
     arguments.push(format!("--end={}", if end == End::Settled { "settled" } else { "killed" }));
     arguments.push(format!("--sizes={}", serde_json::to_string(sizes)?));
     let text = child::output(&arguments, end == End::Killed, sizes.patience())
-        .context("preparing the data failed")?;
-    serde_json::from_str(&text).context("preparing the data printed something else")
+        .context("cannot prepare the data")?;
+    serde_json::from_str(&text).context("the preparing process printed invalid output")
 }
 
-/// Prepares a database in this process, which does not survive it if it is to be killed.
+/// Prepares a database in this process. With [`End::Killed`], it does not return.
 pub(crate) fn prepare(setting: Setting<'_>, end: End) -> Result<()> {
     let Setting { name, dir, sizes } = setting;
     match end {

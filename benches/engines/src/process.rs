@@ -1,5 +1,4 @@
-//! Owns what a process costs, as Linux counts it: processor time, memory, and what it made the disk
-//! write.
+//! The resource usage of this process, as Linux reports it: CPU time, memory and disk writes.
 
 use std::fs::File;
 use std::path::Path;
@@ -8,13 +7,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use rustix::time::{ClockId, clock_gettime};
 
-/// The process is idle when it takes less processor time than this in a [`WINDOW`].
+/// The process is idle if it uses less CPU time than this in a [`WINDOW`].
 const IDLE_CPU: Duration = Duration::from_millis(4);
 const WINDOW: Duration = Duration::from_millis(150);
-/// So many idle windows one after another, so that one sync does not pass for idleness.
+/// The number of consecutive idle windows required, so that a single sync is not mistaken for
+/// idleness.
 const IDLE_WINDOWS: u32 = 3;
 
-/// Processor time of all threads so far, in user and kernel mode.
+/// CPU time of all threads so far, in user and kernel mode.
 pub(crate) fn cpu() -> Duration {
     let time = clock_gettime(ClockId::ProcessCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec.unsigned_abs() as u32)
@@ -28,13 +28,13 @@ pub(crate) fn peak_bytes() -> Result<u64> {
     Ok(kib << 10)
 }
 
-/// Lets the peak begin again at what is resident now.
+/// Resets the peak to the current resident memory.
 pub(crate) fn reset_peak() -> Result<()> {
     std::fs::write("/proc/self/clear_refs", "5").context("cannot write /proc/self/clear_refs")
 }
 
-/// What the process has made the disk write, or will have: a page counts when it becomes dirty, and
-/// no longer when it is dropped before it was written.
+/// The bytes that this process has caused to be written to disk. A page counts when it is dirtied,
+/// and is subtracted if it is dropped before writeback.
 pub(crate) fn written_bytes() -> Result<u64> {
     let io = std::fs::read_to_string("/proc/self/io").context("cannot read /proc/self/io")?;
     let of = |name| field(&io, name).with_context(|| format!("/proc/self/io has no {name}"));
@@ -46,14 +46,13 @@ fn field(text: &str, name: &str) -> Option<u64> {
     line.split_whitespace().next()?.parse().ok()
 }
 
-/// Lets the file system write all that is dirty, so that it is the same for all engines what is
-/// still to come.
+/// Writes back all dirty pages, so that no engine has writes pending.
 pub(crate) fn sync_files(dir: &Path) -> Result<()> {
     let opened = File::open(dir).with_context(|| format!("cannot open {}", dir.display()))?;
     rustix::fs::syncfs(opened).context("cannot sync the file system")
 }
 
-/// Blocks that the file system has allocated to a directory and all below.
+/// The disk space allocated to the files below `dir`.
 pub(crate) fn disk_bytes(dir: &Path) -> Result<u64> {
     use std::os::unix::fs::MetadataExt;
 
@@ -68,8 +67,8 @@ pub(crate) fn disk_bytes(dir: &Path) -> Result<u64> {
     Ok(bytes)
 }
 
-/// Waits until the background has nothing more to do, by the one sign that all engines show: the
-/// process takes no processor time and dirties no pages. Gives whether that came within the limit.
+/// Waits until background work is done, using the one signal common to all engines: the process
+/// uses no CPU time and dirties no pages. Returns whether that happened within `limit`.
 pub(crate) fn wait_until_idle(limit: Duration) -> Result<bool> {
     let (begun, mut idle) = (Instant::now(), 0);
     while idle < IDLE_WINDOWS {
@@ -102,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peak_is_of_the_time_since_it_was_reset() {
+    fn peak_memory_can_be_reset() {
         let large = vec![1_u8; 64 << 20];
         assert!(large.iter().all(|byte| *byte == 1));
         drop(large);
@@ -118,7 +117,7 @@ mod tests {
         std::fs::create_dir(dir.path().join("below")).unwrap();
         let mut file = File::create(dir.path().join("below/file")).unwrap();
         file.write_all(&[1; 100_000]).unwrap();
-        // A hole takes no room.
+        // A sparse file takes no space.
         File::create(dir.path().join("hole")).unwrap().set_len(10 << 20).unwrap();
         sync_files(dir.path()).unwrap();
         let bytes = disk_bytes(dir.path()).unwrap();

@@ -1,5 +1,5 @@
-//! Owns the report of a comparison: every run, what follows from them, and what went wrong. JSON is
-//! this as it is.
+//! The report of a comparison: every run, the derived results, and any faults. The JSON output
+//! mirrors these types.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ pub(crate) struct Report {
 pub(crate) struct Described {
     pub(crate) name: Name,
     pub(crate) version: String,
-    /// What its buffered puts lack.
+    /// The weaker guarantee of its buffered puts, if any.
     pub(crate) less: Option<&'static str>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct Entry {
     pub(crate) round: usize,
     pub(crate) engine: Name,
     pub(crate) workloads: Vec<Workload>,
-    /// All of it, with what was not measured.
+    /// The total running time, including unmeasured phases.
     pub(crate) seconds: f64,
     pub(crate) outcome: Outcome,
 }
@@ -68,7 +68,7 @@ impl Outcome {
 }
 
 impl Entry {
-    /// What people see while it goes on: the first figure of each workload.
+    /// The progress line: the first metric of each workload.
     pub(crate) fn line(&self) -> String {
         let Self { engine, seconds, .. } = self;
         let said = match &self.outcome {
@@ -88,10 +88,10 @@ impl Entry {
                 run.measured.iter().filter_map(of).collect::<Vec<_>>().join("; ")
             }
         };
-        format!("{}: {said} ({seconds:.1} s in all)", engine.text())
+        format!("{}: {said} ({seconds:.1} s total)", engine.text())
     }
 
-    /// What is wrong, by name.
+    /// Describes each failure and each workload with bad reads.
     fn faults(&self) -> Vec<String> {
         let engine = self.engine.text();
         match &self.outcome {
@@ -101,8 +101,8 @@ impl Entry {
                 let told = bad.map(|one| {
                     let (checks, workload) = (one.checks, one.workload.text());
                     format!(
-                        "{engine} gave wrong data in {workload}, round {}: of {} values {} were \
-                         wrong and {} missing",
+                        "{engine} returned wrong data in {workload}, round {}: of {} values, {} \
+                         were wrong and {} missing",
                         self.round, checks.checked, checks.wrong, checks.missing
                     )
                 });
@@ -139,7 +139,7 @@ impl Report {
         table::text(self)
     }
 
-    /// Everything that must not be, by name.
+    /// Describes the faults of all runs.
     pub(crate) fn faults(&self) -> Vec<String> {
         self.runs.iter().flat_map(Entry::faults).collect()
     }
@@ -159,7 +159,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// A run whose first figure is this.
+    /// A run whose first metric has the value `figure`.
     pub(crate) fn entry(round: usize, engine: Name, workload: Workload, figure: f64) -> Entry {
         let name = FIGURES.iter().find(|figure| figure.workload == workload).unwrap().name;
         let measured = Measured {
@@ -202,7 +202,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn json_has_every_run_and_what_follows() {
+    fn json_has_every_run_and_the_derived_results() {
         let runs = vec![
             entry(1, Name::Lsm, Workload::Get1, 30.0),
             entry(1, Name::Fjall, Workload::Get1, 20.0),

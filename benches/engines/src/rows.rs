@@ -1,5 +1,5 @@
-//! Owns what follows from the runs: medians over the rounds, ratios within them, and which bars are
-//! met.
+//! Derives results from the runs: medians over the rounds, ratios within each round, and which
+//! targets are met.
 
 use serde::Serialize;
 
@@ -9,28 +9,29 @@ use crate::measured::Measured;
 use crate::report::Entry;
 use crate::workloads::PACE;
 
-/// A figure of an engine.
+/// One metric of one engine.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct Row {
     pub(crate) workload: Workload,
     pub(crate) figure: &'static str,
     pub(crate) engine: Name,
-    /// Over the rounds.
+    /// The median over the rounds.
     pub(crate) median: f64,
-    /// What kvorum-lsm's figure is as a multiple of this one.
+    /// kvorum-lsm's result divided by this engine's.
     pub(crate) ratio: Option<Ratio>,
     pub(crate) peak_bytes: f64,
     pub(crate) cpu_seconds: f64,
     pub(crate) cpu_us_per_operation: f64,
-    /// What to know before comparing.
+    /// Caveats for the comparison.
     pub(crate) notes: Vec<&'static str>,
-    /// A phase was cut short by time.
+    /// Whether a phase hit its time limit.
     pub(crate) cut: bool,
     #[serde(skip)]
     pub(crate) digits: usize,
 }
 
-/// Ratios of the rounds: what else the machine does changes between rounds and hardly within one.
+/// Statistics of the per-round ratios. Background load varies between rounds, but hardly within
+/// one.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub(crate) struct Ratio {
     pub(crate) median: f64,
@@ -38,7 +39,7 @@ pub(crate) struct Ratio {
     pub(crate) most: f64,
 }
 
-/// What is aimed at, and what came of it.
+/// A target and its outcome.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct BarRow {
     pub(crate) workload: Workload,
@@ -46,14 +47,14 @@ pub(crate) struct BarRow {
     pub(crate) engine: Name,
     pub(crate) sign: &'static str,
     pub(crate) bar: f64,
-    /// None if either was not measured.
+    /// `None` if either engine was not measured.
     pub(crate) ratio: Option<f64>,
-    /// None also if a database was cut short that is measured by what is in it: one with less in it
-    /// is another one.
+    /// Also `None` if the metric depends on the amount of data and a load hit its time limit,
+    /// because the databases are then not comparable.
     pub(crate) met: Option<bool>,
 }
 
-/// All figures that were measured, in the order of the table of figures.
+/// All measured metrics, in the order of [`FIGURES`].
 pub(crate) fn rows(entries: &[Entry], engines: &[Name]) -> Vec<Row> {
     let each = |figure: &'static Figure| {
         engines.iter().filter_map(move |engine| row(entries, figure, *engine))
@@ -82,7 +83,7 @@ fn row(entries: &[Entry], figure: &'static Figure, engine: Name) -> Option<Row> 
     })
 }
 
-/// What every round measured, with the number of the round.
+/// The result of each round, with the round's number.
 fn of(
     entries: &[Entry],
     workload: Workload,
@@ -131,7 +132,7 @@ fn notes<'a>(
     .collect()
 }
 
-/// All bars of what was measured.
+/// The targets of all measured metrics.
 pub(crate) fn bars(rows: &[Row]) -> Vec<BarRow> {
     let mut bars = Vec::new();
     for figure in &FIGURES {
@@ -163,7 +164,7 @@ pub(crate) fn bars(rows: &[Row]) -> Vec<BarRow> {
     bars
 }
 
-/// Of an even number, the mean of the middle two.
+/// For an even count, the mean of the middle two values.
 pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
@@ -181,9 +182,8 @@ mod tests {
     use crate::report::tests::entry;
 
     #[test]
-    fn a_ratio_is_the_median_of_those_of_the_rounds() {
-        // The machine was half as fast in the second round: the ratio is hardly touched, though the
-        // medians differ.
+    fn a_ratio_is_the_median_of_the_per_round_ratios() {
+        // The machine was half as fast in the second round, which hardly affects the ratio.
         let figures = [(1, 1000.0, 1500.0), (2, 500.0, 800.0), (3, 1000.0, 1400.0)];
         let pairs = figures.iter().flat_map(|(round, fjall, lsm)| {
             [
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_partner_in_its_round_a_figure_has_no_ratio() {
+    fn a_ratio_needs_both_engines_in_the_same_round() {
         let entries = [
             entry(1, Name::Lsm, Workload::Get1, 10.0),
             entry(2, Name::Rocksdb, Workload::Get1, 5.0),
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_database_that_was_cut_short_is_not_judged_by_its_contents() {
+    fn size_dependent_targets_have_no_verdict_after_a_timeout() {
         for (workload, judged) in [(Workload::Overwrite, None), (Workload::Fill1, Some(false))] {
             let mut entries =
                 [entry(1, Name::Lsm, workload, 2.0), entry(1, Name::Rocksdb, workload, 4.0)];
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn doubts_are_noted() {
+    fn caveats_are_noted() {
         let mut entry = entry(1, Name::Redb, Workload::Recover, 1.0);
         entry.measured_mut().cut = true;
         entry.measured_mut().checks.lost = 7;
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_median_of_an_even_number_is_between() {
+    fn the_median_of_an_even_count_is_the_midpoint() {
         assert_eq!(median(vec![4.0, 1.0, 2.0, 3.0]), Some(2.5));
         assert_eq!(median(vec![3.0, 1.0, 2.0]), Some(2.0));
         assert_eq!(median(Vec::new()), None);

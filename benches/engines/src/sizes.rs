@@ -1,4 +1,4 @@
-//! Owns how much is done: two sets of sizes, and what the command line changes of them.
+//! Data sizes and durations: two presets, and the flags that override them.
 
 use std::time::Duration;
 
@@ -7,51 +7,51 @@ use serde::{Deserialize, Serialize};
 use crate::data::PAIR;
 use crate::engines::Memory;
 
-/// How much is done. The data are some four times the cache.
+/// Data sizes and durations. The data is about four times the size of the cache.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Sizes {
     pub(crate) keys: u64,
     pub(crate) cache_bytes: u64,
     pub(crate) buffer_bytes: u64,
-    /// Keys and values that are in the log only when a process is killed. Memtables hold twice that
-    /// then.
+    /// The bytes that are only in the write-ahead log when the process is killed. In that workload,
+    /// memtables are twice this size.
     pub(crate) log_bytes: u64,
-    /// How long synced puts go on.
+    /// The duration of synced puts.
     pub(crate) sync_seconds: f64,
-    /// How long each kind of reads goes on.
+    /// The duration of each read workload.
     pub(crate) read_seconds: f64,
-    /// How long reads during a fill go on.
+    /// The duration of reads during a fill.
     pub(crate) mixed_seconds: f64,
-    /// After so long, phases end that are measured by count.
+    /// The time limit of fixed-count phases.
     pub(crate) limit_seconds: f64,
-    /// Every so many keys one is read back after writes.
+    /// After writes, one in this many keys is read back.
     pub(crate) check_every: u64,
 }
 
-/// What the command line says.
+/// The flags that override the sizes.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Sizes")]
 pub(crate) struct SizeArgs {
-    /// Small data and short phases: all of it within five minutes
+    /// Small data and short phases: finishes within five minutes
     #[arg(long)]
     pub(crate) short: bool,
-    /// How many keys are loaded or written [default: 2000000, short: 250000]
+    /// Number of keys to load or write [default: 2000000, short: 250000]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1000..=1 << 40))]
     pub(crate) keys: Option<u64>,
-    /// The cache in KiB [default: 65536, short: 8192]
+    /// Cache size in KiB [default: 65536, short: 8192]
     #[arg(long, value_name = "KIB", value_parser = clap::value_parser!(u64).range(256..=1 << 40))]
     pub(crate) cache_kib: Option<u64>,
-    /// Each of three memtables in KiB [default: 32768, short: 8192]
+    /// Size of each of the three memtables in KiB [default: 32768, short: 8192]
     #[arg(long, value_name = "KIB", value_parser = clap::value_parser!(u64).range(64..=1 << 40))]
     pub(crate) buffer_kib: Option<u64>,
-    /// Data in the log at a crash, in KiB [default: 131072, short: 16384]
+    /// Data in the write-ahead log at the crash, in KiB [default: 131072, short: 16384]
     #[arg(long, value_name = "KIB", value_parser = clap::value_parser!(u64).range(64..=1 << 40))]
     pub(crate) log_kib: Option<u64>,
-    /// The length of phases that are measured by time [default: 5, reads during a fill 10; short:
-    /// 1, synced puts 2, reads during a fill 2]
+    /// Length of fixed-time phases [default: 5, reads during a fill 10; short: 1, synced puts 2,
+    /// reads during a fill 2]
     #[arg(long, value_name = "SECONDS", value_parser = positive)]
     pub(crate) seconds: Option<f64>,
-    /// After so long, phases end that are measured by count [default: 120, short: 4]
+    /// Time limit of fixed-count phases [default: 120, short: 4]
     #[arg(long, value_name = "SECONDS", value_parser = positive)]
     pub(crate) limit: Option<f64>,
 }
@@ -80,7 +80,7 @@ impl SizeArgs {
         }
     }
 
-    /// The arguments that say the same to another process.
+    /// The equivalent flags for a child process.
     pub(crate) fn arguments(&self) -> Vec<String> {
         let Self { short, keys, cache_kib, buffer_kib, log_kib, seconds, limit } = self;
         let counts = [
@@ -133,17 +133,17 @@ impl Sizes {
         Memory { cache_bytes: self.cache_bytes, buffer_bytes: self.buffer_bytes }
     }
 
-    /// For recovery: all that is written stays in memtables and the log.
+    /// The budget for recovery: large enough that nothing is flushed from the memtables.
     pub(crate) fn log_memory(&self) -> Memory {
         Memory { cache_bytes: self.cache_bytes, buffer_bytes: 2 * self.log_bytes }
     }
 
-    /// Keys and values of so many bytes go into the log.
+    /// The number of keys that fill `log_bytes`.
     pub(crate) fn log_keys(&self) -> u64 {
         self.log_bytes.div_ceil(PAIR)
     }
 
-    /// So many keys have data of half the cache.
+    /// The number of keys whose data fills half the cache.
     pub(crate) fn hot_keys(&self) -> u64 {
         (self.cache_bytes / 2 / PAIR).clamp(1, self.keys)
     }
@@ -152,8 +152,8 @@ impl Sizes {
         Duration::from_secs_f64(self.limit_seconds)
     }
 
-    /// No process takes longer if it is in order: some seven phases, a load, the check of what was
-    /// written, and the waits between.
+    /// The timeout of a child process. It covers about seven phases, a load, the read-back and the
+    /// waits in between.
     pub(crate) fn patience(&self) -> Duration {
         Duration::from_secs_f64(
             60.0 + 4.0 * self.limit_seconds + 8.0 * (self.read_seconds + self.mixed_seconds),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn the_data_are_some_four_times_the_cache() {
+    fn the_data_is_about_four_times_the_cache() {
         for sizes in [Sizes::full(), Sizes::short()] {
             let ratio = (sizes.keys * PAIR) as f64 / sizes.cache_bytes as f64;
             assert!((4.0..4.5).contains(&ratio), "{ratio}");
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_say_the_same_again() {
+    fn arguments_round_trip() {
         let lines: [&[&str]; 3] = [
             &["x"],
             &["x", "--short"],

@@ -1,4 +1,4 @@
-//! Owns the report for people: a table of figures, and one of bars.
+//! The text report: a table of metrics, and a table of targets.
 
 use std::fmt::Write;
 
@@ -11,7 +11,7 @@ pub(crate) fn text(report: &Report) -> String {
         text,
         "\n{:<24} {:<23} {:<8} {:>10} {:>11} {:>15} {:>9} {:>8} {:>10}  notes",
         "workload",
-        "figure",
+        "metric",
         "engine",
         "median",
         "lsm/engine",
@@ -30,7 +30,7 @@ pub(crate) fn text(report: &Report) -> String {
     }
     if !report.bars.is_empty() {
         let met = report.bars.iter().filter(|bar| bar.met == Some(true)).count();
-        let _ = writeln!(text, "\nbars: {met} of {} met", report.bars.len());
+        let _ = writeln!(text, "\ntargets: {met} of {} met", report.bars.len());
         report.bars.iter().for_each(|bar| text.push_str(&bar_line(bar)));
     }
     text
@@ -39,7 +39,7 @@ pub(crate) fn text(report: &Report) -> String {
 fn head(report: &Report) -> String {
     let sizes = &report.sizes;
     let mut text = format!(
-        "rounds: {}, in {:.0} s on {} processors: {} keys, cache {} KiB, memtables 3 of {} KiB\n",
+        "rounds: {}, in {:.0} s on {} CPUs: {} keys, cache {} KiB, 3 memtables of {} KiB\n",
         report.rounds,
         report.seconds,
         report.processors,
@@ -78,7 +78,7 @@ fn bar_line(bar: &BarRow) -> String {
     let met = match (bar.met, bar.ratio) {
         (Some(true), _) => "met",
         (Some(false), _) => "MISSED",
-        (None, Some(_)) => "not judged: cut by time",
+        (None, Some(_)) => "no verdict: cut by time",
         (None, None) => "not measured",
     };
     let (workload, figure, engine) = (bar.workload.text(), bar.figure, bar.engine.text());
@@ -99,7 +99,7 @@ mod tests {
     use crate::sizes::SizeArgs;
 
     #[test]
-    fn the_tables_show_medians_ratios_and_bars() {
+    fn the_tables_show_medians_ratios_and_targets() {
         let runs = [
             (Name::Lsm, 1_200.0),
             (Name::Fjall, 1_000.0),
@@ -121,6 +121,6 @@ mod tests {
                 && has(&["lsm/rocksdb", ">= 0.90", "0.30", "MISSED"]),
             "{text}"
         );
-        assert!(has(&["bars: 1 of 2 met"]), "{text}");
+        assert!(has(&["targets: 1 of 2 met"]), "{text}");
     }
 }

@@ -1,5 +1,4 @@
-//! Owns what the workloads have in common: where they happen, how puts are bounded, and how a
-//! measured phase is timed.
+//! Code shared by the workloads: dispatch, time-limited puts, and the timing of a phase.
 
 mod fill;
 mod mixed;
@@ -23,10 +22,10 @@ use crate::measured::{Checks, Measured, Run};
 use crate::process;
 use crate::sizes::Sizes;
 
-/// The clock is looked at after so many short operations.
+/// The number of short operations between clock reads.
 const BETWEEN_LOOKS: u64 = 16;
 
-/// Where a workload happens.
+/// The engine, directory and sizes of a workload.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Setting<'a> {
     pub(crate) name: Name,
@@ -34,7 +33,7 @@ pub(crate) struct Setting<'a> {
     pub(crate) sizes: &'a Sizes,
 }
 
-/// Runs one workload, or several that only read, in this process.
+/// Runs one workload, or several read-only ones, in this process.
 pub(crate) fn run(workloads: &[Workload], setting: Setting<'_>) -> Result<Run> {
     let measured = match workloads {
         [Workload::Fill1] => vec![fill::fill(setting, Workload::Fill1, 1)?],
@@ -58,7 +57,7 @@ pub(crate) fn run(workloads: &[Workload], setting: Setting<'_>) -> Result<Run> {
     Ok(Run { engine: setting.name, version: setting.name.version(), measured })
 }
 
-/// Puts numbers in one version until there are no more or the time has come. Gives how many.
+/// Puts `version` of each number, until they run out or `until` passes. Returns the number of puts.
 pub(crate) fn put_all(
     engine: &dyn Engine,
     numbers: impl Iterator<Item = u64>,
@@ -78,7 +77,7 @@ pub(crate) fn put_all(
     Ok(done)
 }
 
-/// Reads back numbers that were all put in one version.
+/// Reads and checks numbers that were all put with `version`.
 pub(crate) fn read_back(
     engine: &dyn Engine,
     numbers: impl Iterator<Item = u64>,
@@ -91,7 +90,7 @@ pub(crate) fn read_back(
     Ok(checks)
 }
 
-/// Lets the engine do what it does by itself after writes. Gives whether it was done in time.
+/// Flushes, and waits for background work. Returns whether it finished within the time limit.
 pub(crate) fn settle(engine: &dyn Engine, sizes: &Sizes) -> Result<bool> {
     engine.flush()?;
     process::wait_until_idle(sizes.limit())
@@ -103,7 +102,7 @@ struct Phase {
     cpu: Duration,
 }
 
-/// What a phase took.
+/// The elapsed time and CPU time of a phase.
 struct Taken {
     seconds: f64,
     cpu: Duration,
@@ -118,14 +117,14 @@ impl Phase {
         Taken { seconds: self.begun.elapsed().as_secs_f64(), cpu: self.cpu() }
     }
 
-    /// Processor time since it began.
+    /// CPU time since the phase started.
     fn cpu(&self) -> Duration {
         process::cpu() - self.cpu
     }
 }
 
 impl Taken {
-    /// A report without doubts; the caller adds what it has.
+    /// Builds a result with no caveats and no checks. The caller fills those in.
     fn measured(
         &self,
         workload: Workload,

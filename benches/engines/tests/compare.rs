@@ -1,5 +1,4 @@
-//! The program as people run it: every engine and every workload, with data so small that it takes
-//! seconds.
+//! End-to-end tests of every engine and workload, with data small enough to finish in seconds.
 
 use std::process::{Command, Output};
 
@@ -62,15 +61,19 @@ fn a_comparison_runs_every_engine_through_every_workload() {
         let checks = &run["outcome"]["run"]["measured"][0]["checks"];
         assert_eq!((&checks["lost"], &checks["checked"]), (&0.into(), &911.into()), "{run}");
     }
-    assert_eq!(json["bars"].as_array().unwrap().len(), 22, "eleven bars for each of two engines");
-    assert!(text.contains("reads-during-paced-fill") && text.contains("bars:"), "{text}");
+    assert_eq!(
+        json["bars"].as_array().unwrap().len(),
+        22,
+        "eleven targets for each of two engines"
+    );
+    assert!(text.contains("reads-during-paced-fill") && text.contains("targets:"), "{text}");
     let left: Vec<_> =
         std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
-    assert_eq!(left, ["all.json"], "the data are gone");
+    assert_eq!(left, ["all.json"], "the data was removed");
 }
 
 #[test]
-fn a_run_prints_one_object_and_spares_what_is_there() {
+fn a_run_prints_one_object_and_rejects_a_non_empty_directory() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("data");
     let arguments =
@@ -102,9 +105,9 @@ fn workloads_that_change_the_data_do_not_share_a_run() {
 }
 
 #[test]
-fn an_engine_that_fails_is_reported_and_the_exit_code_says_so() {
+fn a_failing_engine_is_reported_with_exit_code_1() {
     let dir = tempfile::tempdir().unwrap();
-    // Files of a few blocks at most: no engine gets far.
+    // Limit files to a few blocks, so that the engine fails early.
     let limited = ["-c", "ulimit -f 8 && exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_engines")];
     let arguments =
         ["compare", "--engines=redb", "--workloads=fill1", "--dir", dir.path().to_str().unwrap()];

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand, ValueEnum};
 
-/// What the messages of a replicated store cost when there is no store.
+/// Measures no-op baselines, which exchange the messages of a replicated store but store nothing,
+/// and compares Kvorum with them.
 #[derive(Debug, Parser)]
 #[command(
     name = "floors",
@@ -23,15 +24,15 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Be one server, in the foreground
+    /// Run one server in the foreground
     #[command(after_help = "Examples:
   floors serve --listen 127.0.0.1:7500
   floors serve --listen 127.0.0.1:7500 --peer-listen 127.0.0.1:7501 \\
                --peers 127.0.0.1:7511,127.0.0.1:7521
 
-Without peers it is an echo: every frame is sent back. With two peers each frame is copied to both
-and sent back when the first has acknowledged its copy. It prints one line that begins with `ready`
-when it serves.")]
+Without peers, it echoes every frame. With two peers, it copies each frame to both and echoes it
+after the first acknowledgement. Once it is serving, it prints one line that starts with the word
+`ready`.")]
     Serve(ServeArgs),
     /// Start the servers, drive them, and stop them
     #[command(after_help = "Examples:
@@ -44,47 +45,46 @@ when it serves.")]
   floors compare --engine lsm --rounds 5
   floors compare --kvnode ./kvnode --kvbench ./kvbench --rounds 3 --duration 3s --report ratios.json
 
- Each round starts quorum-echo-3, drives it and stops it, then starts three kvnodes (N = 3, quorum),
- loads them, runs puts and gets on shared connections and on one connection for each client, and
- stops them. With --engine lsm writes are on two disks before they are answered, and a Redis that
- promises the same is measured too, if it is installed: one server and two that follow it, all with
- appendfsync always, and WAIT 1 after each write. A ratio is the median over the rounds, each
- against the floor of its own round. Everything is on the loopback device.")]
+Each round measures the baseline quorum-echo-3, then starts three kvnodes (N = 3, quorum), loads
+them, and runs puts and gets with shared connections and with one connection per client. With
+--engine lsm, writes are on two disks before they are acknowledged, and Redis, if installed, is
+measured with the same durability: one primary and two replicas, all with appendfsync always, and
+WAIT 1 after each write. Each ratio is taken within a round, and the median over the rounds is
+reported. All traffic uses the loopback interface.")]
     Compare(CompareArgs),
-    /// Measure what larger values, more records and more nodes cost, in alternating rounds
+    /// Measure the cost of larger values, more records and more nodes, in alternating rounds
     #[command(after_help = "Examples:
   floors scale --engine lsm
   floors scale --engine lsm --to-records 10000000 --to-value-size --to-nodes
 
- Clients share one connection to each node. A list without values is left out.")]
+Clients share one connection to each node. A --to-* flag without values skips that dimension.")]
     Scale(ScaleArgs),
-    /// Measure what requests notice while three nodes become six, and three again
+    /// Measure request latency while a cluster grows from three nodes to six, and shrinks again
     Grow(GrowArgs),
-    /// Measure whether throughput and memory stay level under a long load
+    /// Measure whether throughput and memory stay stable under sustained load
     Soak(SoakArgs),
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ServeArgs {
-    /// Where clients connect
+    /// Address for clients
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) listen: SocketAddr,
-    /// Where peers connect
+    /// Address for peers
     #[arg(long, value_name = "ADDRESS", requires = "peers")]
     pub(crate) peer_listen: Option<SocketAddr>,
-    /// Where the peers listen for peers
+    /// Peer addresses of the other two servers
     #[arg(long, value_name = "ADDRESS,ADDRESS", value_delimiter = ',', requires = "peer_listen")]
     pub(crate) peers: Vec<SocketAddr>,
-    /// Stop when standard input ends: how a parent process makes sure that its servers do not
-    /// outlive it
+    /// Stop when standard input closes, so that the server does not outlive its parent
     #[arg(long, hide = true)]
     pub(crate) stop_with_stdin: bool,
 }
 
-/// How long and how hard.
+/// The intensity and duration of the load.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Load {
-    /// How many clients there are, each with one frame in flight on a connection of its own
+    /// Number of clients, each with its own connection and one frame in flight
     #[arg(long, value_name = "C", default_value = "64")]
     pub(crate) clients: NonZeroUsize,
     /// How long to measure
@@ -95,7 +95,7 @@ pub(crate) struct Load {
         default_value = "5s"
     )]
     pub(crate) duration: Duration,
-    /// How long to run before that
+    /// How long to run before measuring
     #[arg(
         long,
         value_name = "DURATION",
@@ -103,29 +103,29 @@ pub(crate) struct Load {
         default_value = "1s"
     )]
     pub(crate) warm_up: Duration,
-    /// The length of a frame's payload
+    /// Payload size of a frame
     #[arg(long, value_name = "BYTES", default_value_t = 100)]
     pub(crate) value_size: u16,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RunArgs {
-    /// Which servers
+    /// Baseline to run
     #[arg(long, value_enum, default_value_t = Target::QuorumEcho)]
     pub(crate) target: Target,
     #[command(flatten)]
     pub(crate) load: Load,
-    /// What the frames stand for; they are the same, the report names them differently
+    /// Operation name to use in the report; the frames are the same for both
     #[arg(long, value_enum, default_value_t = Workload::Put)]
     pub(crate) workload: Workload,
-    /// Also write what was measured as JSON
+    /// Also write the results as JSON
     #[arg(long, value_name = "FILE.json")]
     pub(crate) report: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Target {
-    /// One process that sends every frame back
+    /// One process that echoes every frame
     Echo,
     /// Three processes; each frame is copied to two peers and sent back after the first
     /// acknowledgement
@@ -135,9 +135,9 @@ pub(crate) enum Target {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Engine {
-    /// Memory: nothing waits for a disk
+    /// In memory, without disk I/O
     Memory,
-    /// Files, with durability `always`
+    /// On disk, with durability `always`
     Lsm,
 }
 
@@ -158,18 +158,18 @@ pub(crate) enum Workload {
     Get,
 }
 
-/// Which Kvorum is measured, and how.
+/// The Kvorum configuration to measure, and the load.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Trial {
     #[command(flatten)]
     pub(crate) load: Load,
-    /// What the nodes keep their data in
+    /// Storage engine of the nodes
     #[arg(long, value_enum, default_value_t = Engine::Memory)]
     pub(crate) engine: Engine,
-    /// How many rounds
+    /// Number of rounds
     #[arg(long, value_name = "R", default_value = "3")]
     pub(crate) rounds: NonZeroU32,
-    /// How many records are loaded
+    /// Number of records to load
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     pub(crate) records: u64,
     /// The kvnode program [default: the one in target/release]
@@ -184,13 +184,13 @@ pub(crate) struct Trial {
 pub(crate) struct ScaleArgs {
     #[command(flatten)]
     pub(crate) trial: Trial,
-    /// Other lengths of values
+    /// Value sizes to compare
     #[arg(long, value_name = "BYTES", num_args = 0.., default_values_t = [1024])]
     pub(crate) to_value_size: Vec<u16>,
-    /// Other numbers of records
+    /// Record counts to compare
     #[arg(long, value_name = "N", num_args = 0.., default_values_t = [1_000_000])]
     pub(crate) to_records: Vec<u64>,
-    /// Other numbers of nodes
+    /// Cluster sizes to compare
     #[arg(long, value_name = "N", num_args = 0.., default_values_t = [6, 12])]
     pub(crate) to_nodes: Vec<usize>,
 }
@@ -199,23 +199,23 @@ pub(crate) struct ScaleArgs {
 pub(crate) struct CompareArgs {
     #[command(flatten)]
     pub(crate) trial: Trial,
-    /// Also write what was measured as JSON
+    /// Also write the results as JSON
     #[arg(long, value_name = "FILE.json")]
     pub(crate) report: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct GrowArgs {
-    /// How many rounds, each with a new cluster
+    /// Number of rounds, each with a new cluster
     #[arg(long, value_name = "R", default_value = "3")]
     pub(crate) rounds: NonZeroU32,
-    /// Keep the first three nodes on one processor; those that join, and the clients, on another
+    /// Pin the first three nodes to one CPU, and the joining nodes and the clients to another
     #[arg(long)]
     pub(crate) apart: bool,
-    /// How many records are loaded
+    /// Number of records to load
     #[arg(long, value_name = "N", default_value_t = 100_000)]
     pub(crate) records: u64,
-    /// Where kvnode, kvctl and kvbench are [default: target/release]
+    /// Directory of kvnode, kvctl and kvbench [default: target/release]
     #[arg(long, value_name = "DIR")]
     pub(crate) programs: Option<PathBuf>,
 }
@@ -225,10 +225,10 @@ pub(crate) struct SoakArgs {
     /// How long to measure
     #[arg(long, value_name = "N", default_value = "60")]
     pub(crate) minutes: NonZeroU32,
-    /// How many records are loaded
+    /// Number of records to load
     #[arg(long, value_name = "N", default_value_t = 1_000_000)]
     pub(crate) records: u64,
-    /// Where kvnode, kvctl and kvbench are [default: target/release]
+    /// Directory of kvnode, kvctl and kvbench [default: target/release]
     #[arg(long, value_name = "DIR")]
     pub(crate) programs: Option<PathBuf>,
 }
@@ -250,7 +250,7 @@ impl Workload {
         }
     }
 
-    /// As kvbench calls the operation.
+    /// kvbench's name for the operation.
     pub(crate) fn operation(self) -> &'static str {
         match self {
             Workload::Put => "update",
@@ -262,7 +262,7 @@ impl Workload {
 fn longer_than_nothing(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
         Ok(duration) if !duration.is_zero() => Ok(duration),
-        _ => Err("write it like 500ms, 5s or 2m".into()),
+        _ => Err("expected a positive duration such as 500ms, 5s or 2m".into()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Owns a cluster of kvnodes under test, on free ports and in a directory that goes away with it.
+//! A cluster of kvnodes under test, on free ports and in a temporary directory.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -12,25 +12,25 @@ use crate::args::Engine;
 use crate::cpu;
 use crate::processors::{Processors, confine};
 
-/// How many nodes a usual cluster has.
+/// The default number of nodes.
 pub(crate) const NODES: usize = 3;
 
 /// A running cluster; it stops when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Cluster {
-    /// `kvnode dev`, whose children the nodes are.
+    /// The `kvnode dev` process, which is the parent of the nodes.
     parent: Child,
-    /// Where clients connect, comma-separated.
+    /// The client addresses, comma-separated.
     pub(crate) endpoints: String,
-    /// The nodes.
+    /// The PIDs of the nodes.
     pub(crate) processes: Vec<u32>,
     pub(crate) directory: TempDir,
 }
 
 impl Cluster {
-    /// Starts it; it serves when this returns.
+    /// Starts a cluster, and waits until it is serving.
     pub(crate) fn start(kvnode: &Path, engine: Engine, nodes: usize) -> Result<Cluster> {
-        let directory = tempfile::tempdir().context("cannot make a directory")?;
+        let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
         let mut command = Command::new(kvnode);
         command.args([
             "dev",
@@ -52,8 +52,8 @@ impl Cluster {
         }
         let mut parent =
             command.spawn().with_context(|| format!("cannot start {}", kvnode.display()))?;
-        let output = parent.stdout.take().context("its output is not ours")?;
-        // From here on an early return stops it.
+        let output = parent.stdout.take().context("the output of kvnode is not piped")?;
+        // From here on, an early return stops the cluster.
         let mut cluster =
             Cluster { parent, endpoints: String::new(), processes: Vec::new(), directory };
         let mut endpoints = Vec::new();
@@ -68,15 +68,15 @@ impl Cluster {
             endpoints.extend(client_address(&line).map(str::to_owned));
         }
         if cluster.processes.len() != nodes || endpoints.len() != nodes {
-            bail!("the cluster did not form: try `{} dev` by hand", kvnode.display());
+            bail!("the cluster did not form: run `{} dev` manually to see why", kvnode.display());
         }
-        // It tells of nodes that come and go.
+        // Drain the later output about nodes that start and stop.
         std::thread::spawn(move || lines.map_while(Result::ok).count());
         Ok(cluster)
     }
 
-    /// Keeps the nodes that there are on one processor. Those that are added run on another, and so
-    /// does all else that this thread starts, until what is returned is dropped.
+    /// Pins the existing nodes to one CPU. Nodes added later, and all other processes that this
+    /// thread starts, run on another until the result is dropped.
     pub(crate) fn keep_apart(&self) -> Result<Processors> {
         let processors = Processors::allowed()?;
         let [first, second] = processors.two()?;
@@ -85,7 +85,7 @@ impl Cluster {
         Ok(processors)
     }
 
-    /// Waits until the compactions are done that loading has left, for two minutes at most.
+    /// Waits up to two minutes for the compactions caused by loading to finish.
     pub(crate) fn settle(&self) -> Result<()> {
         const LOOK: Duration = Duration::from_secs(1);
         for _ in 0..120 {
@@ -102,7 +102,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         self.processes.extend(cpu::children(self.parent.id()).unwrap_or_default());
-        // The nodes watch their standard input, which is its other end, and stop with it.
+        // Killing the parent closes the nodes' standard input, which stops them.
         let _ = self.parent.kill();
         let _ = self.parent.wait();
         while self.processes.iter().any(|process| Path::new(&format!("/proc/{process}")).exists()) {
@@ -111,7 +111,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Of `  n1  client 127.0.0.1:7400  peer ...`.
+/// Parses a line such as `  n1  client 127.0.0.1:7400  peer ...`.
 fn client_address(line: &str) -> Option<&str> {
     let mut words = line.split_whitespace();
     words.by_ref().find(|word| *word == "client")?;

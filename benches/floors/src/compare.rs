@@ -1,5 +1,5 @@
-//! `floors compare`: Kvorum and what it is held against by turns, in one run. Other work on the
-//! machine, and its clock, change from minute to minute; a ratio within a round hardly does.
+//! `floors compare`: measures Kvorum and its references in alternating rounds. Background load and
+//! CPU frequency vary from minute to minute, but a ratio within one round hardly does.
 
 pub(crate) mod report;
 
@@ -21,27 +21,27 @@ use crate::run::measure;
 pub(crate) struct Cell {
     pub(crate) workload: Workload,
     pub(crate) own_connections: bool,
-    /// One client instead of all.
+    /// Whether to use a single client.
     pub(crate) alone: bool,
     pub(crate) to: Reference,
     pub(crate) bar: Option<Bar>,
 }
 
-/// What a cell is held against.
+/// The system that a cell is compared with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reference {
-    /// `quorum-echo-3`.
+    /// The baseline, `quorum-echo-3`.
     Floor,
-    /// Redis that promises the same, with as many clients.
+    /// Redis with the same durability and the same number of clients.
     Redis,
 }
 
-/// What is aimed at.
+/// A performance target.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Bar {
-    /// At least so much of the reference's throughput.
+    /// The minimum ratio to the reference's throughput.
     Throughput(f64),
-    /// At most so much of its median latency.
+    /// The maximum ratio to the reference's p50 latency.
     Latency(f64),
 }
 
@@ -53,7 +53,7 @@ const ALL: Cell = Cell {
     bar: None,
 };
 
-/// Nothing is stored on disks: what the way through the cluster costs.
+/// Without disk I/O, these measure the cost of the request path.
 const MEMORY: [Cell; 4] = [
     Cell { bar: Some(Bar::Throughput(0.8)), ..ALL },
     Cell { workload: Workload::Get, bar: Some(Bar::Throughput(0.9)), ..ALL },
@@ -61,7 +61,7 @@ const MEMORY: [Cell; 4] = [
     Cell { workload: Workload::Get, own_connections: true, ..ALL },
 ];
 
-/// A write counts when two disks have it.
+/// A write is acknowledged once it is on two disks.
 const DURABLE: [Cell; 5] = [
     Cell { bar: Some(Bar::Throughput(0.6)), ..ALL },
     Cell { workload: Workload::Get, bar: Some(Bar::Throughput(1.3)), ..ALL },
@@ -89,14 +89,14 @@ impl Engine {
 #[derive(Debug, Clone)]
 pub(crate) struct Round {
     pub(crate) floor: Report,
-    /// With all clients, and with one; none if it is not installed, or not compared with.
+    /// The results with all clients and with one; `None` if Redis is not installed or not needed.
     pub(crate) redis: Option<[Report; 2]>,
     /// In the order of the engine's cells.
     pub(crate) cells: Vec<Report>,
 }
 
 impl Round {
-    /// What a cell is held against; none if there is no Redis.
+    /// The result that `cell` is compared with; `None` if that is Redis and it was not measured.
     pub(crate) fn reference(&self, cell: &Cell) -> Option<&Report> {
         match cell.to {
             Reference::Floor => Some(&self.floor),
@@ -111,7 +111,7 @@ pub(crate) fn compare(CompareArgs { trial: args, report }: &CompareArgs) -> Resu
         Kvbench { program: program("kvbench", args.kvbench.as_deref())?, records: args.records };
     let with_redis = args.engine == Engine::Lsm && redis::is_installed();
     if args.engine == Engine::Lsm && !with_redis {
-        eprintln!("redis-server is not installed: there are no ratios to it");
+        eprintln!("redis-server is not installed; skipping the comparison with Redis");
     }
     let mut rounds = Vec::new();
     for number in 1..=args.rounds.get() {
@@ -124,7 +124,7 @@ pub(crate) fn compare(CompareArgs { trial: args, report }: &CompareArgs) -> Resu
         let ratios: Vec<String> =
             args.engine.cells().iter().zip(&round.cells).filter_map(ratio).collect();
         eprintln!(
-            "round {number} of {}: floor {:.0} ops/s, ratios {}",
+            "round {number} of {}: baseline {:.0} ops/s, ratios {}",
             args.rounds,
             round.floor.throughput,
             ratios.join(" ")
@@ -155,7 +155,7 @@ fn round(args: &Trial, kvnode: &Path, kvbench: &Kvbench, with_redis: bool) -> Re
     Ok(Round { floor, redis, cells })
 }
 
-/// A program of the workspace, as given or where cargo puts it.
+/// The path of a workspace binary: `given`, or else the one in `target/release`.
 pub(crate) fn program(name: &str, given: Option<&Path>) -> Result<PathBuf> {
     if let Some(given) = given {
         return Ok(given.to_owned());
@@ -165,8 +165,8 @@ pub(crate) fn program(name: &str, given: Option<&Path>) -> Result<PathBuf> {
         [PathBuf::from("target/release").join(name), workspace.join("target/release").join(name)];
     let Some(found) = places.into_iter().find(|place| place.is_file()) else {
         bail!(
-            "there is no {name} in target/release: build it with `cargo build --release --bin \
-             {name}`, or give --{name}"
+            "{name} is not in target/release: build it with `cargo build --release --bin {name}`, \
+             or pass --{name}"
         );
     };
     Ok(found)

@@ -1,5 +1,5 @@
-//! Owns clients that speak to servers directly: each has a connection of its own and one request in
-//! flight.
+//! Closed-loop clients that talk to servers directly. Each has its own connection and one request
+//! in flight.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,18 +19,18 @@ use crate::args::Load;
 use crate::cpu;
 use crate::frames;
 
-/// Answers are no longer than this.
+/// The maximum size of a response.
 const RECEIVE_BYTES: usize = 128 << 10;
 
-/// What a client says, and what it hears.
+/// A client's side of a request-response protocol.
 pub(crate) trait Dialogue: 'static {
     /// The next request.
     fn ask(&mut self) -> &[u8];
-    /// Whether that is the whole answer to it; an error if it is another than was to come.
+    /// Whether `received` is the complete response. Fails if it is not the expected one.
     fn is_answered(&self, received: &BytesMut) -> io::Result<bool>;
 }
 
-/// One frame, again and again, which is to come back.
+/// Sends the same frame repeatedly, and expects it to be echoed.
 #[derive(Debug)]
 pub(crate) struct Echoed(Rc<[u8]>);
 
@@ -50,13 +50,13 @@ impl Dialogue for Echoed {
             return Ok(false);
         }
         if received[..] != self.0[..] {
-            return Err(io::Error::other("another frame came back than was sent"));
+            return Err(io::Error::other("the response differs from the frame that was sent"));
         }
         Ok(true)
     }
 }
 
-/// What the clients measured.
+/// The results of a run.
 #[derive(Debug)]
 pub(crate) struct Measured {
     /// In nanoseconds.
@@ -66,15 +66,15 @@ pub(crate) struct Measured {
     pub(crate) server_cpu: Duration,
 }
 
-/// Which operations count: those that lie wholly within.
+/// The measured period. Only operations that lie entirely within it count.
 #[derive(Debug, Clone, Copy)]
 struct Window {
     begin: Instant,
     end: Instant,
 }
 
-/// Drives servers for a while. The clients are spread over the addresses in turn; `processes` are
-/// the servers, and `dialogue` what a client says, by its number.
+/// Runs the load. Clients are assigned to `servers` round-robin. `processes` are the servers' PIDs,
+/// and `dialogue` creates each client's protocol from its number.
 pub(crate) fn drive<D: Dialogue>(
     load: &Load,
     servers: &[SocketAddr],
@@ -110,11 +110,11 @@ async fn measure<D: Dialogue>(
     let (own_after, servers_after, to) = (cpu::own(), cpu::of(processes)?, Instant::now());
     let mut latencies = histogram();
     while let Some(ended) = clients.join_next().await {
-        let measured = ended.context("a client panicked")?.context("a server broke off")?;
+        let measured =
+            ended.context("a client panicked")?.context("a connection to a server failed")?;
         latencies.add(measured).map_err(|error| anyhow!("{error}"))?;
     }
-    // The two looks at the clocks are a little apart from the window; the time is that between
-    // them.
+    // The CPU samples are not exactly at the edges of the window, so scale them to its length.
     let scale = load.duration.as_secs_f64() / (to - from).as_secs_f64();
     Ok(Measured {
         latencies,
@@ -154,7 +154,7 @@ fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(100, 60_000_000_000, 3).expect("the bounds are in order")
 }
 
-/// Bytes that look like nothing in particular.
+/// Pseudo-random bytes.
 pub(crate) fn payload(length: u16) -> Vec<u8> {
     (0..u32::from(length)).map(|index| (index.wrapping_mul(2_654_435_761) >> 24) as u8).collect()
 }

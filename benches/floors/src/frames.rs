@@ -1,13 +1,13 @@
-//! Owns the form of what travels. Between clients and servers: the payload's length in four bytes,
-//! little-endian, and the payload. Between servers: the same with the frame's number between length
-//! and payload; an acknowledgement is the number alone.
+//! The wire format. Between clients and servers, a frame is the payload's length (four bytes,
+//! little-endian) and the payload. Between servers, the frame's number comes between the two, and
+//! an acknowledgement is that number alone.
 
 use bytes::{Buf, BytesMut};
 
-/// Numbers take eight bytes.
+/// The size of a frame number.
 pub(crate) const NUMBER: usize = 8;
 const LENGTH: usize = 4;
-/// Longer frames are somebody's mistake.
+/// A longer frame is a protocol error.
 const LONGEST: usize = 1024 * 1024;
 
 /// A frame as a client sends it.
@@ -17,7 +17,7 @@ pub(crate) fn encode(payload: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// The whole next frame, length and payload; nothing while it is incomplete.
+/// Splits off the next frame, including its length. Returns `None` while it is incomplete.
 pub(crate) fn next(received: &mut BytesMut) -> Result<Option<BytesMut>, TooLong> {
     let total = match received.first_chunk::<LENGTH>() {
         Some(length) => LENGTH + u32::from_le_bytes(*length) as usize,
@@ -29,7 +29,7 @@ pub(crate) fn next(received: &mut BytesMut) -> Result<Option<BytesMut>, TooLong>
     Ok((received.len() >= total).then(|| received.split_to(total)))
 }
 
-/// Appends the copy of a frame that a peer gets.
+/// Appends the copy of a frame to be sent to a peer.
 pub(crate) fn append_copy(outbox: &mut Vec<u8>, frame: &[u8], number: u64) {
     let (length, payload) = frame.split_at(LENGTH);
     outbox.extend_from_slice(length);
@@ -37,7 +37,7 @@ pub(crate) fn append_copy(outbox: &mut Vec<u8>, frame: &[u8], number: u64) {
     outbox.extend_from_slice(payload);
 }
 
-/// Takes the complete copies and appends their acknowledgements.
+/// Consumes the complete copies, and appends their acknowledgements.
 pub(crate) fn acknowledge(
     received: &mut BytesMut,
     acknowledgements: &mut Vec<u8>,
@@ -60,7 +60,7 @@ pub(crate) struct TooLong;
 
 impl From<TooLong> for std::io::Error {
     fn from(_: TooLong) -> std::io::Error {
-        std::io::Error::other("a frame of more than a mebibyte")
+        std::io::Error::other("frame exceeds 1 MiB")
     }
 }
 
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_are_taken_whole_however_they_arrive() {
+    fn frames_are_reassembled_from_any_chunks() {
         let sent = [encode(b"first"), encode(b""), encode(&[7; 300])].concat();
         for piece in [1, 2, 3, 7, sent.len()] {
             let (mut received, mut frames) = (BytesMut::new(), Vec::new());
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn absurd_lengths_are_refused() {
+    fn oversized_frames_are_rejected() {
         assert_eq!(next(&mut BytesMut::from(&[0xff; 4][..])), Err(TooLong));
         assert_eq!(acknowledge(&mut BytesMut::from(&[0xff; 4][..]), &mut Vec::new()), Err(TooLong));
     }

@@ -1,4 +1,5 @@
-//! `floors grow`: three nodes become six and three again, under half the load that three can take.
+//! `floors grow`: grows a cluster from three nodes to six and shrinks it again, at half the peak
+//! throughput of three nodes.
 
 use std::collections::BTreeMap;
 use std::thread::sleep;
@@ -12,10 +13,10 @@ use crate::args::GrowArgs;
 use crate::compare::report::median;
 use crate::under_load::UnderLoad;
 
-/// How many times that of before the 99th percentile may be while partitions move.
+/// The target: the maximum ratio of p99 during rebalancing to p99 before it.
 const BAR: f64 = 2.0;
 
-/// What is needed of `kvctl layout show`.
+/// The relevant part of the output of `kvctl layout show`.
 #[derive(Deserialize)]
 struct Layout {
     nodes: Vec<Holder>,
@@ -27,7 +28,7 @@ struct Holder {
     partitions: u32,
 }
 
-/// What is needed of `kvctl repair`.
+/// The relevant part of the output of `kvctl repair`.
 #[derive(Deserialize)]
 struct Repairs {
     nodes: Vec<Repair>,
@@ -42,17 +43,20 @@ struct Repair {
 pub(crate) fn grow(args: &GrowArgs) -> Result<()> {
     let rounds: Vec<_> = (0..args.rounds.get()).map(|_| round(args)).collect::<Result<_>>()?;
     let [joining, leaving] = [0, 1].map(|phase| median(rounds.iter().map(|round| round[phase])));
-    println!("p99 to before, medians: joining {joining:.2}, leaving {leaving:.2} (bar: {BAR})");
+    println!(
+        "p99 relative to before, medians: joining {joining:.2}, leaving {leaving:.2} (target: \
+         {BAR})"
+    );
     Ok(())
 }
 
-/// The 99th percentiles while nodes join and while they leave, as ratios to that of before.
+/// The p99 while nodes join and while they are decommissioned, as ratios to the p99 before.
 fn round(args: &GrowArgs) -> Result<[f64; 2]> {
     let it = UnderLoad::start(args.programs.as_deref(), args.records)?;
     let _apart = args.apart.then(|| it.cluster.keep_apart()).transpose()?;
     let most = it.during("--clients 64", || rest(10))?.throughput;
     let options = format!("--clients 256 --rate {:.0}", most / 2.0);
-    println!("three nodes do {most:.0} ops/s for 64 clients");
+    println!("three nodes reach {most:.0} ops/s with 64 clients");
     println!("         seconds    ops/s  errors  p50 ms  p99 ms  fetched");
     let phase = |name: &str, work: &dyn Fn() -> Result<()>| -> Result<f64> {
         let before = fetched(&it)?;
@@ -83,11 +87,11 @@ fn round(args: &GrowArgs) -> Result<[f64; 2]> {
     Ok([joining / before, leaving / before])
 }
 
-/// How many records each member has fetched from others.
+/// The number of records that each member has streamed from others.
 fn fetched(it: &UnderLoad) -> Result<BTreeMap<String, u64>> {
-    // With a rate it begins nothing, and this is the one that holds.
+    // With `--rate`, the command starts no repair, and `auto` is already the current rate.
     let repairs: Repairs = serde_json::from_str(&it.kvctl("repair --rate auto -o json")?)
-        .context("what kvctl shows of repair is not as expected")?;
+        .context("unexpected output from kvctl repair")?;
     Ok(repairs.nodes.into_iter().map(|node| (node.name, node.keys)).collect())
 }
 
@@ -99,7 +103,7 @@ fn rest(seconds: u64) -> Result<()> {
 fn until_moved(it: &UnderLoad, holders: usize) -> Result<()> {
     loop {
         let layout: Layout = serde_json::from_str(&it.kvctl("layout show -o json")?)
-            .context("the layout that kvctl shows is not as expected")?;
+            .context("unexpected output from kvctl layout show")?;
         let holding = layout.nodes.iter().filter(|node| node.partitions > 0);
         if layout.moves.is_empty() && holding.count() == holders {
             return Ok(());

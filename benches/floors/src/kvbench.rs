@@ -1,4 +1,4 @@
-//! Owns calls of the kvbench program: against a cluster, with its report read back.
+//! Runs `kvbench` against a cluster, and reads its report.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -11,10 +11,10 @@ use crate::cluster::Cluster;
 use crate::cpu;
 use crate::report::Report;
 
-/// How often it is looked whether kvbench is done, and how far its servers' cost may be off.
+/// How often to check whether kvbench has exited.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// The program, and what does not change between its runs.
+/// The `kvbench` binary, and the options common to its runs.
 #[derive(Debug)]
 pub(crate) struct Kvbench {
     pub(crate) program: PathBuf,
@@ -40,7 +40,7 @@ impl Kvbench {
         workload: Workload,
         own_connections: bool,
     ) -> Result<Report> {
-        let file = tempfile::NamedTempFile::new().context("cannot make a file")?;
+        let file = tempfile::NamedTempFile::new().context("cannot create a temporary file")?;
         let mut command = self.command("run", cluster, load);
         command.args(["--workload", workload.name(), "--distribution", "uniform"]);
         command.args(["--clients", &load.clients.to_string()]);
@@ -66,8 +66,8 @@ impl Kvbench {
     }
 }
 
-/// What the servers cost in the middle of the measurement: from a little after its begin to a
-/// little before its end, as a share of one second.
+/// The servers' CPU seconds per second, sampled from shortly after the measurement starts until
+/// shortly before it ends.
 fn watch(child: &mut Child, servers: &[u32], load: &Load) -> Result<f64> {
     let edge = load.duration / 10;
     std::thread::sleep(load.warm_up + edge);
@@ -80,14 +80,15 @@ fn watch(child: &mut Child, servers: &[u32], load: &Load) -> Result<f64> {
     Ok((after - before).as_secs_f64() / (to - from).as_secs_f64())
 }
 
-/// A report, completed by what the servers cost: `server_cpu` seconds in each.
+/// Reads a report, and adds the servers' CPU time per operation. `server_cpu` is in CPU seconds per
+/// second.
 fn read(path: &Path, server_cpu: f64, asked: Duration) -> Result<Report> {
     let text = std::fs::read_to_string(path).context("cannot read the report of kvbench")?;
     let mut report: Report =
-        serde_json::from_str(&text).context("the report of kvbench is not as expected")?;
+        serde_json::from_str(&text).context("the report of kvbench has an unexpected format")?;
     if report.errors > 0 || report.seconds > asked.as_secs_f64() * 1.1 {
         bail!(
-            "{} operations failed, in {:.1} s: that is no measurement",
+            "invalid measurement: {} operations failed, and the run took {:.1} s",
             report.errors,
             report.seconds
         );

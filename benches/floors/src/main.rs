@@ -1,5 +1,5 @@
-//! `floors`: what the messages of a replicated store cost when there is no store. It owns the way
-//! from arguments to one command; each command has a file of its own.
+//! `floors`: no-op baselines that exchange the messages of a replicated store but store nothing,
+//! and benchmarks of a Kvorum cluster. Each command has its own module.
 
 mod args;
 mod cluster;

@@ -1,5 +1,5 @@
-//! Owns the servers as child processes: started on free ports, stopped when this is dropped. They
-//! watch their standard input and stop when this process is gone, however it ended.
+//! Runs the baseline servers as child processes on free ports. They stop when dropped, and watch
+//! their standard input so that they also stop if this process dies.
 
 use std::io::{BufRead, BufReader};
 use std::net::{SocketAddr, TcpListener};
@@ -13,12 +13,12 @@ use crate::args::Target;
 #[derive(Debug)]
 pub(crate) struct Servers {
     children: Vec<Child>,
-    /// Where clients connect.
+    /// The client addresses.
     pub(crate) addresses: Vec<SocketAddr>,
 }
 
 impl Servers {
-    /// Starts them; they serve when this returns.
+    /// Starts the servers, and waits until they are serving.
     pub(crate) fn start(target: Target) -> Result<Servers> {
         let count = match target {
             Target::Echo => 1,
@@ -59,7 +59,7 @@ impl Servers {
 impl Drop for Servers {
     fn drop(&mut self) {
         for child in &mut self.children {
-            // It may have ended already.
+            // The server may already have exited.
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -67,7 +67,7 @@ impl Drop for Servers {
 }
 
 fn wait_until_ready(child: &mut Child) -> Result<()> {
-    let output = child.stdout.take().context("a server's output is not ours")?;
+    let output = child.stdout.take().context("a server's output is not piped")?;
     let mut line = String::new();
     BufReader::new(output).read_line(&mut line).context("cannot read a server's output")?;
     if !line.starts_with("ready ") {
@@ -76,7 +76,7 @@ fn wait_until_ready(child: &mut Child) -> Result<()> {
     Ok(())
 }
 
-/// Ports that are free now; all are held until all are chosen.
+/// Finds free ports. Keeps all listeners open until the end, so that no port is returned twice.
 pub(crate) fn free_ports(count: usize) -> Result<Vec<SocketAddr>> {
     let held: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind("127.0.0.1:0"))

@@ -1,4 +1,4 @@
-//! Owns on which processors processes run.
+//! Pins processes to CPUs.
 
 use std::fs::DirEntry;
 
@@ -7,19 +7,19 @@ use rustix::io::Errno;
 use rustix::process::Pid;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-/// Those that this thread may run on. It may again when this is dropped.
+/// This thread's CPU affinity, which is restored on drop.
 pub(crate) struct Processors(CpuSet);
 
 impl Processors {
     pub(crate) fn allowed() -> Result<Self> {
-        sched_getaffinity(None).map(Self).context("cannot find out which processors there are")
+        sched_getaffinity(None).map(Self).context("cannot get the CPU affinity")
     }
 
-    /// The first two.
+    /// The first two allowed CPUs.
     pub(crate) fn two(&self) -> Result<[usize; 2]> {
         let mut processors = (0..CpuSet::MAX_CPU).filter(|processor| self.0.is_set(*processor));
         let two = processors.next().zip(processors.next());
-        two.map(Into::into).context("there is only one processor; leave --apart away")
+        two.map(Into::into).context("--apart needs two CPUs, but only one is available")
     }
 }
 
@@ -29,7 +29,7 @@ impl Drop for Processors {
     }
 }
 
-/// Keeps all threads of these processes on one processor, and what they start from now on.
+/// Pins all threads of `processes` to one CPU. Their future threads and children inherit that.
 pub(crate) fn confine(processes: &[u32], processor: usize) -> Result<()> {
     let mut only = CpuSet::new();
     only.set(processor);
@@ -39,9 +39,9 @@ pub(crate) fn confine(processes: &[u32], processor: usize) -> Result<()> {
         let id = |entry: DirEntry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?);
         for thread in threads.flatten().filter_map(id) {
             match sched_setaffinity(Some(thread), &only) {
-                // It has ended meanwhile.
+                // The thread has exited in the meantime.
                 Ok(()) | Err(Errno::SRCH) => {}
-                Err(error) => bail!("cannot keep process {process} on one processor: {error}"),
+                Err(error) => bail!("cannot pin process {process} to one CPU: {error}"),
             }
         }
     }

@@ -1,6 +1,5 @@
-//! Owns three Redis servers that promise what a durable quorum write does: one takes the writes,
-//! two follow it, and all sync their log before they answer. A write waits until one follower has
-//! it.
+//! Three Redis servers with the durability of a quorum write: one primary and two replicas, all of
+//! which sync their log before they respond. A write waits for one replica.
 
 use std::io;
 use std::net::SocketAddr;
@@ -17,22 +16,22 @@ use crate::drive::{Dialogue, drive};
 use crate::processes::free_ports;
 use crate::report::Report;
 
-/// As it is installed.
+/// The server binary, looked up on the `PATH`.
 const PROGRAM: &str = "redis-server";
-/// How long the servers may take to find each other.
+/// How long the replicas may take to connect to the primary.
 const PATIENCE: Duration = Duration::from_secs(20);
 const LOOK: Duration = Duration::from_millis(50);
-/// What the commands of a write are answered with: it is set, and one follower has it.
+/// The response to `SET` and `WAIT` once one replica has the write.
 const WRITTEN: &[u8] = b"+OK\r\n:1\r\n";
 const WRITTEN_TWICE: &[u8] = b"+OK\r\n:2\r\n";
 
-/// Whether there is one to compare with.
+/// Whether `redis-server` is available.
 pub(crate) fn is_installed() -> bool {
     let version = Command::new(PROGRAM).arg("--version").stdout(Stdio::null()).status();
     version.is_ok_and(|status| status.success())
 }
 
-/// One that is written to, and two that follow it.
+/// One primary and two replicas.
 #[derive(Debug)]
 pub(crate) struct Redis {
     servers: Vec<Child>,
@@ -41,21 +40,21 @@ pub(crate) struct Redis {
 }
 
 impl Redis {
-    /// Starts them; both followers follow when this returns.
+    /// Starts the servers, and waits until both replicas are connected.
     pub(crate) fn start() -> Result<Redis> {
-        let directory = tempfile::tempdir().context("cannot make a directory")?;
+        let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
         let ports = free_ports(3)?;
         let mut redis = Redis { servers: Vec::new(), address: ports[0], _directory: directory };
         for (number, port) in ports.iter().enumerate() {
             let place = redis._directory.path().join(number.to_string());
-            std::fs::create_dir(&place).context("cannot make a directory")?;
+            std::fs::create_dir(&place).context("cannot create a data directory")?;
             redis.servers.push(server(*port, &place, (number > 0).then_some(ports[0]))?);
         }
         redis.wait_for_followers()?;
         Ok(redis)
     }
 
-    /// Writes values under random keys from clients that each have a connection of their own.
+    /// Writes to random keys, with one connection per client.
     pub(crate) fn put(&self, load: &Load, records: u64) -> Result<Report> {
         let processes: Vec<u32> = self.servers.iter().map(Child::id).collect();
         let puts = |client| Puts::new(records, load.value_size, client);
@@ -71,7 +70,7 @@ impl Redis {
                 return Ok(());
             }
             if begin.elapsed() > PATIENCE {
-                bail!("the Redis servers did not find each other within {PATIENCE:?}");
+                bail!("the Redis replicas did not connect within {PATIENCE:?}");
             }
             std::thread::sleep(LOOK);
         }
@@ -81,7 +80,7 @@ impl Redis {
 impl Drop for Redis {
     fn drop(&mut self) {
         for server in &mut self.servers {
-            // It may have ended already.
+            // The server may already have exited.
             let _ = server.kill();
             let _ = server.wait();
         }
@@ -100,7 +99,7 @@ fn server(at: SocketAddr, place: &Path, follows: Option<SocketAddr>) -> Result<C
     command.spawn().context("cannot start redis-server")
 }
 
-/// One command, and what comes back at once.
+/// Sends one command, and returns the result of a single read.
 fn ask(server: SocketAddr, command: &[u8]) -> io::Result<Vec<u8>> {
     use std::io::{Read, Write};
 
@@ -113,7 +112,7 @@ fn ask(server: SocketAddr, command: &[u8]) -> io::Result<Vec<u8>> {
     Ok(answer)
 }
 
-/// What one client writes.
+/// One client's stream of writes.
 #[derive(Debug)]
 struct Puts {
     records: u64,
@@ -128,7 +127,7 @@ impl Puts {
         Puts { records, value, random: client as u64, commands: Vec::new() }
     }
 
-    /// The next of a sequence that does not repeat itself (SplitMix64).
+    /// A random record number (SplitMix64).
     fn next_record(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.random;
@@ -158,7 +157,10 @@ impl Dialogue for Puts {
             {
                 Ok(false)
             }
-            other => Err(io::Error::other(format!("Redis said {}", other.escape_ascii()))),
+            other => Err(io::Error::other(format!(
+                "unexpected response from Redis: {}",
+                other.escape_ascii()
+            ))),
         }
     }
 }
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_is_a_set_and_a_wait_and_both_must_have_worked() {
+    fn a_write_needs_both_set_and_wait_to_succeed() {
         let mut puts = Puts::new(1, 3, 0);
         let value = puts.value.clone();
         let asked = puts.ask().to_vec();
@@ -178,14 +180,14 @@ mod tests {
         let answered = |bytes: &[u8]| puts.is_answered(&BytesMut::from(bytes)).ok();
         assert_eq!(answered(b"+OK\r\n:1\r\n"), Some(true));
         assert_eq!(answered(b"+OK\r\n:2\r\n"), Some(true));
-        assert_eq!(answered(b"+OK\r\n"), Some(false), "nobody follows yet");
+        assert_eq!(answered(b"+OK\r\n"), Some(false), "WAIT has not responded yet");
         assert_eq!(answered(b""), Some(false));
         assert_eq!(answered(b"-ERR full\r\n"), None);
-        assert_eq!(answered(b"+OK\r\n:0\r\n"), None, "no follower has it");
+        assert_eq!(answered(b"+OK\r\n:0\r\n"), None, "no replica has the write");
     }
 
     #[test]
-    fn the_records_are_spread_over_all_there_are() {
+    fn writes_cover_all_records() {
         let mut puts = Puts::new(10, 1, 7);
         let drawn: std::collections::BTreeSet<u64> = (0..200).map(|_| puts.next_record()).collect();
         assert_eq!(drawn, (0..10).collect());

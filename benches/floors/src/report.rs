@@ -1,4 +1,4 @@
-//! Owns what a run against a floor measured: JSON as kvbench reports it, and one line for people.
+//! The results of one run, in the JSON format of kvbench's reports.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::args::{Load, Workload};
 use crate::drive::Measured;
 
-/// One run. Kvbench's reports are read as the same.
+/// One run. Reports from kvbench are read into this type too.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) target: String,
@@ -24,9 +24,9 @@ pub(crate) struct Report {
     /// Operations per second.
     pub(crate) throughput: f64,
     pub(crate) latency_us: BTreeMap<String, Percentiles>,
-    /// Processor time of the clients, for each operation.
+    /// The clients' CPU time per operation.
     pub(crate) client_cpu_us_per_op: f64,
-    /// Of all servers together; a report of kvbench does not know it.
+    /// The CPU time of all servers per operation. Absent from kvbench's reports.
     #[serde(default)]
     pub(crate) server_cpu_us_per_op: f64,
 }
@@ -70,13 +70,13 @@ impl Report {
         }
     }
 
-    /// Of the only kind of operation.
+    /// The latency of the run's only kind of operation.
     pub(crate) fn latency(&self) -> Result<Percentiles> {
         self.latency_us
             .values()
             .next()
             .copied()
-            .context("the report has no latencies: nothing succeeded")
+            .context("the report has no latencies: no operation succeeded")
     }
 }
 
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_of_kvbench_is_read_as_one_of_ours() {
+    fn a_kvbench_report_can_be_read() {
         let kvbench = concat!(
             r#"{"target":"kvorum","version":"0.1.0","workload":"put","clients":64,"#,
             r#""value_size":100,

@@ -1,4 +1,4 @@
-//! `floors run`: one floor, started, driven and stopped.
+//! `floors run`: measures one baseline.
 
 use anyhow::Result;
 
@@ -25,7 +25,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<()> {
     args.report.as_deref().map_or(Ok(()), |path| write(&report, path))
 }
 
-/// Starts the servers of a floor, drives them and stops them.
+/// Starts the servers of a baseline, runs the load, and stops them.
 pub(crate) fn measure(target: Target, workload: Workload, load: &Load) -> Result<Report> {
     let servers = Servers::start(target)?;
     let measured =

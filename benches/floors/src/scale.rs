@@ -1,5 +1,5 @@
-//! `floors scale`: what larger values, more records and more nodes cost. A usual cluster and one
-//! that differs in one thing both stand ready, and are measured by turns.
+//! `floors scale`: the cost of larger values, more records and more nodes. A default cluster and
+//! one that differs in a single parameter run side by side, and are measured in alternating rounds.
 
 use std::path::Path;
 
@@ -35,7 +35,7 @@ pub(crate) fn scale(args: &ScaleArgs) -> Result<()> {
         .chain(args.to_records.iter().map(|&records| Shape { records, ..base }))
         .chain(args.to_nodes.iter().map(|&nodes| Shape { nodes, ..base }));
     println!(
-        "medians of {} alternating rounds, to {NODES} nodes with {} records of {} B",
+        "medians of {} alternating rounds, relative to {NODES} nodes with {} records of {} B",
         trial.rounds, base.records, base.value_size
     );
     println!("nodes    records  bytes         ops/s  ratio  server us  ratio");
@@ -56,7 +56,7 @@ pub(crate) fn scale(args: &ScaleArgs) -> Result<()> {
     Ok(())
 }
 
-/// A figure of the second of each round, and its ratio to that of the first.
+/// The median of a metric for the second cluster, and the median of its ratio to the first.
 fn beside(rounds: &[[Report; 2]], figure: fn(&Report) -> f64) -> (f64, f64) {
     let ratios = rounds.iter().map(|[usual, other]| figure(other) / figure(usual));
     (median(rounds.iter().map(|[_, other]| figure(other))), median(ratios))

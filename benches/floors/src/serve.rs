@@ -1,5 +1,5 @@
-//! `floors serve`: one server process, until it is stopped. What it does is in `echo.rs` and
-//! `quorum.rs`.
+//! `floors serve`: runs one server until it is stopped. `echo.rs` and `quorum.rs` implement the two
+//! kinds.
 
 mod echo;
 mod links;
@@ -15,10 +15,11 @@ use tokio::runtime::{Builder, LocalOptions};
 
 use crate::args::ServeArgs;
 
-/// How much is read at once.
+/// The size of the receive buffer.
 pub(crate) const RECEIVE_BYTES: usize = 64 * 1024;
 
-/// One thread: on a machine that several processes share, hops between threads only cost.
+/// Uses one thread, because hops between threads only add cost when several processes share the
+/// machine.
 pub(crate) fn serve(args: &ServeArgs) -> Result<()> {
     let runtime = Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
     runtime.context("cannot start")?.block_on(async {
@@ -43,7 +44,7 @@ async fn serve_until_stopped(args: &ServeArgs) -> Result<()> {
             ready(&clients)?;
             quorum::serve(clients, links).await.context("cannot accept clients")
         }
-        (_, peers) => bail!("--peers names {} of them: give two, or none", peers.len()),
+        (_, peers) => bail!("--peers needs two addresses, but has {}", peers.len()),
     }
 }
 

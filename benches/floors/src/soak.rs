@@ -1,4 +1,4 @@
-//! `floors soak`: whether a cluster under full load stays as it was, while values expire and tables
+//! `floors soak`: checks that a cluster under full load stays stable while values expire and tables
 //! are compacted.
 
 use std::time::Duration;
@@ -12,10 +12,10 @@ use crate::under_load::UnderLoad;
 
 pub(crate) fn soak(args: &SoakArgs) -> Result<()> {
     let it = UnderLoad::start(args.programs.as_deref(), args.records)?;
-    // Or the first tenth would be slow, and easy to keep up with.
+    // Otherwise compactions would slow the first tenth, which is the reference for the last.
     it.cluster.settle()?;
     it.kvctl("keyspace alter default --ttl 1m")?;
-    // Of a node, in each second.
+    // The mean resident memory per node, sampled every second.
     let mut mebibytes = Vec::new();
     let course = it.during("--clients 64", || {
         for _ in 0..60 * args.minutes.get() {
@@ -25,7 +25,7 @@ pub(crate) fn soak(args: &SoakArgs) -> Result<()> {
         Ok(())
     })?;
     let speed = |number| mean(tenth(&course.intervals, number).map(|it| it.throughput));
-    println!("tenth    ops/s  slowest ms  MiB of a node  at most");
+    println!("tenth    ops/s      max ms  mean MiB/node  max MiB");
     for number in 0..10 {
         let latencies = tenth(&course.intervals, number).filter_map(|it| it.max);
         let memory = tenth(&mebibytes, number).copied();
@@ -39,7 +39,8 @@ pub(crate) fn soak(args: &SoakArgs) -> Result<()> {
         );
     }
     println!(
-        "last tenth to the first: {:.2} (bar: 0.9); slowest: {:.2} s (bar: 1); errors: {}",
+        "throughput of last tenth to first: {:.2} (target: 0.9); max latency: {:.2} s (target: 1); \
+         errors: {}",
         speed(9) / speed(0),
         course.overall_latency_us.max / 1e6,
         course.errors

@@ -1,5 +1,5 @@
-//! Owns a cluster that is watched or changed while workload A runs: half reads and half updates of
-//! 100 bytes, every record alike.
+//! A cluster that is observed or changed while it runs workload A: half reads and half updates of
+//! 100 bytes, with uniformly chosen keys.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -22,7 +22,7 @@ pub(crate) struct UnderLoad {
     records: String,
 }
 
-/// What is needed of a report of kvbench.
+/// The relevant part of a kvbench report.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Course {
     pub(crate) seconds: f64,
@@ -35,11 +35,11 @@ pub(crate) struct Course {
 #[derive(Debug, Deserialize)]
 pub(crate) struct Interval {
     pub(crate) throughput: f64,
-    /// In microseconds; none if nothing succeeded.
+    /// The maximum latency in microseconds; `None` if no operation succeeded.
     pub(crate) max: Option<f64>,
 }
 
-/// A kvbench that runs until this is dropped, at the latest.
+/// A running kvbench, which is killed on drop.
 pub(crate) struct Running(Child);
 
 impl UnderLoad {
@@ -62,7 +62,7 @@ impl UnderLoad {
         output(Command::new(&self.kvnode).args(["dev", "--add", "--dir"]).arg(directory)).map(drop)
     }
 
-    /// Runs the workload with these options for as long as something else takes.
+    /// Runs the workload with `options` until `work` returns.
     pub(crate) fn during(
         &self,
         options: &str,
@@ -75,15 +75,15 @@ impl UnderLoad {
         );
         let running =
             Running::start(self.command(&self.kvbench, &words).arg("--report").arg(&report))?;
-        // So that the work begins within the measurement.
+        // Wait out the warm-up, so that the work starts within the measurement.
         std::thread::sleep(std::time::Duration::from_millis(500));
         work()?;
         running.interrupt()?;
         let text = std::fs::read_to_string(report).context("cannot read the report of kvbench")?;
-        serde_json::from_str(&text).context("the report of kvbench is not as expected")
+        serde_json::from_str(&text).context("the report of kvbench has an unexpected format")
     }
 
-    /// Begins to check that nothing is lost or stale.
+    /// Starts `kvbench verify`, to detect lost writes and stale reads.
     pub(crate) fn verify(&self) -> Result<Running> {
         Running::start(&mut self.command(&self.kvbench, "verify --clients 2 --duration 24h"))
     }
@@ -100,11 +100,11 @@ impl Running {
         command.stdout(Stdio::piped()).spawn().map(Self).context("cannot start kvbench")
     }
 
-    /// Ends it as Ctrl-C does, and gives what it has to say.
+    /// Sends SIGINT, and returns the output.
     pub(crate) fn interrupt(mut self) -> Result<String> {
-        ensure!(self.0.try_wait()?.is_none(), "kvbench has ended too early");
+        ensure!(self.0.try_wait()?.is_none(), "kvbench exited early");
         kill_process(Pid::from_child(&self.0), Signal::INT).context("cannot stop kvbench")?;
-        let said = self.0.stdout.take().context("its output is not ours")?;
+        let said = self.0.stdout.take().context("the output of kvbench is not piped")?;
         std::io::read_to_string(said).context("cannot read the output of kvbench")
     }
 }

@@ -1,4 +1,4 @@
-//! Owns the command line, and which cells it asks for.
+//! The command line, and its expansion into simulation runs (cells).
 
 use std::path::PathBuf;
 
@@ -8,39 +8,39 @@ use clap::{Parser, ValueEnum};
 use crate::scenarios::{Cell, Lengths, Part};
 use crate::variants::Variant;
 
-/// From this size on, seeds are fewer.
+/// Clusters of at least this size run fewer seeds.
 const LARGE: usize = 500;
 
-/// kvorum-gossip beside foca and chitchat, in one simulated network.
+/// Compares kvorum-gossip with foca and chitchat in one simulated network.
 #[derive(Debug, Parser)]
 #[command(version)]
 pub(crate) struct Args {
-    /// Sizes of clusters, at least 5 [default: 10,100,1000; with --short 10,50]
+    /// Cluster sizes, at least 5 [default: 10,100,1000; with --short 10,50]
     #[arg(long, value_delimiter = ',')]
     pub(crate) nodes: Vec<usize>,
-    /// How many seeds; clusters of 500 nodes and more take a fifth of them [default: 5; with
-    /// --short 1]
+    /// Number of seeds; clusters of 500 nodes or more run a fifth as many [default: 5; with --short
+    /// 1]
     #[arg(long)]
     pub(crate) seeds: Option<u64>,
     /// Libraries and settings [default: all]
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(crate) variants: Vec<Variant>,
-    /// What to do with the clusters [default: all]
+    /// Scenarios to run [default: all]
     #[arg(long, value_enum, value_delimiter = ',')]
     pub(crate) parts: Vec<Part>,
-    /// Smaller clusters and less of everything: within three minutes
+    /// Smaller clusters and shorter scenarios: finishes within three minutes
     #[arg(long)]
     pub(crate) short: bool,
-    /// How many simulations at a time
+    /// Number of simulations to run in parallel
     #[arg(long, default_value_t = 1)]
     pub(crate) jobs: usize,
-    /// How many seconds of real time one simulation may take
+    /// Timeout of one simulation, in seconds of real time
     #[arg(long, default_value_t = 900)]
     pub(crate) patience: u64,
-    /// Where to write all that was measured
+    /// Also write all results to this JSON file
     #[arg(long)]
     pub(crate) json: Option<PathBuf>,
-    /// Runs one simulation and prints what came of it: what this program starts itself with
+    /// Run one simulation and print its outcome; used for child processes
     #[arg(long, hide = true)]
     pub(crate) cell: Option<String>,
 }
@@ -50,7 +50,7 @@ impl Args {
         let sizes = if self.short { vec![10, 50] } else { vec![10, 100, 1000] };
         let sizes = if self.nodes.is_empty() { sizes } else { self.nodes.clone() };
         if let Some(size) = sizes.iter().find(|size| !(5..=10_000).contains(*size)) {
-            bail!("a cluster of {size} nodes is not between 5 and 10000");
+            bail!("--nodes must be from 5 to 10000, not {size}");
         }
         let seeds = self.seeds.unwrap_or(if self.short { 1 } else { 5 });
         let (variants, parts) = (or_all(&self.variants), or_all(&self.parts));
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_says_which_cells_there_are() {
+    fn the_command_line_expands_to_cells() {
         let cells = |text: &str| Args::try_parse_from(text.split(' ')).unwrap().cells();
         assert_eq!(cells("gossip --short").unwrap().len(), 2 * 4 * 7);
         let some =

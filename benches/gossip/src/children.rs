@@ -1,5 +1,5 @@
-//! Owns the processes in which the cells run, one each: so the memory of one is not the next one's,
-//! and one that takes too long can be ended.
+//! Runs each cell in its own process, which isolates its memory usage and lets it be killed on
+//! timeout.
 
 use std::io::Read;
 use std::process::{Command, Stdio};
@@ -12,7 +12,7 @@ use rustix::process::Signal;
 
 use crate::scenarios::{Cell, Outcome};
 
-/// Runs all cells, a few at a time, and gives what came of each in their order.
+/// Runs all cells, `jobs` at a time, and returns their outcomes in order.
 pub(crate) fn run(cells: &[Cell], jobs: usize, patience: Duration) -> Vec<Result<Outcome>> {
     let (next, results) = (Mutex::new(0), Mutex::new(Vec::new()));
     let take = || {
@@ -24,8 +24,8 @@ pub(crate) fn run(cells: &[Cell], jobs: usize, patience: Duration) -> Vec<Result
     std::thread::scope(|scope| {
         for _ in 0..jobs.max(1) {
             scope.spawn(|| {
-                // The signal at a parent's death is sent when the thread ends that started the
-                // child, and that outlives it.
+                // The parent death signal fires when the spawning thread exits. This thread
+                // outlives its children.
                 while let Some((number, cell)) = take() {
                     let result = run_one(cell, patience);
                     report(number, cells.len(), cell, &result);
@@ -62,25 +62,25 @@ fn run_one(cell: &Cell, patience: Duration) -> Result<Outcome> {
     let (sender, receiver) = mpsc::channel();
     let reader = std::thread::spawn(move || {
         let mut text = String::new();
-        // Nobody listens any more if it took too long.
+        // The receiver is gone after a timeout.
         let _ = sender.send(stdout.read_to_string(&mut text).map(|_| text));
     });
     let text = receiver.recv_timeout(patience);
     if text.is_err() {
-        child.kill().context("cannot end a process")?;
+        child.kill().context("cannot kill the child process")?;
     }
     let status = child.wait().context("cannot wait for a process")?;
-    reader.join().ok().context("reading its output failed")?;
+    reader.join().ok().context("cannot read the child's output")?;
     let Ok(text) = text else { bail!("not finished after {} s", patience.as_secs()) };
     if !status.success() {
         bail!("the process failed: {status}");
     }
-    serde_json::from_str(&text.context("its output is no text")?)
-        .context("its output is not understood")
+    serde_json::from_str(&text.context("the child's output is not UTF-8")?)
+        .context("the child's output is not a valid outcome")
 }
 
-/// Lets this process end when the one that started it does.
+/// Arranges for this process to be killed when its parent exits.
 pub(crate) fn die_with_parent() -> Result<()> {
     rustix::process::set_parent_process_death_signal(Some(Signal::KILL))
-        .context("cannot ask for a signal")
+        .context("cannot set the parent death signal")
 }

@@ -1,5 +1,5 @@
-//! Owns the simulation: nodes, the network between them, pauses, and what happens when. Nothing
-//! here knows a library.
+//! The discrete-event simulation of nodes, their network and their pauses. Independent of the
+//! library under test.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -12,10 +12,10 @@ use crate::network::Network;
 use crate::peer::{Change, Micros, Outbox, Peer, SECOND, Start};
 use crate::views::Views;
 
-/// How long a pause lasts, and the time between two.
+/// The length of a pause. `BETWEEN` is the time between two pauses.
 const PAUSE: std::ops::Range<Micros> = 2 * SECOND..6 * SECOND;
 const BETWEEN: std::ops::Range<Micros> = 5 * SECOND..25 * SECOND;
-/// Nodes by which the others find each other.
+/// The number of seed nodes.
 const SEEDS: usize = 3;
 
 enum Event<P> {
@@ -34,7 +34,7 @@ struct Entry<P> {
 
 impl<P> Ord for Entry<P> {
     fn cmp(&self, other: &Self) -> Ordering {
-        // The heap gives the greatest first.
+        // Reversed, because `BinaryHeap` is a max-heap.
         (other.due, other.number).cmp(&(self.due, self.number))
     }
 }
@@ -55,9 +55,9 @@ impl<P> Eq for Entry<P> {}
 
 struct Node<P: Peer> {
     peer: P,
-    /// When the timeout is in the queue that counts; others are void.
+    /// The due time of the current timeout event. Other queued timeouts are stale.
     scheduled: Micros,
-    /// While it is paused, what arrives for it.
+    /// The packets queued during a pause; `None` while the node runs.
     waiting: Option<Vec<(usize, P::Packet)>>,
 }
 
@@ -76,7 +76,7 @@ pub(crate) struct Cluster<P: Peer> {
 }
 
 impl<P: Peer> Cluster<P> {
-    /// A cluster meant to have `size` nodes, with room for a few more. None has started yet.
+    /// A cluster of `size` nodes, with capacity for `room` in total. No node is started yet.
     pub(crate) fn new(
         settings: P::Settings,
         size: usize,
@@ -100,7 +100,7 @@ impl<P: Peer> Cluster<P> {
         }
     }
 
-    /// Lets a node start at some time from now.
+    /// Schedules the start of a node.
     pub(crate) fn start_after(&mut self, node: usize, wait: Micros) {
         self.push(self.now + wait, Event::Start { node });
     }
@@ -115,7 +115,7 @@ impl<P: Peer> Cluster<P> {
         self.settle(node)
     }
 
-    /// Ends a node without a goodbye.
+    /// Stops a node without notifying the others.
     pub(crate) fn crash(&mut self, node: usize) {
         self.nodes[node] = None;
         self.views.set_running(node, false);
@@ -128,8 +128,8 @@ impl<P: Peer> Cluster<P> {
         self.settle(node)
     }
 
-    /// From now on a node stops every now and then, as a process does whose machine is overloaded:
-    /// it neither sends nor receives, and what arrives waits for it.
+    /// Makes a node pause periodically, like a process on an overloaded machine. While paused it
+    /// neither sends nor receives, and incoming packets are queued.
     pub(crate) fn let_pause(&mut self, node: usize) {
         self.views.set_pausing(node);
         let wait = self.random.random_range(0..BETWEEN.end);
@@ -140,8 +140,8 @@ impl<P: Peer> Cluster<P> {
         self.random.random_range(0..limit)
     }
 
-    /// Lets time pass until something is so, which is asked whenever a view has changed. Gives when
-    /// that was; nothing if the time was not enough.
+    /// Runs until `done` holds, checking it after each change of a view. Returns that time, or
+    /// `None` if `wait` passes first.
     pub(crate) fn run_until(
         &mut self,
         wait: Micros,
@@ -152,7 +152,7 @@ impl<P: Peer> Cluster<P> {
             return Ok(Some(self.now));
         }
         while self.queue.peek().is_some_and(|entry| entry.due <= deadline) {
-            let entry = self.queue.pop().context("it was there a moment ago")?;
+            let entry = self.queue.pop().context("the queue is not empty")?;
             self.now = entry.due;
             if self.handle(entry.event)? && done(&self.views) {
                 return Ok(Some(self.now));
@@ -166,7 +166,7 @@ impl<P: Peer> Cluster<P> {
         self.run_until(wait, |_| false).map(|_| ())
     }
 
-    /// Says whether any view changed.
+    /// Returns whether any view changed.
     fn handle(&mut self, event: Event<P::Packet>) -> Result<bool> {
         let now = self.now;
         match event {
@@ -221,7 +221,7 @@ impl<P: Peer> Cluster<P> {
         Ok(changed)
     }
 
-    /// Does what a node wants done after a call.
+    /// Applies a node's output after a call: view changes, packets and its next timeout.
     fn settle(&mut self, node: usize) -> Result<()> {
         self.errors += std::mem::take(&mut self.out.errors);
         let mut changes = std::mem::take(&mut self.out.changes);
@@ -237,7 +237,7 @@ impl<P: Peer> Cluster<P> {
             }
         }
         self.out.sent = sent;
-        let there = self.nodes[node].as_mut().context("a node acts that does not run")?;
+        let there = self.nodes[node].as_mut().context("output from a node that is not running")?;
         let due = there.peer.next_timeout().max(self.now);
         if due < there.scheduled {
             there.scheduled = due;

@@ -1,5 +1,4 @@
-//! `gossip`: kvorum-gossip beside other gossip libraries, in one simulated network. It owns the way
-//! from arguments to simulations, and from their outcomes to tables.
+//! `gossip`: compares kvorum-gossip with other gossip libraries in one simulated network.
 
 mod args;
 mod children;
@@ -38,12 +37,12 @@ fn main() -> ExitCode {
 
 fn run_cell(cell: &str) -> Result<()> {
     children::die_with_parent()?;
-    let cell: Cell = serde_json::from_str(cell).context("the cell is not understood")?;
+    let cell: Cell = serde_json::from_str(cell).context("invalid --cell")?;
     println!("{}", serde_json::to_string(&cell.variant.run(&cell)?)?);
     Ok(())
 }
 
-/// The exit code says whether all simulations came to their end, not who did better.
+/// The exit code reports only whether all simulations finished.
 fn compare(args: &Args) -> Result<ExitCode> {
     let cells = args.cells()?;
     let results = children::run(&cells, args.jobs, Duration::from_secs(args.patience));

@@ -1,18 +1,17 @@
-//! Owns the simulated network: how long a datagram takes, whether it arrives, and how many there
-//! were. All libraries get the same one.
+//! The simulated network, which is the same for all libraries: delay, loss, partitions and traffic
+//! counters.
 
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
 use crate::peer::Micros;
 
-/// Every datagram takes at least this, and an exponentially distributed time on top, up to the
-/// limit.
+/// The minimum delay. An exponentially distributed delay is added to it, up to `MOST_ABOVE`.
 const LEAST: Micros = 200;
 const MEAN_ABOVE: f64 = 300.0;
 const MOST_ABOVE: f64 = 20_000.0;
 
-/// What was handed to the network, whether it arrived or not.
+/// Counts all datagrams sent, including lost ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Traffic {
     pub(crate) messages: u64,
@@ -23,9 +22,9 @@ pub(crate) struct Traffic {
 #[derive(Debug)]
 pub(crate) struct Network {
     random: SmallRng,
-    /// How probable it is that a datagram is lost, whatever its size.
+    /// The probability of losing a datagram, regardless of its size.
     loss: f64,
-    /// Nodes below and from this one on do not reach each other.
+    /// A network partition between the nodes below this index and the rest.
     cut: Option<usize>,
     pub(crate) traffic: Traffic,
 }
@@ -39,7 +38,7 @@ impl Network {
         self.cut = at;
     }
 
-    /// Takes a datagram, and says after what time it arrives, if it does.
+    /// Sends a datagram. Returns its delay, or `None` if it is lost.
     pub(crate) fn carry(&mut self, from: usize, to: usize, bytes: usize) -> Option<Micros> {
         let traffic = &mut self.traffic;
         traffic.messages += 1;
@@ -59,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_loses_and_delays_as_it_should() {
+    fn loss_and_delay_match_their_distributions() {
         let mut network = Network::new(1, 0.2);
         let delays: Vec<Micros> = (0..100_000).filter_map(|_| network.carry(0, 1, 10)).collect();
         assert!((79_000..81_000).contains(&delays.len()), "{}", delays.len());
@@ -69,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_parts_two_sides_only() {
+    fn a_partition_blocks_only_traffic_between_its_sides() {
         let mut network = Network::new(1, 0.0);
         network.cut(Some(2));
         assert!(network.carry(0, 2, 1).is_none() && network.carry(3, 1, 1).is_none());

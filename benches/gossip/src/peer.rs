@@ -1,6 +1,5 @@
-//! Owns what a library must do to take part in the simulation, and what all of them have in common
-//! there: the names of nodes, their addresses, and their metadata. Which libraries there are is
-//! `peers.rs`.
+//! The interface between the simulation and a library, and the node names, addresses and metadata
+//! that all libraries use. `peers.rs` lists the implementations.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -8,7 +7,7 @@ use anyhow::Result;
 use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 
-/// Virtual time since the simulation began, in microseconds.
+/// Virtual time since the start of the simulation, in microseconds.
 pub(crate) type Micros = u64;
 
 pub(crate) const MILLISECOND: Micros = 1_000;
@@ -16,25 +15,25 @@ pub(crate) const SECOND: Micros = 1_000_000;
 
 /// How many bytes of metadata every member carries.
 pub(crate) const METADATA_BYTES: usize = 200;
-/// The digits at the beginning of the metadata that tell their version.
+/// The length of the version number at the start of the metadata.
 const VERSION_DIGITS: usize = 8;
 const PORT: u16 = 7946;
 
-/// One node, as the library under test makes it.
+/// One node of the library under test.
 pub(crate) trait Peer: Sized {
-    /// What travels between nodes. It has been encoded and counted.
+    /// A message between nodes, already encoded and counted.
     type Packet;
-    /// How the library is set up, the same for all nodes.
+    /// The library's configuration, which is the same for all nodes.
     type Settings;
 
-    /// Starts a process that carries metadata of version 1.
+    /// Starts a node with version 1 of its metadata.
     fn start(
         settings: &Self::Settings,
         start: &Start,
         out: &mut Outbox<Self::Packet>,
     ) -> Result<Self>;
 
-    /// When it wants to be called next, if nothing arrives before.
+    /// The time of the next call to `handle_timeout`, unless a packet arrives first.
     fn next_timeout(&self) -> Micros;
 
     fn handle_timeout(&mut self, now: Micros, out: &mut Outbox<Self::Packet>) -> Result<()>;
@@ -55,12 +54,12 @@ pub(crate) trait Peer: Sized {
         out: &mut Outbox<Self::Packet>,
     ) -> Result<()>;
 
-    /// Whom it takes for alive, as the library itself lists them, without the node itself.
+    /// The other members that the library itself lists as alive.
     #[cfg(test)]
     fn live(&self) -> std::collections::BTreeSet<usize>;
 }
 
-/// What a node is told when it starts.
+/// The start parameters of a node.
 #[derive(Debug)]
 pub(crate) struct Start {
     pub(crate) index: usize,
@@ -69,18 +68,18 @@ pub(crate) struct Start {
     pub(crate) now: Micros,
 }
 
-/// What a node's view of another has become.
+/// A change in a node's view of another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     /// The member counts as alive.
     Live(usize),
-    /// It counts as dead, or (if that is not sure) at least as nobody to talk to.
+    /// The member counts as dead or, if `sure` is false, as unreachable.
     Gone { member: usize, sure: bool },
-    /// Its metadata of this version have arrived.
+    /// This version of the member's metadata has arrived.
     Version { member: usize, version: u32 },
 }
 
-/// What a call has brought about.
+/// The output of one call into a library.
 #[derive(Debug)]
 pub(crate) struct Outbox<P> {
     pub(crate) sent: Vec<Sent<P>>,
@@ -102,12 +101,12 @@ impl<P> Default for Outbox<P> {
     }
 }
 
-/// A node's name, for libraries that want one.
+/// A node's name, for libraries that need one.
 pub(crate) fn name(index: usize) -> String {
     format!("node-{index:05}")
 }
 
-/// Whose name it is.
+/// The inverse of [`name`].
 pub(crate) fn named(name: &str) -> Option<usize> {
     name.strip_prefix("node-")?.parse().ok()
 }
@@ -117,14 +116,14 @@ pub(crate) fn address(index: usize) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::new(10, a, b, c), PORT))
 }
 
-/// Whose address it is.
+/// The inverse of [`address`].
 pub(crate) fn at(address: SocketAddr) -> usize {
-    let IpAddr::V4(ip) = address.ip() else { unreachable!("all addresses are made above") };
+    let IpAddr::V4(ip) = address.ip() else { unreachable!("all addresses come from `address`") };
     let [_, a, b, c] = ip.octets();
     u32::from_be_bytes([0, a, b, c]) as usize
 }
 
-/// Text that does not compress well, as names, addresses and tokens do not.
+/// Poorly compressible text, like real names, addresses and tokens.
 pub(crate) fn metadata(index: usize, version: u32) -> String {
     const LETTERS: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut random = SmallRng::seed_from_u64(index as u64);
@@ -136,7 +135,7 @@ pub(crate) fn metadata(index: usize, version: u32) -> String {
     text
 }
 
-/// Which version of somebody's metadata this is.
+/// The version number of a member's metadata.
 pub(crate) fn version_of(metadata: &[u8]) -> Option<u32> {
     std::str::from_utf8(metadata.get(..VERSION_DIGITS)?).ok()?.parse().ok()
 }
@@ -146,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_addresses_and_versions_lead_back() {
+    fn names_addresses_and_versions_round_trip() {
         for index in [0, 1, 255, 256, 99_999] {
             assert_eq!(named(&name(index)), Some(index));
             assert_eq!(at(address(index)), index);

@@ -1,5 +1,4 @@
-//! Owns the list of libraries under test. Each file below makes one of them a
-//! [`Peer`](crate::peer::Peer).
+//! The libraries under test. Each module implements [`Peer`](crate::peer::Peer) for one of them.
 
 pub(crate) mod chitchat;
 pub(crate) mod foca;

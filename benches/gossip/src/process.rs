@@ -1,17 +1,17 @@
-//! Owns what this process costs, as Linux counts it.
+//! The resource usage of this process, as Linux reports it.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use rustix::time::{ClockId, clock_gettime};
 
-/// Processor time of all threads so far.
+/// CPU time of all threads so far.
 pub(crate) fn cpu() -> Duration {
     let time = clock_gettime(ClockId::ProcessCPUTime);
     Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec.unsigned_abs() as u32)
 }
 
-/// Memory that is resident now.
+/// The current resident memory.
 pub(crate) fn resident_bytes() -> Result<u64> {
     let pages =
         std::fs::read_to_string("/proc/self/statm").context("cannot read /proc/self/statm")?;
@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_and_memory_are_seen() {
+    fn cpu_time_and_memory_are_measured() {
         let before = (cpu(), resident_bytes().unwrap());
         let large: Vec<u64> = (1..(8 << 20)).collect();
         assert!(large.iter().all(|number| *number > 0));

@@ -1,4 +1,4 @@
-//! Owns what all simulations together say: the outcomes of those alike, and their medians.
+//! Aggregates the outcomes of all simulations over their seeds.
 
 use serde::Serialize;
 
@@ -19,14 +19,14 @@ pub(crate) struct Run {
     pub(crate) failed: Option<String>,
 }
 
-/// All runs that differ in their seeds only.
+/// The aggregate of the runs that differ only in their seed.
 #[derive(Debug, Serialize)]
 pub(crate) struct Row {
     pub(crate) nodes: usize,
     pub(crate) loss_percent: u32,
     pub(crate) part: Part,
     pub(crate) variant: Variant,
-    /// How many runs came to their end, and how many did not.
+    /// The number of runs that finished. `failed` counts the others.
     pub(crate) finished: usize,
     pub(crate) failed: usize,
     pub(crate) starts: Quantiles,
@@ -43,7 +43,7 @@ pub(crate) struct Row {
     pub(crate) errors: u64,
 }
 
-/// Times in milliseconds; missing if what they measure did not happen before the limit.
+/// Times in milliseconds; `None` if the event did not happen within the time limit.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct Quantiles {
     pub(crate) count: usize,
@@ -132,7 +132,7 @@ fn rest(outcomes: &[&Outcome]) -> Option<Rest> {
 }
 
 impl Quantiles {
-    /// By the nearest rank. What did not happen counts as longer than everything.
+    /// Nearest-rank quantiles. An event that never happened ranks as the longest.
     fn of(mut times: Vec<Option<f64>>) -> Self {
         times.sort_by(|a, b| a.unwrap_or(f64::INFINITY).total_cmp(&b.unwrap_or(f64::INFINITY)));
         let at = |share: f64| {
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_take_what_never_happened_for_the_longest() {
+    fn missing_times_rank_as_the_longest() {
         let quantiles = Quantiles::of(vec![None, Some(3.0), Some(1.0), Some(2.0)]);
         assert_eq!(quantiles, Quantiles { count: 4, median: Some(2.0), p99: None });
         assert_eq!(Quantiles::of(vec![]), Quantiles { count: 0, median: None, p99: None });

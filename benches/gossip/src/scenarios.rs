@@ -1,5 +1,5 @@
-//! Owns what is done to a cluster and what is measured meanwhile. A cell is one such run, of one
-//! library with one seed.
+//! The scenarios and their measurements. A cell is one run of one scenario, with one library and
+//! one seed.
 
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
@@ -12,11 +12,11 @@ use crate::views::{Mistakes, Views};
 
 /// All nodes start within this time.
 const MASS_START: usize = 200 * MILLISECOND as usize;
-/// One in so many nodes pauses now and then.
+/// One in this many nodes pauses periodically.
 const PAUSING: usize = 10;
-/// How long a partition lasts.
+/// How long a network partition lasts.
 const PARTITION: Micros = 30 * SECOND;
-/// Nodes that never crash, since others start with their help.
+/// The seed nodes, which never crash because the others join through them.
 const STEADY: usize = 3;
 
 #[derive(
@@ -24,15 +24,15 @@ const STEADY: usize = 3;
 )]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Part {
-    /// A mass start, rest, changes, newcomers, crashes
+    /// A mass start, an idle period, metadata changes, joins and crashes
     Life,
-    /// Some nodes pause now and then
+    /// Some nodes pause periodically
     Pauses,
-    /// One half is cut off from the other, and comes back
+    /// A network partition splits the cluster in half, and then heals
     Heal,
 }
 
-/// How long things take and how often they are done.
+/// The durations of the phases, and the number of trials.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lengths {
     pub(crate) limit_s: u64,
@@ -45,7 +45,8 @@ pub(crate) struct Lengths {
 }
 
 impl Lengths {
-    /// What a cluster of this size can bear: the larger it is, the more happens in a second.
+    /// The lengths for a cluster size. Larger clusters cost more per simulated second, so they run
+    /// for less time.
     pub(crate) fn of(nodes: usize, short: bool) -> Self {
         let lengths = |limit_s, warm_s, rest_s, pauses_s, changes, newcomers, crashes| Self {
             limit_s,
@@ -76,32 +77,32 @@ pub(crate) struct Cell {
     pub(crate) lengths: Lengths,
 }
 
-/// What was measured. Times are in milliseconds, and missing if the time limit came first.
+/// The results of one cell. Times are in milliseconds, and `None` if the time limit was reached.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Outcome {
-    /// From the mass start until all see all.
+    /// From the mass start until all nodes see each other.
     pub(crate) starts: Vec<Option<f64>>,
     /// From a change of a node's metadata until all others have it.
     pub(crate) changes: Vec<Option<f64>>,
-    /// From the start of one more node until all others take it for alive,
+    /// From the start of a joining node until all others consider it alive.
     pub(crate) newcomers: Vec<Option<f64>>,
-    /// and until it takes them for alive too.
+    /// From the start of a joining node until it also considers all others alive.
     pub(crate) both_ways: Vec<Option<f64>>,
-    /// From a crash until nobody takes the node for alive.
+    /// From a crash until no node considers the crashed one alive.
     pub(crate) crashes: Vec<Option<f64>>,
-    /// From the end of a partition until all see all.
+    /// From the end of a network partition until all nodes see each other.
     pub(crate) heals: Vec<Option<f64>>,
     pub(crate) rest: Option<Rest>,
-    /// While nobody failed, how often that was seen differently, and over how many node-seconds.
+    /// False positives during `watched_node_seconds`, in which no node failed.
     pub(crate) mistakes: Mistakes,
     pub(crate) watched_node_seconds: f64,
-    /// Of the pairs of nodes, in how many one had the other's metadata before the time of rest.
+    /// The fraction of node pairs in which one has the other's metadata, before the idle period.
     pub(crate) metadata_known: Option<f64>,
     pub(crate) largest_message: usize,
     pub(crate) errors: u64,
 }
 
-/// What a node takes while nothing happens.
+/// The cost of an idle node.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Rest {
     pub(crate) messages_per_node_second: f64,
@@ -183,7 +184,7 @@ impl<P: Peer> Run<'_, P> {
         Ok(())
     }
 
-    /// Lets time pass while every failure that is seen is a mistake.
+    /// Runs for `time` without failures, and counts every detected failure as a false positive.
     fn watch(&mut self, time: Micros) -> Result<()> {
         self.cluster.views.mistakes = Mistakes::default();
         self.cluster.run(time)?;

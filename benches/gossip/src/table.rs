@@ -1,11 +1,11 @@
-//! Owns the tables that people read.
+//! The text report.
 
 use std::fmt::Write;
 
 use crate::report::{Quantiles, Report, Row};
 use crate::scenarios::Part;
 
-/// One column: its heading, its width, and what stands there.
+/// One column: its heading, its width, and the function that formats a cell.
 type Column = (&'static str, usize, fn(&Row) -> String);
 
 const WHO: [Column; 3] = [
@@ -18,7 +18,7 @@ const TIMES: [Column; 6] = [
     ("mass start", 15, |row| times(&row.starts)),
     ("change", 15, |row| times(&row.changes)),
     ("in periods", 10, |row| periods(row)),
-    ("newcomer", 15, |row| times(&row.newcomers)),
+    ("join", 15, |row| times(&row.newcomers)),
     ("both ways", 15, |row| times(&row.both_ways)),
     ("crash", 15, |row| times(&row.crashes)),
 ];
@@ -54,18 +54,18 @@ pub(crate) fn text(report: &Report) -> String {
         }
     };
     add("Times in ms, median / p99, until the last node knows", &TIMES, &life);
+    add("Idle: cost per node and second; bytes of memory per member in each node", &COSTS, &life);
+    add("Idle: false positives per 10^6 node-seconds", &MISTAKES, &life);
     add(
-        "At rest: for each node and second; bytes of memory for each member in each node",
-        &COSTS,
-        &life,
-    );
-    add("At rest: healthy members taken for gone, for 10^6 node-seconds", &MISTAKES, &life);
-    add(
-        "A tenth of the nodes pauses now and then: members taken for gone, for 10^6 node-seconds",
+        "With a tenth of the nodes pausing: false positives per 10^6 node-seconds",
         &MISTAKES,
         &pauses,
     );
-    add("After a partition of 30 s: ms until all see all, median / p99", &HEALS, &heal);
+    add(
+        "After a network partition of 30 s: ms until all nodes see each other, median / p99",
+        &HEALS,
+        &heal,
+    );
     for run in &report.runs {
         if let Some(failed) = &run.failed {
             let cell = &run.cell;
@@ -85,7 +85,7 @@ pub(crate) fn text(report: &Report) -> String {
         let name = row.variant.text();
         let _ = writeln!(
             text,
-            "{name} n={} {:?}: {} errors that it says to ignore",
+            "{name} n={} {:?}: {} errors that the library documents as ignorable",
             row.nodes, row.part, row.errors
         );
     }

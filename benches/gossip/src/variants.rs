@@ -1,4 +1,4 @@
-//! Owns which libraries are compared, with which settings.
+//! The compared libraries and their settings.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -16,13 +16,13 @@ use crate::scenarios::{self, Cell, Outcome};
 )]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Variant {
-    /// kvorum-gossip as it is: a round every 200 ms
+    /// kvorum-gossip's defaults: a round every 200 ms
     Kvorum,
-    /// kvorum-gossip, all its times five times as long
+    /// kvorum-gossip, with rounds and suspicion times five times as long
     #[value(name = "kvorum-1s")]
     #[serde(rename = "kvorum-1s")]
     Kvorum1s,
-    /// foca's `new_lan`, which gossips every 200 ms and probes every second; metadata are broadcast
+    /// foca's `new_lan`, which gossips every 200 ms and probes every second; metadata is broadcast
     Foca,
     /// foca's `new_lan` with the metadata in the identity
     FocaIdentity,
@@ -51,13 +51,13 @@ impl Variant {
         }
     }
 
-    /// How often it gossips.
+    /// The gossip period.
     pub(crate) fn period(self) -> Duration {
         let slow = matches!(self, Self::Kvorum1s | Self::Chitchat);
         Duration::from_millis(if slow { 1000 } else { 200 })
     }
 
-    /// Runs one cell with it.
+    /// Runs one cell with this variant.
     pub(crate) fn run(self, cell: &Cell) -> Result<Outcome> {
         match self {
             Self::Kvorum | Self::Kvorum1s => scenarios::run::<kvorum::Kvorum>(self.kvorum(), cell),
@@ -99,7 +99,7 @@ impl Variant {
         let (gossip_interval, mut failure_detector) =
             (self.period(), FailureDetectorConfig::default());
         if self == Self::Chitchat200ms {
-            // Its own tests do so with short intervals.
+            // As in chitchat's own tests with short intervals.
             failure_detector.initial_interval = gossip_interval;
         }
         chitchat::Settings { gossip_interval, failure_detector }

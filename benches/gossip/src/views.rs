@@ -1,37 +1,37 @@
-//! Owns what every node believes of every other, and how often that was wrong.
+//! Tracks every node's view of every other, and counts false positives.
 
 use serde::{Deserialize, Serialize};
 
 use crate::peer::Change;
 
-/// How often members were taken for dead that were not.
+/// False positives: live members that were declared dead.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Mistakes {
-    /// A healthy member, seen as alive by everybody, was taken for gone by somebody.
+    /// How often a healthy member that all nodes considered alive was declared dead by one of them.
     pub(crate) incidents: u64,
-    /// How often a node took a healthy member for gone.
+    /// How often any node declared a healthy member dead.
     pub(crate) views: u64,
-    /// Of these, in nodes that never paused themselves.
+    /// The `views` that came from nodes that never pause themselves.
     pub(crate) healthy_views: u64,
-    /// Of the views, those of which the library says that it is not sure.
+    /// The `views` that the library marked as uncertain.
     pub(crate) unsure_views: u64,
-    /// How often a node took a member for gone that pauses now and then.
+    /// How often any node declared a periodically pausing member dead.
     pub(crate) pausing_views: u64,
 }
 
 #[derive(Debug)]
 pub(crate) struct Views {
     nodes: usize,
-    /// For each node, whom it takes for alive.
+    /// For each node, the members that it considers alive.
     live: Vec<u8>,
     /// For each node, which version of each member's metadata it has.
     versions: Vec<u32>,
     running: Vec<bool>,
     running_count: usize,
     pausing: Vec<bool>,
-    /// How many running nodes take each member for alive.
+    /// For each member, the number of running nodes that consider it alive.
     seen_by: Vec<usize>,
-    /// The sum of `seen_by` over those that run.
+    /// The sum of `seen_by` over the running members.
     seen: usize,
     tracked: (usize, u32),
     reached: usize,
@@ -39,10 +39,10 @@ pub(crate) struct Views {
 }
 
 impl Views {
-    /// Room for so many nodes, none of which runs yet. The memory is taken at once, so that what
-    /// the libraries take later can be told apart.
+    /// Views for `nodes` nodes, none of them running. All memory is allocated up front, so that it
+    /// is not attributed to the libraries later.
     pub(crate) fn new(nodes: usize) -> Self {
-        // Filled with ones first: zeros would be pages that do not exist yet.
+        // Fill with ones first, because zeroed pages would not be resident yet.
         let (mut live, mut versions) = (vec![1; nodes * nodes], vec![1; nodes * nodes]);
         live.fill(0);
         versions.fill(0);
@@ -79,23 +79,23 @@ impl Views {
         self.running[node]
     }
 
-    /// Begins to count who has at least this version of a node's metadata.
+    /// Starts counting the nodes that have at least this version of a node's metadata.
     pub(crate) fn track(&mut self, node: usize, version: u32) {
         self.tracked = (node, version);
         self.count();
     }
 
-    /// How many of the others have it.
+    /// The number of other nodes that have the tracked version.
     pub(crate) fn reached(&self) -> usize {
         self.reached
     }
 
-    /// How many of the others take this node for alive.
+    /// The number of other nodes that consider `node` alive.
     pub(crate) fn seen_by(&self, node: usize) -> usize {
         self.seen_by[node]
     }
 
-    /// How many others this node takes for alive, of those that are.
+    /// The number of other running nodes that `node` considers alive.
     pub(crate) fn sees(&self, node: usize) -> usize {
         (0..self.nodes)
             .filter(|member| {
@@ -104,7 +104,7 @@ impl Views {
             .count()
     }
 
-    /// Whom this node takes for alive, whether they are or not.
+    /// The members that `node` considers alive, whether or not they are running.
     #[cfg(test)]
     pub(crate) fn live(&self, node: usize) -> std::collections::BTreeSet<usize> {
         (0..self.nodes)
@@ -112,13 +112,13 @@ impl Views {
             .collect()
     }
 
-    /// Whether everybody who runs takes everybody who runs for alive.
+    /// Whether all running nodes consider each other alive.
     pub(crate) fn complete(&self) -> bool {
         let running = self.running();
         self.seen == running * running.saturating_sub(1)
     }
 
-    /// The share of pairs of nodes in which one has the other's metadata.
+    /// The fraction of node pairs in which one has the other's metadata.
     pub(crate) fn metadata_known(&self) -> f64 {
         let pairs =
             (0..self.nodes).flat_map(|node| (0..self.nodes).map(move |member| (node, member)));
@@ -190,7 +190,7 @@ impl Views {
         node != member && self.running[node] && self.running[member]
     }
 
-    /// Counts anew, after somebody started or stopped.
+    /// Recomputes the counters, for example after a node starts or stops.
     fn count(&mut self) {
         let (tracked, version) = self.tracked;
         self.seen_by.fill(0);
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_counted_once_for_each_who_makes_it() {
+    fn a_false_positive_is_counted_once_per_observer() {
         let mut views = three();
         for (node, sure) in [(0, true), (0, true), (1, false)] {
             views.apply(node, Change::Gone { member: 2, sure });

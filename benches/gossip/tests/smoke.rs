@@ -1,4 +1,4 @@
-//! The program as people run it, with clusters so small that it takes seconds.
+//! End-to-end tests, with clusters small enough to finish in seconds.
 
 use std::process::{Command, Output};
 
@@ -9,7 +9,7 @@ fn gossip(arguments: &[&str]) -> Output {
 }
 
 #[test]
-fn a_short_comparison_takes_every_library_through_everything() {
+fn a_short_comparison_runs_every_library_through_every_scenario() {
     let file = std::env::temp_dir().join(format!("gossip-smoke-{}.json", std::process::id()));
     let path = file.to_str().unwrap();
     let variants = "kvorum,foca,foca-identity,chitchat";
@@ -22,7 +22,10 @@ fn a_short_comparison_takes_every_library_through_everything() {
     assert!(output.status.success(), "{text}\n{progress}");
     assert_eq!((json["runs"].as_array().unwrap().len(), progress.lines().count()), (16, 16));
     for row in json["rows"].as_array().unwrap() {
-        assert!(row["starts"]["median"].as_f64().unwrap() > 0.0, "not all found each other: {row}");
+        assert!(
+            row["starts"]["median"].as_f64().unwrap() > 0.0,
+            "the cluster did not converge: {row}"
+        );
         assert!(row["largest_message"].as_u64().unwrap() > 0 && row["failed"] == 0, "{row}");
         match row["part"].as_str().unwrap() {
             "life" => {
@@ -40,12 +43,12 @@ fn a_short_comparison_takes_every_library_through_everything() {
                 }
                 assert!(
                     loss > 0 || row["mistakes"]["views"] == 0,
-                    "nobody failed, nothing was lost: {row}"
+                    "false positives without failures or loss: {row}"
                 );
             }
             "pauses" => assert_eq!(row["watched_node_seconds"], 480.0, "{row}"),
             "heal" => assert_eq!(row["heals"]["count"], 1, "{row}"),
-            other => panic!("a part that nobody asked for: {other}"),
+            other => panic!("unexpected part: {other}"),
         }
     }
     assert!(
@@ -55,7 +58,7 @@ fn a_short_comparison_takes_every_library_through_everything() {
 }
 
 #[test]
-fn a_simulation_that_takes_too_long_is_ended_and_named() {
+fn a_simulation_that_times_out_is_killed_and_reported() {
     let output = gossip(&[
         "--nodes",
         "100",

@@ -1,28 +1,28 @@
-//! kvorum-merkle beside other crates with hash trees: the same operations on the same data, by
-//! turns in one run.
+//! Compares kvorum-merkle with other hash tree crates: the same operations on the same data,
+//! interleaved in one run.
 
 use std::collections::BTreeSet;
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
-use kvorum_merkle::{Comparison, Direction, Mine, Item, Part, Secret, Step, Tree, answer};
+use kvorum_merkle::{Comparison, Direction, Item, Mine, Part, Secret, Step, Tree, answer};
 use merkle_search_tree::{MerkleSearchTree, diff::diff};
 use rs_merkle::{Hasher, MerkleTree, algorithms::Sha256};
 
 const MANY: u64 = 1_000_000;
 const DIFFERENCES: u64 = 100;
-/// Questions in a message of kvorum-merkle.
+/// The maximum number of questions per kvorum-merkle message.
 const MOST: usize = 1_000;
-/// Neighbours in this order are far from each other.
+/// A stride that scatters consecutive indexes over the key space.
 const STRIDE: u64 = 618_033;
 
 /// Keys are numbers, and so are versions.
 type SearchTree = MerkleSearchTree<[u8; 8], u64>;
-/// Does something, and says how long it took.
+/// Runs one sample, and returns its duration.
 type Run<'a> = Box<dyn FnMut() -> Duration + 'a>;
 
 fn main() {
-    println!("Medians. In brackets: how many times as long as kvorum-merkle in the same round.\n");
+    println!("Medians. Brackets show the ratio to kvorum-merkle in the same round.\n");
     print("", &["kvorum-merkle", "merkle-search-tree", "rs_merkle"].map(str::to_owned));
     for keys in [10_000, MANY] {
         let (mut own, mut search) = (own(keys, 0), search(keys, 0));
@@ -35,7 +35,7 @@ fn main() {
             ],
         );
         row(
-            &format!("update, then sum of all, {keys} keys"),
+            &format!("update and root digest, {keys} keys"),
             51,
             vec![
                 Box::new(changes(keys, |key, from, to| {
@@ -80,13 +80,16 @@ fn differences() {
         found.iter().map(|range| number(range.start())..=number(range.end())).collect();
     let in_parts = |key: &u64| parts.contains(&mine.bucket(item(*key, 0).key()));
     let in_ranges = |key: &u64| found.iter().any(|range| range.contains(key));
-    assert!(changed(DIFFERENCES).all(|key| in_parts(&key) && in_ranges(&key)), "all are found");
+    assert!(
+        changed(DIFFERENCES).all(|key| in_parts(&key) && in_ranges(&key)),
+        "all differences are found"
+    );
     // Two keys and a hash for each range.
     let their_bytes = ranges(&their_search).len() * (8 + 8 + 16);
     print("  bytes", &[bytes, their_bytes].map(|bytes| bytes.to_string()));
     print("  messages", &[messages, 1].map(|messages| messages.to_string()));
     let keys = [(0..MANY).filter(in_parts).count(), (0..MANY).filter(in_ranges).count()];
-    print("  keys in what is found", &keys.map(|keys| keys.to_string()));
+    print("  candidate keys", &keys.map(|keys| keys.to_string()));
 }
 
 /// The keys that differ, or are updated.
@@ -104,7 +107,7 @@ fn update(tree: &mut Tree, key: u64, from: u64, to: u64) {
     tree.insert(item(key, to));
 }
 
-/// A tree with ten to fifteen keys in a bucket; so many of them have a later version.
+/// A tree with ten to fifteen keys per bucket, in which `later` keys have a newer version.
 fn own(keys: u64, later: u64) -> Tree {
     let mut tree = Tree::new(if keys < MANY { 5 } else { 8 });
     (0..keys).for_each(|key| tree.insert(item(key, 0)));
@@ -129,7 +132,7 @@ fn ranges(tree: &SearchTree) -> Vec<merkle_search_tree::diff::PageRange<'_, [u8;
     tree.serialise_page_ranges().expect("its root hash is up to date")
 }
 
-/// The bytes of what an asker tells of a part.
+/// The size in bytes of a question's digest of a part.
 fn weight(mine: &Mine) -> usize {
     match mine {
         Mine::Sum(_) => 8,
@@ -137,7 +140,7 @@ fn weight(mine: &Mine) -> usize {
     }
 }
 
-/// The parts that differ, and the messages and bytes until they are known.
+/// Returns the parts that differ, and the messages and bytes needed to find them.
 fn find(mine: &Tree, theirs: &Tree) -> (BTreeSet<Part>, usize, usize) {
     let mut comparison = Comparison::new(Direction::Pull, [((), Part::WHOLE)]);
     let (mut parts, mut messages, mut bytes) = (BTreeSet::new(), 0, 0);
@@ -152,14 +155,16 @@ fn find(mine: &Tree, theirs: &Tree) -> (BTreeSet<Part>, usize, usize) {
                 bytes += 2 * answers.len();
             }
             Step::Pull((), part) => _ = parts.insert(part),
-            Step::Push(..) | Step::Unknown(()) => unreachable!("it pulls from a tree that exists"),
+            Step::Push(..) | Step::Unknown(()) => {
+                unreachable!("the comparison pulls from an existing tree")
+            }
         }
     }
     (parts, messages, bytes)
 }
 
-/// Changes a thousand other keys in each turn, and then back without being timed. Gives the time
-/// of one change.
+/// Each sample updates a different thousand keys, then reverts them untimed. Returns the time per
+/// update.
 fn changes(keys: u64, mut change: impl FnMut(u64, u64, u64)) -> impl FnMut() -> Duration {
     let mut turn = 0;
     move || {
@@ -179,7 +184,7 @@ fn timed<T>(run: impl FnOnce() -> T) -> Duration {
     took
 }
 
-/// Measures all by turns; each round another one begins.
+/// Measures the runs in interleaved rounds, rotating their order, and prints one row.
 fn row(name: &str, rounds: usize, mut runs: Vec<Run<'_>>) {
     let mut times = vec![Vec::new(); runs.len()];
     for round in 0..rounds {
@@ -210,7 +215,7 @@ fn print(name: &str, figures: &[String]) {
 mod tests {
     use super::*;
 
-    /// Prints what the table has of memory.
+    /// Also prints the memory per key of each crate.
     #[test]
     fn a_key_takes_less_than_a_byte() {
         fn bytes<T>(build: impl FnOnce() -> T) -> f64 {
@@ -220,7 +225,7 @@ mod tests {
             info.bytes_current as f64 / MANY as f64
         }
         let (own, search) = (bytes(|| own(MANY, 0)), bytes(|| search(MANY, 0)));
-        println!("bytes a key: {own:.1}, {search:.1}, {:.1}", bytes(|| leaves(MANY)));
+        println!("bytes per key: {own:.1}, {search:.1}, {:.1}", bytes(|| leaves(MANY)));
         assert!(own < 1.0);
     }
 }

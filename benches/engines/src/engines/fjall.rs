@@ -26,15 +26,15 @@ impl Fjall {
             FilterPolicyEntry::Bloom(BloomConstructionPolicy::BitsPerKey(FILTER_BITS.into()));
         let levels = Leveled::default()
             .with_l0_threshold(L0_TABLES as u8)
-            // The first level is this times the threshold.
+            // The first level's size is this times the threshold.
             .with_table_target_size(memory.buffer_bytes);
         let options = || {
             KeyspaceCreateOptions::default()
                 .max_memtable_size(memory.buffer_bytes)
                 .data_block_size_policy(BlockSizePolicy::all(BLOCK_BYTES as u32))
                 .data_block_restart_interval_policy(RestartIntervalPolicy::all(16))
-                // Its default leaves the first level uncompressed too, which is its last level
-                // while the data are few.
+                // The default also leaves the first level uncompressed, but with little data that
+                // is the last level.
                 .data_block_compression_policy(CompressionPolicy::new([
                     CompressionType::None,
                     CompressionType::Lz4,

@@ -1,4 +1,4 @@
-//! kvorum-lsm: its defaults, but for the memory and what follows from it.
+//! kvorum-lsm: its defaults, except for the memory budget and the sizes derived from it.
 
 use std::path::Path;
 

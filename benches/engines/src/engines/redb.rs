@@ -1,5 +1,5 @@
-//! redb: one table, a transaction for each put and each read. It has no log: what is not synced is
-//! in the memory of the process only.
+//! redb: one table, and a transaction for each put and each read. It has no write-ahead log, so
+//! unsynced data is only in process memory.
 
 use std::path::Path;
 
@@ -11,7 +11,7 @@ use crate::data::{Key, Value};
 
 const TABLE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("data");
 
-/// A transaction of so many puts where puts are not measured.
+/// Puts per transaction during a bulk load.
 const LOAD: usize = 10_000;
 
 pub(super) struct Redb(Database);
@@ -23,7 +23,7 @@ impl Redb {
             .set_cache_size(memory.cache_bytes as usize)
             .create(dir.join("redb"))?;
         let redb = Self(database);
-        // Readers want the table to be there.
+        // Read transactions need the table to exist.
         let begun = redb.begin(Durability::Synced)?;
         begun.open_table(TABLE)?;
         begun.commit()?;

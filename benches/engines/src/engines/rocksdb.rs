@@ -1,5 +1,5 @@
-//! RocksDB: levelled compaction with dynamic level sizes, the same sizes as the others, filters and
-//! indexes inside of the cache.
+//! RocksDB: levelled compaction with dynamic level sizes, the same sizes as the others, and filters
+//! and indexes in the cache.
 
 use std::path::Path;
 
@@ -11,12 +11,12 @@ use rocksdb::{
 
 use super::{BLOCK_BYTES, BUFFERS, Durability, Engine, FILTER_BITS, L0_TABLES, Memory, WORKERS};
 
-/// As RocksDB's default.
+/// RocksDB's default.
 const LEVELS: usize = 7;
 
 pub(super) struct Rocks {
     db: DB,
-    // Made once, since each is memory that C++ allocates.
+    // Created once, because each is a C++ allocation.
     read: ReadOptions,
     buffered: WriteOptions,
     synced: WriteOptions,
@@ -60,7 +60,7 @@ fn tables(memory: Memory) -> BlockBasedOptions {
     tables.set_block_cache(&Cache::new_hyper_clock_cache(memory.cache_bytes as usize, 0));
     tables.set_block_size(BLOCK_BYTES as usize);
     tables.set_bloom_filter(FILTER_BITS.into(), false);
-    // Else they are beside the cache, without a limit. Pinned, they cost no search in the cache.
+    // Otherwise they would use unbounded memory outside the cache. Pinning avoids the cache lookup.
     tables.set_cache_index_and_filter_blocks(true);
     tables.set_unpartitioned_pinning_tier(BlockBasedTablePinningTier::All);
     tables.set_format_version(6);

@@ -1,4 +1,4 @@
-//! sled: its defaults, but for the cache, and that it does not sync by itself.
+//! sled: its defaults, except for the cache size and with periodic syncing disabled.
 
 use std::path::Path;
 

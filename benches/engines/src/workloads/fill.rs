@@ -1,5 +1,5 @@
-//! `fill1` and `fill4`: all keys, buffered, each once. The order of their numbers is a random order
-//! of the keys.
+//! `fill1` and `fill4`: one buffered put of every key. Sequential numbers give keys in random
+//! order.
 
 use std::time::Instant;
 

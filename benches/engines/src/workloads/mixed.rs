@@ -1,5 +1,5 @@
-//! Reads during a fill: one thread reads keys that were loaded, while another overwrites some of
-//! them and puts new ones.
+//! Reads during a fill: one thread reads preloaded keys, while another overwrites some of them and
+//! inserts new ones.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -16,18 +16,18 @@ use crate::prepare::{self, End};
 use crate::process;
 use crate::sizes::Sizes;
 
-/// Puts per second of a writer that is held back.
+/// Puts per second of the rate-limited writer.
 pub(crate) const PACE: u32 = 50_000;
 
-/// Which versions of the loaded keys there can be.
+/// The range of valid versions of each preloaded key.
 struct Versions {
-    /// The last that was acknowledged.
+    /// The last acknowledged version.
     done: Vec<AtomicU32>,
-    /// The last that was begun.
+    /// The last version whose put has started.
     begun: Vec<AtomicU32>,
 }
 
-/// What the writer did.
+/// The writer's totals.
 struct Written {
     puts: u64,
     new: u64,
@@ -71,8 +71,8 @@ pub(super) fn mixed(
     Ok(measured)
 }
 
-/// By turns a new version of a loaded key and a new key, as fast as the engine takes them or at a
-/// pace.
+/// Alternately overwrites a preloaded key and inserts a new one, as fast as possible or at `pace`
+/// puts per second.
 fn write(
     engine: &dyn Engine,
     versions: &Versions,
@@ -86,7 +86,7 @@ fn write(
             let now = Instant::now();
             let due = pace
                 .map(|pace| begun + Duration::from_secs_f64(written.puts as f64 / f64::from(pace)));
-            // Time and not a condition is what a writer waits for that is held to a pace.
+            // This sleep paces the writer; it is not synchronisation.
             if let Some(wait) = due.and_then(|due| due.min(until).checked_duration_since(now)) {
                 std::thread::sleep(wait);
             }
@@ -110,8 +110,8 @@ fn write(
     }
 }
 
-/// Reads loaded keys, one after another, and records how long each took. The value may be the last
-/// one acknowledged before the read, or any that was begun before its end.
+/// Reads random preloaded keys and records each latency. A valid result is the last version
+/// acknowledged before the read, or any later one whose put started before the read ended.
 fn read(
     engine: &dyn Engine,
     versions: &Versions,
@@ -136,7 +136,7 @@ fn read(
         let ended = Instant::now();
         latencies.saturating_record((ended - begun).as_nanos() as u64);
         let newest = versions.begun[number as usize].load(Ordering::Acquire);
-        // A value that is longer than any counts as wrong.
+        // An oversized value counts as wrong.
         let value = length.map(|length| copy.get(..length).unwrap_or_default());
         let version =
             value.and_then(data::version_of).filter(|version| (oldest..=newest).contains(version));

@@ -1,5 +1,5 @@
-//! `overwrite`: all keys three times, each time in another order; then what is on disk, and what
-//! was written to it on the way there.
+//! `overwrite`: writes all keys three times, each time in a different order, then measures space
+//! and write amplification.
 
 use std::time::Instant;
 
@@ -29,7 +29,7 @@ pub(super) fn overwrite(setting: Setting<'_>) -> Result<Measured> {
     let settled = settle(&*engine, sizes)?;
     taken.cpu = phase.cpu();
     engine.close()?;
-    // What is dirty still is part of what was written.
+    // Dirty pages count as written too.
     process::sync_files(dir)?;
     let operations: u64 = done.iter().sum();
     let figures = [
@@ -56,7 +56,7 @@ pub(super) fn overwrite(setting: Setting<'_>) -> Result<Measured> {
     Ok(measured)
 }
 
-/// Which version each number has after so many puts of each pass.
+/// The version of each number, given how many puts each pass completed.
 fn versions(done: &[u64], keys: u64) -> Vec<Option<u32>> {
     let mut versions = vec![None; keys as usize];
     for (pass, done) in (0..).zip(done) {

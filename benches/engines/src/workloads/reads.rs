@@ -1,5 +1,5 @@
-//! The workloads that only read: one database is made for all of them, by a process of its own, so
-//! that neither its memory nor its caches are part of what is measured.
+//! The read-only workloads. They share one database, which a separate process prepares so that its
+//! memory and caches do not affect the results.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use crate::prepare::{self, End};
 use crate::process;
 use crate::sizes::Sizes;
 
-/// Rows of a scan.
+/// Entries per scan.
 const ROWS: usize = 100;
 
 pub(super) fn reads(setting: Setting<'_>, workloads: &[Workload]) -> Result<Vec<Measured>> {
@@ -39,7 +39,7 @@ pub(super) fn reads(setting: Setting<'_>, workloads: &[Workload]) -> Result<Vec<
     Ok(all)
 }
 
-/// Reads keys of a range whose data are half of the cache, after each was read once.
+/// Reads a key range that fills half the cache, after one warm-up pass.
 fn hot(engine: &dyn Engine, sizes: &Sizes, workload: Workload, threads: u64) -> Result<Measured> {
     let hot = data::sorted(0..sizes.keys).into_iter().take(sizes.hot_keys() as usize);
     let hot: Vec<u64> = hot.map(|(_, number)| number).collect();
@@ -52,8 +52,8 @@ fn hot(engine: &dyn Engine, sizes: &Sizes, workload: Workload, threads: u64) -> 
     Ok(measured)
 }
 
-/// Reads numbers that are there. Making the key and checking the value are part of what is timed,
-/// the same for all engines.
+/// Reads existing keys. The timing includes generating the key and checking the value, equally for
+/// all engines.
 fn gets(
     engine: &dyn Engine,
     sizes: &Sizes,
@@ -64,7 +64,7 @@ fn gets(
     repeat(sizes, workload, threads, OPS, |random, checks| checks.read(engine, choose(random), 0))
 }
 
-/// Asks for numbers that were never put: their keys lie among the others.
+/// Reads keys that were never put. They are interleaved with the existing keys.
 fn absent(engine: &dyn Engine, sizes: &Sizes) -> Result<Measured> {
     repeat(sizes, Workload::Absent, 1, OPS, |random, checks| {
         let number = sizes.keys + random.below(sizes.keys << 8);
@@ -72,7 +72,7 @@ fn absent(engine: &dyn Engine, sizes: &Sizes) -> Result<Measured> {
     })
 }
 
-/// Reads rows from keys that are there, and checks that they are the ones that follow.
+/// Scans from random existing keys, and checks that the right entries follow.
 fn scans(engine: &dyn Engine, sizes: &Sizes) -> Result<Measured> {
     let sorted = data::sorted(0..sizes.keys);
     let starts = (sorted.len() - ROWS + 1) as u64;
@@ -82,7 +82,7 @@ fn scans(engine: &dyn Engine, sizes: &Sizes) -> Result<Measured> {
     })
 }
 
-/// Scans from the first of these places on, and expects all of them.
+/// Scans from the first key of `wanted`, and expects exactly those entries.
 fn scan(engine: &dyn Engine, wanted: &[(u64, u64)], checks: &mut Checks) -> Result<()> {
     let mut rows = 0;
     engine.scan(&data::key_at(wanted[0].0), wanted.len(), &mut |key, value| {
@@ -90,7 +90,7 @@ fn scan(engine: &dyn Engine, wanted: &[(u64, u64)], checks: &mut Checks) -> Resu
             Some((place, number)) if key == data::key_at(*place) => {
                 checks.value(Some(value), *number, 0)
             }
-            // A row too many, or another than the next.
+            // An extra or unexpected entry.
             _ => checks.absent(Some(value)),
         }
         rows += 1;
@@ -101,7 +101,7 @@ fn scan(engine: &dyn Engine, wanted: &[(u64, u64)], checks: &mut Checks) -> Resu
     Ok(())
 }
 
-/// Does something over and over until the time is over, in some threads.
+/// Calls `once` repeatedly on `threads` threads until the time is up.
 fn repeat(
     sizes: &Sizes,
     workload: Workload,
@@ -142,7 +142,7 @@ mod tests {
     use crate::data::{Key, Value};
     use crate::engines::Durability;
 
-    /// Shows these rows, whatever is asked.
+    /// A fake engine that returns these entries for every request.
     struct Rows(Vec<(Key, Value)>);
 
     impl Engine for Rows {
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_notices_rows_that_are_missing_doubled_exchanged_or_changed() {
+    fn a_scan_detects_missing_duplicate_swapped_and_corrupt_entries() {
         let sorted = data::sorted(0..10);
         let pair = |(place, number): &(u64, u64)| (data::key_at(*place), data::value(*number, 0));
         let good: Vec<_> = sorted.iter().map(pair).collect();
@@ -186,7 +186,7 @@ mod tests {
         assert_eq!(faults(|rows| rows[4].1[100] ^= 1), (1, 0));
         assert_eq!(faults(|rows| rows.swap(2, 3)), (2, 0));
         assert_eq!(faults(|rows| rows.push(rows[0])), (1, 0));
-        // All that follow are out of place.
+        // All later entries are shifted.
         assert_eq!(
             faults(|rows| {
                 rows.remove(5);

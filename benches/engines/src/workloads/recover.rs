@@ -1,5 +1,5 @@
-//! `recover`: a process puts pairs, buffered, into memtables that take all of them, and kills
-//! itself. Another opens the database.
+//! `recover`: one process makes buffered puts that all fit in its memtables, and kills itself.
+//! Another then opens the database.
 
 use std::time::Instant;
 
@@ -23,7 +23,7 @@ pub(super) fn recover(setting: Setting<'_>) -> Result<Measured> {
     let mut measured =
         taken.measured(Workload::Recover, prepared.acknowledged, &[(FIRST_GET, milliseconds)])?;
     measured.cut = prepared.acknowledged < sizes.log_keys();
-    // A killed process takes nothing with it that the operating system had, so all of it is read.
+    // Data handed to the operating system survives the kill, so every acknowledged put is checked.
     measured.checks = read_back(&*engine, 0..prepared.acknowledged, 0)?;
     if name.less().is_some() {
         measured.checks.lost = std::mem::take(&mut measured.checks.missing);

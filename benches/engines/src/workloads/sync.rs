@@ -1,4 +1,4 @@
-//! `sync16`: sixteen threads put one pair at a time, each acknowledged when it is on disk.
+//! `sync16`: sixteen threads make single puts, each acknowledged once it is on disk.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Owns what a comparison found: medians over its rounds, as a table and as JSON.
+//! The results of a comparison: medians over its rounds, as a table and as JSON.
 
 use std::fmt::Write;
 
@@ -17,7 +17,7 @@ pub(crate) struct Comparison {
     value_size: u16,
     records: u64,
     seconds: f64,
-    /// What is compared with comes first.
+    /// The references come first.
     rows: Vec<Row>,
 }
 
@@ -26,19 +26,20 @@ pub(crate) struct Comparison {
 struct Row {
     name: String,
     throughput: f64,
-    /// Whose throughput and latency the ratios are to; none of what others are held against.
+    /// The reference for the ratios: `floor` (the baseline) or `redis`. `None` for the references
+    /// themselves.
     to: Option<&'static str>,
-    /// To the reference of the same round.
+    /// The throughput ratio to the reference in the same round.
     ratio: f64,
-    /// The least and the largest of the rounds.
+    /// The minimum and maximum of `ratio` over the rounds.
     ratio_range: [f64; 2],
-    /// The same of the median latencies: less is better.
+    /// The ratio of p50 latencies; lower is better.
     p50_ratio: f64,
-    /// The reference's processor time for an operation, servers and client, to this one's: what the
-    /// ratio would be if nothing else ran on the machine and nobody ever waited.
+    /// The reference's CPU time per operation (servers and client) divided by this row's. It
+    /// estimates the throughput ratio on an otherwise idle machine with no waiting.
     cpu_ratio: f64,
     bar: Option<f64>,
-    /// The most that `p50_ratio` should be.
+    /// The target maximum of `p50_ratio`.
     p50_bar: Option<f64>,
     p50_us: f64,
     p99_us: f64,
@@ -94,7 +95,7 @@ impl Comparison {
             "range",
             "by CPU",
             "p50",
-            "bar",
+            "target",
             "p50 us",
             "p99 us",
             "server",
@@ -126,14 +127,14 @@ impl Comparison {
                 row.server_cpu_us_per_op,
                 row.client_cpu_us_per_op
             );
-            writeln!(text, "{line}").expect("a string takes everything");
+            writeln!(text, "{line}").expect("writing to a String cannot fail");
         }
-        text + "server, client: processor time for an operation, in us\n"
+        text + "server, client: CPU time per operation, in us; floor: the baseline, quorum-echo-3\n"
     }
 }
 
 impl Cell {
-    /// "kvorum put, shared".
+    /// The row's label, such as "kvorum put, shared".
     fn name(self) -> String {
         let connections = match (self.alone, self.own_connections) {
             (true, _) => "1 client",
@@ -145,7 +146,7 @@ impl Cell {
 }
 
 impl Row {
-    /// Each report with the one that it is held against.
+    /// `pairs` holds each round's report and its reference.
     fn new(
         name: String,
         to: Option<Reference>,
@@ -184,12 +185,12 @@ impl Row {
     }
 }
 
-/// Servers and client together, in microseconds for an operation.
+/// The CPU time of servers and client together, in microseconds per operation.
 fn cpu(report: &Report) -> f64 {
     report.server_cpu_us_per_op + report.client_cpu_us_per_op
 }
 
-/// Of an even number, the mean of the middle two.
+/// For an even count, the mean of the middle two values.
 pub(crate) fn median(values: impl Iterator<Item = f64>) -> f64 {
     let mut values: Vec<f64> = values.collect();
     values.sort_by(f64::total_cmp);
@@ -223,29 +224,25 @@ mod tests {
     }
 
     #[test]
-    fn a_ratio_is_the_median_of_those_of_the_rounds() {
+    fn a_ratio_is_the_median_of_the_per_round_ratios() {
         let round = |floor, put| Round {
             floor: report(floor),
             redis: None,
             cells: [put, floor, floor, floor].map(report).to_vec(),
         };
-        // The machine was half as fast in the second round: the ratio is hardly touched, though the
-        // medians differ.
+        // The machine was half as fast in the second round, which hardly affects the ratio.
         let rounds = [round(1000, 1500), round(500, 800), round(1000, 1400)];
         let comparison = Comparison::new(&load(), 10, Engine::Memory.cells(), &rounds).unwrap();
         let put = &comparison.rows[1];
         assert_eq!((put.ratio, put.ratio_range, put.throughput), (1.5, [1.4, 1.6], 1400.0));
         assert_eq!((comparison.rows[0].ratio, comparison.rows[0].cpu_ratio), (1.0, 1.0));
-        assert!(
-            (put.cpu_ratio - 1.5).abs() < 0.1,
-            "the same processor time, so many more operations: {put:?}"
-        );
+        assert!((put.cpu_ratio - 1.5).abs() < 0.1, "more operations in the same CPU time: {put:?}");
         assert!((comparison.rows[0].p50_us - 500.0).abs() < 1.0);
         assert_eq!(comparison.text().lines().count(), 8, "{}", comparison.text());
     }
 
     #[test]
-    fn the_median_of_an_even_number_is_between() {
+    fn the_median_of_an_even_count_is_the_midpoint() {
         assert_eq!(median([4.0, 1.0, 2.0, 3.0].into_iter()), 2.5);
         assert_eq!(median([3.0, 1.0, 2.0].into_iter()), 2.0);
     }

@@ -1,4 +1,4 @@
-//! The plain echo: every frame is sent back. What has arrived together leaves together.
+//! The echo baseline: every frame is sent back. Bytes that arrive together are written together.
 
 use std::io;
 
@@ -12,12 +12,12 @@ pub(crate) async fn serve(clients: TcpListener) -> io::Result<()> {
     loop {
         let (client, _) = clients.accept().await?;
         client.set_nodelay(true)?;
-        // A client that breaks off is nobody else's matter.
+        // An error affects only this client.
         tokio::task::spawn_local(async move { converse(client).await });
     }
 }
 
-/// Frames need not be told apart: what comes back is what was sent, in order.
+/// Echoes the byte stream, so frames need no parsing.
 async fn converse(mut client: TcpStream) -> io::Result<()> {
     let mut received = BytesMut::with_capacity(RECEIVE_BYTES);
     while client.read_buf(&mut received).await? > 0 {

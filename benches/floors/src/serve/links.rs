@@ -1,5 +1,5 @@
-//! Owns the connections between servers: copies go out on those we made, acknowledgements come back
-//! on them. Copies that gather while the last are being written leave together.
+//! Connections between servers. Copies are sent on outbound connections, and acknowledgements
+//! return on the same ones. Copies that queue up during a write are sent as one batch.
 
 use std::cell::RefCell;
 use std::io;
@@ -18,11 +18,11 @@ use crate::frames::{self, NUMBER};
 use crate::serve::RECEIVE_BYTES;
 use crate::serve::waiters::Waiters;
 
-/// How long a peer may take to listen.
+/// How long to wait for a peer to start listening.
 const PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The way to one peer.
+/// The outbound connection to one peer.
 #[derive(Debug, Default)]
 pub(crate) struct Link {
     outbox: RefCell<Vec<u8>>,
@@ -30,8 +30,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// Connects to a peer, and wakes `waiters` when it acknowledges. A peer that is not there yet
-    /// is waited for.
+    /// Connects to a peer, retrying until it listens. Its acknowledgements wake `waiters`.
     pub(crate) async fn open(peer: SocketAddr, waiters: Rc<Waiters>) -> io::Result<Rc<Link>> {
         let deadline = Instant::now() + PATIENCE;
         let stream = loop {
@@ -80,7 +79,7 @@ async fn read(mut acknowledgements: OwnedReadHalf, waiters: Rc<Waiters>) -> io::
     Ok(())
 }
 
-/// Acknowledges what peers send.
+/// Accepts peers, and acknowledges their copies.
 pub(crate) async fn acknowledge(peers: TcpListener) -> io::Result<()> {
     loop {
         let (peer, _) = peers.accept().await?;

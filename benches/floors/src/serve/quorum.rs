@@ -1,6 +1,6 @@
-//! The quorum echo: each frame is copied to two peers and sent back when the first has acknowledged
-//! its copy. These are the messages of a put with N = 3 and W = 2, or of a get with R = 2, and
-//! nothing else: no store, no checks.
+//! The quorum echo baseline: each frame is copied to two peers, and echoed after the first
+//! acknowledgement. These are the messages of a put with N = 3 and W = 2, or of a get with R = 2,
+//! without any storage or validation.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use crate::serve::RECEIVE_BYTES;
 use crate::serve::links::{Link, acknowledge};
 use crate::serve::waiters::Waiters;
 
-/// The ways to the peers, and who waits for them.
+/// The connections to the peers, and the clients that wait for acknowledgements.
 #[derive(Debug)]
 pub(crate) struct Links {
     links: Vec<Rc<Link>>,
@@ -42,7 +42,7 @@ pub(crate) async fn serve(clients: TcpListener, links: Links) -> io::Result<()> 
         let links = Rc::clone(&links);
         tokio::task::spawn_local(async move {
             let slot = links.waiters.enter();
-            // A client that breaks off is nobody else's matter.
+            // An error affects only this client.
             let _ = converse(client, &links, slot).await;
             links.waiters.leave(slot);
         });

@@ -1,11 +1,11 @@
-//! Owns which client connection waits for which frame to be acknowledged. A connection has one
-//! frame on its way at a time, so its number and the count of its frames make the frame's number.
+//! Matches acknowledgements to waiting client connections. Each connection has one frame in flight,
+//! so its slot and its frame counter identify the frame.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
-/// The connections, each with what it waits for.
+/// One slot for each client connection.
 #[derive(Debug, Default)]
 pub(crate) struct Waiters {
     slots: RefCell<Vec<Slot>>,
@@ -21,22 +21,22 @@ struct Slot {
 }
 
 impl Waiters {
-    /// A place for a connection.
+    /// Allocates a slot for a connection.
     pub(crate) fn enter(&self) -> u32 {
         if let Some(slot) = self.free.borrow_mut().pop() {
             return slot;
         }
         let mut slots = self.slots.borrow_mut();
         slots.push(Slot { frame: 0, acknowledged: false, waker: Waker::noop().clone() });
-        u32::try_from(slots.len() - 1).expect("a machine has fewer connections")
+        u32::try_from(slots.len() - 1).expect("the number of connections fits in a u32")
     }
 
-    /// The connection is gone.
+    /// Frees the slot of a closed connection.
     pub(crate) fn leave(&self, slot: u32) {
         self.free.borrow_mut().push(slot);
     }
 
-    /// The number of a connection's next frame, which is then waited for.
+    /// Returns the number of a connection's next frame, and marks it as unacknowledged.
     pub(crate) fn next_frame(&self, slot: u32) -> u64 {
         let mut slots = self.slots.borrow_mut();
         let waiting = &mut slots[slot as usize];
@@ -45,8 +45,7 @@ impl Waiters {
         u64::from(waiting.frame) << 32 | u64::from(slot)
     }
 
-    /// A peer has a copy. The second acknowledgement of a frame, and any that is late, changes
-    /// nothing.
+    /// Records a peer's acknowledgement. Duplicate and late ones are ignored.
     pub(crate) fn acknowledge(&self, number: u64) {
         let mut slots = self.slots.borrow_mut();
         let Some(waiting) = slots.get_mut((number & 0xffff_ffff) as usize) else { return };
@@ -56,7 +55,7 @@ impl Waiters {
         }
     }
 
-    /// Until a peer has a copy of the connection's frame.
+    /// Waits until a peer has acknowledged the connection's current frame.
     pub(crate) async fn acknowledged(&self, slot: u32) {
         poll_fn(|context| {
             let waiting = &mut self.slots.borrow_mut()[slot as usize];
@@ -94,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_late_acknowledgement_does_not_answer_the_next_frame() {
+    fn a_late_acknowledgement_does_not_complete_the_next_frame() {
         let waiters = Waiters::default();
         let slot = waiters.enter();
         let first = waiters.next_frame(slot);
@@ -103,7 +102,7 @@ mod tests {
         waiters.acknowledge(first);
         assert!(!is_ready(&waiters, slot));
         waiters.leave(slot);
-        assert_eq!(waiters.enter(), slot, "places are used again");
+        assert_eq!(waiters.enter(), slot, "slots are reused");
         let third = waiters.next_frame(slot);
         waiters.acknowledge(second);
         assert!(!is_ready(&waiters, slot));

@@ -1,4 +1,4 @@
-//! What the simulation must do with every library.
+//! Tests of the simulation with each library.
 
 use crate::cluster::Cluster;
 use crate::network::Traffic;
@@ -6,7 +6,7 @@ use crate::peer::{Micros, Peer, SECOND};
 use crate::peers::{chitchat, foca, kvorum};
 use crate::variants::Variant;
 
-/// A cluster of ten with a mass start behind it, at a fifth of all messages lost.
+/// A cluster of ten nodes after a mass start, with 20% message loss.
 fn ten<P: Peer>(settings: P::Settings, seed: u64) -> Cluster<P> {
     let mut cluster = Cluster::<P>::new(settings, 10, 11, 0.2, seed);
     (0..10).for_each(|node| cluster.start_after(node, node as Micros * 1000));
@@ -14,8 +14,8 @@ fn ten<P: Peer>(settings: P::Settings, seed: u64) -> Cluster<P> {
     cluster
 }
 
-/// What is counted must be what the library says of itself: through pauses, a crash, and a
-/// newcomer.
+/// Checks that the tracked views match each library's own member list, through a crash, a join and
+/// pauses.
 fn views_agree<P: Peer>(settings: P::Settings) {
     let mut cluster = ten::<P>(settings, 7);
     let mut seconds = 0;
@@ -44,19 +44,19 @@ fn views_agree<P: Peer>(settings: P::Settings) {
 }
 
 #[test]
-fn the_views_of_kvorum_are_its_own() {
+fn tracked_views_match_kvorum() {
     views_agree::<kvorum::Kvorum>(Variant::Kvorum.kvorum());
 }
 
 #[test]
-fn the_views_of_foca_are_its_own() {
+fn tracked_views_match_foca() {
     for variant in [Variant::Foca, Variant::FocaIdentity, Variant::Foca200ms] {
         views_agree::<foca::FocaPeer>(variant.foca(10).unwrap());
     }
 }
 
 #[test]
-fn the_views_of_chitchat_are_its_own() {
+fn tracked_views_match_chitchat() {
     views_agree::<chitchat::Chitchat>(Variant::Chitchat200ms.chitchat());
 }
 
@@ -72,13 +72,13 @@ fn equal_seeds_give_equal_runs() {
 }
 
 #[test]
-fn chitchat_gossips_as_often_as_it_was_told() {
+fn chitchat_gossips_at_the_configured_interval() {
     let mut cluster =
         Cluster::<chitchat::Chitchat>::new(Variant::Chitchat.chitchat(), 2, 2, 1.0, 1);
     cluster.start(0).unwrap();
     cluster.start(1).unwrap();
-    // Nobody hears of the other: each contacts the other as a seed, in the round at its start and
-    // in ten more.
+    // All messages are lost, so each node only contacts the other as a seed: once at the start, and
+    // in ten more rounds.
     cluster.run(10 * SECOND).unwrap();
     assert_eq!(cluster.network.traffic.messages, 22);
 }

@@ -1,5 +1,5 @@
-//! Owns chitchat's part in the comparison. Its state machine is private, so its server runs as it
-//! is, each node in a runtime of its own whose clock stands still but when the simulation moves it.
+//! The adapter for chitchat. Its state machine is private, so each node runs the unmodified server
+//! in its own runtime, with a paused clock that only the simulation advances.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -28,7 +28,7 @@ pub(crate) struct Settings {
     pub(crate) failure_detector: FailureDetectorConfig,
 }
 
-/// A message that has been encoded and decoded, with its length in between.
+/// A message that has been encoded and decoded, and its encoded length.
 pub(crate) type Packet = (ChitchatEnvelope, usize);
 
 pub(crate) struct Chitchat {
@@ -148,7 +148,7 @@ impl Peer for Chitchat {
 }
 
 impl Chitchat {
-    /// Lets time pass up to now and the server do all that there is to do.
+    /// Advances the clock to `now`, and runs the server until it is idle.
     fn run(&mut self, now: Micros, out: &mut Outbox<Packet>) {
         let passed = Duration::from_micros(now.saturating_sub(self.now));
         self.now = now;
@@ -156,7 +156,7 @@ impl Chitchat {
             if !passed.is_zero() {
                 tokio::time::advance(passed).await;
             }
-            // The first turn looks at the clock, the second lets the server see what is due.
+            // The first yield fires the timers, and the second lets the server handle them.
             yield_now().await;
             yield_now().await;
             while !self.port.rests() {
@@ -177,7 +177,7 @@ impl Chitchat {
         out.changes.append(&mut self.news.lock().unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Finds out who is new among the live, and who is not there any more.
+    /// Reports the members that entered or left the live set.
     fn compare(&mut self, out: &mut Outbox<Packet>) {
         if !self.live.has_changed().unwrap_or(false) {
             return;

@@ -1,5 +1,4 @@
-//! Owns foca's part in the comparison: identities, timers and broadcasts, as its examples have
-//! them.
+//! The adapter for foca. Identities, timers and broadcasts follow foca's examples.
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
@@ -22,17 +21,18 @@ use crate::peer::{
     Change, Micros, Outbox, Peer, SECOND, Sent, Start, address, at, metadata, version_of,
 };
 
-/// How long to wait for an answer to an announcement before making another one.
+/// How long to wait for a response to an announcement before repeating it.
 const ANNOUNCE_AGAIN: Micros = SECOND;
 
 #[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) config: Config,
-    /// Whether the metadata are part of the identity, or broadcast.
+    /// Whether the metadata is part of the identity, rather than broadcast.
     pub(crate) in_identity: bool,
 }
 
-/// As in foca's example of an agent: the address, and what makes it new after it was declared down.
+/// As in foca's agent example: an address, and a counter that renews the identity after it was
+/// declared down.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Id {
     address: SocketAddr,
@@ -41,7 +41,7 @@ pub(crate) struct Id {
 }
 
 impl Id {
-    /// Somebody who may be there, of whom only the address is known.
+    /// The identity of a seed, of which only the address is known.
     fn well_known(node: usize) -> Self {
         Self { address: address(node), bump: 0, metadata: String::new() }
     }
@@ -89,8 +89,8 @@ impl Peer for FocaPeer {
         if !settings.in_identity {
             foca.add_broadcast(&Board::item(start.index, 1))?;
         }
-        // As in its example of well-known members: those that are down are announced to from time
-        // to time.
+        // As in foca's example of well-known members: foca periodically announces itself to members
+        // that are down.
         let mut wanted = Wanted::default();
         let well_known = start.seeds.iter().map(|seed| Member::down(Id::well_known(*seed)));
         out.errors += u64::from(foca.apply_many(well_known, false, &mut wanted).is_err());
@@ -164,13 +164,13 @@ impl Peer for FocaPeer {
 }
 
 impl FocaPeer {
-    /// Once in any case, so that a seed that others have found first does not forget to look for
-    /// the other seeds.
+    /// Always announces at least once, so that a seed that others found first still contacts the
+    /// other seeds.
     fn wants_to_announce(&self) -> bool {
         !self.wanted.active || !self.announced
     }
 
-    /// Does what foca wants done. Its errors count, but change nothing: so its example treats them.
+    /// Applies foca's output. Errors are counted but otherwise ignored, as in its example.
     fn take(
         &mut self,
         now: Micros,
@@ -188,11 +188,11 @@ impl FocaPeer {
     }
 }
 
-/// What foca asked for in one call, and whether it knows itself to be a member.
+/// The output of one call into foca, and whether the node is an active member.
 #[derive(Default)]
 struct Wanted {
-    /// A new identity may have been told to nobody, if the messages were lost: foca's documentation
-    /// says to wait for `Active`. Until then this node goes on announcing itself.
+    /// Messages about a new identity may all be lost, so foca's documentation says to wait for
+    /// `Active`. Until then the node keeps announcing itself.
     active: bool,
     sent: Vec<Sent<Vec<u8>>>,
     timers: Vec<(Timer<Id>, Duration)>,
@@ -217,7 +217,7 @@ impl Runtime<Id> for Wanted {
                 self.changes.push(Change::Gone { member: at(id.address), sure: true });
             }
             Notification::Rename(_, id) => {
-                // It says nothing about life, only what the member is called from now on.
+                // A rename changes only the member's identity, not its liveness.
                 if let Some(version) = version_of(id.metadata.as_bytes()) {
                     self.changes.push(Change::Version { member: at(id.address), version });
                 }
@@ -238,14 +238,14 @@ impl Runtime<Id> for Wanted {
     }
 }
 
-/// The metadata that others have broadcast, with what is new among them.
+/// The metadata that other members have broadcast, and the changes not yet reported.
 #[derive(Default)]
 struct Board {
     items: BTreeMap<usize, Vec<u8>>,
     news: Rc<RefCell<Vec<Change>>>,
 }
 
-/// Whose metadata a broadcast carries, and which.
+/// The member and version of a metadata broadcast.
 struct Key {
     member: usize,
     version: u32,
@@ -262,7 +262,7 @@ struct Malformed;
 
 impl fmt::Display for Malformed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a broadcast that nobody has made")
+        f.write_str("malformed broadcast")
     }
 }
 

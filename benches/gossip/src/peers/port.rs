@@ -1,5 +1,4 @@
-//! Owns the socket that chitchat is given: what it sends waits there to be fetched, and what it is
-//! to receive is put in.
+//! The simulated socket for chitchat: queues of outgoing and incoming messages.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -15,7 +14,7 @@ use chitchat::transport::{ChannelTransport, RecvOutcome, SendOutcome, Socket, Tr
 /// The largest datagram that UDP carries over IPv4.
 const LARGEST: usize = 65_507;
 
-/// A message as it leaves.
+/// An outgoing message.
 #[derive(Debug)]
 pub(super) struct Leaving {
     pub(super) to: SocketAddr,
@@ -23,7 +22,7 @@ pub(super) struct Leaving {
     pub(super) bytes: usize,
 }
 
-/// The side of the socket that the simulation holds.
+/// The simulation's end of the socket.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Port(Arc<Mutex<Inside>>);
 
@@ -32,7 +31,7 @@ struct Inside {
     arrived: VecDeque<RecvOutcome>,
     leaving: Vec<Leaving>,
     waker: Option<Waker>,
-    /// Chitchat has nothing to do but to wait for a message or for its next round.
+    /// Whether chitchat is idle, waiting for a message or for its next round.
     rests: bool,
 }
 
@@ -63,8 +62,8 @@ impl Port {
 #[async_trait]
 impl Transport for Port {
     async fn open(&self, listen_addr: SocketAddr) -> Result<Box<dyn Socket>> {
-        // Chitchat's encoding is reachable by its own transports only, so each message goes through
-        // one of these on its way out. It encodes it, decodes it, and says how long it was.
+        // Chitchat's encoding is reachable only through its own transports, so each outgoing
+        // message passes through one. That encodes and decodes it, and reports its length.
         let codec = ChannelTransport::with_mtu(LARGEST);
         let (entry, exit) =
             (SocketAddr::from(([127, 0, 0, 1], 1)), SocketAddr::from(([127, 0, 0, 1], 2)));
