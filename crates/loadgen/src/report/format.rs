@@ -33,8 +33,8 @@ pub(crate) fn grouped(number: u64) -> String {
     grouped
 }
 
-/// Formats a fraction as a percentage with at least one significant digit: `12%`, `0.3%`, `0.004
-/// %`.
+/// Formats a fraction as a percentage with at least one significant digit: `12%`, `0.3%`,
+/// `0.004%`.
 pub(crate) fn percent(share: f64) -> String {
     let percent = share * 100.0;
     match percent {

@@ -94,7 +94,7 @@ impl Etcd {
     }
 
     pub(super) async fn scan(&self, key: Bytes, most: u64) -> Result<Vec<(Bytes, Bytes)>, Error> {
-        // etcd visits every key of a range to count them, whatever the limit.
+        // etcd iterates over the whole range to count its keys, regardless of the limit.
         let (range_end, limit) = (crate::workload::keys::range_end(&key, most), most as i64);
         let range = RangeRequest { key, range_end, limit };
         let found: RangeResponse = self.call("/etcdserverpb.KV/Range", range, false).await?;
