@@ -4,15 +4,19 @@
 use std::time::Duration;
 
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    let duration =
-        humantime::parse_duration(text).map_err(|_| "write it like 500ms, 30s, 5m or 2h")?;
+    let duration = humantime::parse_duration(text)
+        .map_err(|_| "expected a duration such as 500ms, 30s, 5m or 2h")?;
     let is_whole = duration.subsec_nanos().is_multiple_of(1_000_000);
     if is_whole { Ok(duration) } else { Err("1ms is the smallest unit".into()) }
 }
 
 pub(crate) fn parse_positive(text: &str) -> Result<Duration, String> {
     let duration = parse(text)?;
-    if duration.is_zero() { Err("it must be longer than nothing".into()) } else { Ok(duration) }
+    if duration.is_zero() {
+        Err("the duration must be greater than zero".into())
+    } else {
+        Ok(duration)
+    }
 }
 
 #[cfg(test)]

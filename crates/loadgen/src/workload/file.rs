@@ -83,7 +83,7 @@ mod tests {
         for (content, expected) in [
             ("read = 50", "add up to 50 percent"),
             ("read = 100\nwrite = 3", "line 2: unknown field `write`"),
-            ("read = 100\nttl = \"soon\"", "ttl: write it like"),
+            ("read = 100\nttl = \"soon\"", "ttl: expected a duration such as"),
             ("read = 100\nvalue_size = \"9..1\"", "value_size: the shorter"),
             ("read = 300", "line 1: "),
         ] {
