@@ -1,4 +1,4 @@
-//! Compiles the .proto files, in Rust alone: no `protoc` is needed.
+//! Compiles the .proto files in pure Rust, so no `protoc` is needed.
 
 #[path = "build/limits.rs"]
 mod limits;

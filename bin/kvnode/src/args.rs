@@ -1,4 +1,4 @@
-//! The command line.
+//! Command-line arguments.
 
 use std::path::PathBuf;
 
@@ -14,12 +14,12 @@ use crate::flags::Flags;
     version,
     after_help = "\
 Examples:
-  kvnode dev                                  a local cluster of three nodes
-  kvnode run --data-dir /var/lib/kvorum       one node: founds a cluster
-  kvnode run --seeds 10.0.0.1:7401            one more: joins that member's cluster
-  kvnode config > node.toml                   every setting, explained, as a file to start from
+  kvnode dev                                  start a local three-node cluster
+  kvnode run --data-dir /var/lib/kvorum       bootstrap a single-node cluster
+  kvnode run --seeds 10.0.0.1:7401            join the cluster of the member at that address
+  kvnode config > node.toml                   write an annotated configuration file
 
-Exit codes: 0 done, 2 a wrong flag, variable or file, 5 anything else."
+Exit codes: 0 success, 2 invalid flag, environment variable or file, 5 any other error."
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
@@ -30,8 +30,7 @@ pub(crate) struct Args {
 pub(crate) enum Command {
     /// Run one node in the foreground.
     Run(Box<RunArgs>),
-    /// Print the effective configuration: every setting with its value, its meaning, and where it
-    /// came from.
+    /// Print the effective configuration: each setting with its value, description and origin.
     Config(Box<ConfigArgs>),
     /// Run a local cluster as child processes, for development.
     Dev(Box<DevArgs>),
@@ -39,45 +38,44 @@ pub(crate) enum Command {
 
 #[derive(Debug, Parser)]
 #[command(after_help = "\
-Every setting can also stand in the --config file (keys as the flags: `data-dir = \"...\"`) or in a
-KVORUM_* variable. Flags win over variables, variables over the file. `kvnode config` shows what
-holds, and from where.
+Every setting can also be given in the --config file (keys match the flags: `data-dir = \"...\"`) or
+in a KVORUM_* environment variable. Flags override the environment, which overrides the file.
+`kvnode config` shows the effective values and their origins.
 
 Examples:
-  kvnode run                                  found a cluster of one node in ./kvorum-data
-  kvnode run --initial-nodes 3                found a cluster that is complete when three nodes are
-                                              present
+  kvnode run                                  bootstrap a single-node cluster in ./kvorum-data
+  kvnode run --initial-nodes 3                bootstrap a cluster that starts serving once three
+                                              nodes are present
   kvnode run --seeds 10.0.0.1:7401            join the cluster of the member at that peer address
   kvnode run --listen 0.0.0.0:7400 --advertise db1.example:7400 \\
              --peer-listen 0.0.0.0:7401 --peer-advertise db1.example:7401
 
-It prints one line when it serves:
+The node prints one line when it is ready to serve:
   ready name=n1 id=... client=127.0.0.1:7400 peer=127.0.0.1:7401 http=127.0.0.1:7402")]
 pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) layers: LayerArgs,
 
-    /// Stop when standard input ends: how a parent process makes sure that its nodes do not outlive
-    /// it
+    /// Stop when standard input is closed, so that the node does not outlive its parent process
     #[arg(long, hide = true)]
     pub(crate) stop_with_stdin: bool,
 }
 
 #[derive(Debug, Parser)]
 #[command(after_help = "\
-It takes the flags of `kvnode run`, and reads the same variables and file. Nothing is started. What
-it prints is a TOML file for `kvnode run --config` that gives the same configuration.
+Takes the same flags, environment variables and file as `kvnode run`, but starts nothing. The output
+is a TOML file that reproduces this configuration when passed to `kvnode run --config`.
 
 Examples:
-  kvnode config                               what `kvnode run` would start with
+  kvnode config                               show the settings that `kvnode run` would use
   kvnode config --config node.toml --engine memory
-  kvnode config > node.toml                   a file to start from")]
+  kvnode config > node.toml                   write a configuration file to edit")]
 pub(crate) struct ConfigArgs {
     #[command(flatten)]
     pub(crate) layers: LayerArgs,
 }
 
-/// Where settings come from, besides variables.
+/// The sources of settings other than environment variables.
 #[derive(Debug, clap::Args)]
 pub(crate) struct LayerArgs {
     /// Read settings from this TOML file [env: KVORUM_CONFIG]
@@ -89,7 +87,7 @@ pub(crate) struct LayerArgs {
 }
 
 impl LayerArgs {
-    /// The settings from these flags, the environment and the file.
+    /// Merges these flags, the environment and the configuration file.
     pub(crate) fn load(&self) -> Result<Settings, SettingsError> {
         let variable = |name: &str| std::env::var_os(name);
         let settings = Settings::load(self.flags.0.clone(), self.config.as_deref(), variable)?;
@@ -99,30 +97,30 @@ impl LayerArgs {
 
 #[derive(Debug, Parser)]
 #[command(after_help = "\
-Node i, from 0, has the name n{i+1}, its data in DIR/n{i+1}, its log in DIR/n{i+1}.log, and the
-ports base + 10 i for clients, +1 for peers, +2 for HTTP. Started again on the same directory it
-finds the data again. Ctrl-C stops all nodes. Any other setting of `kvnode run` may be given, and
-holds for every node; unless it is given, the nodes share the memory that one would take.
+Node i (counting from 0) is named n{i+1}, stores its data in DIR/n{i+1} and logs to DIR/n{i+1}.log.
+Its client port is base + 10 i; its peer and HTTP ports are the next two. Data is kept across runs
+in the same directory. Ctrl-C stops all nodes. Other `kvnode run` settings apply to every node.
+Without --memory, the nodes share the default memory budget of a single node.
 
 Examples:
-  kvnode dev                                  three nodes on the ports from 7400
+  kvnode dev                                  three nodes, on ports from 7400
   kvnode dev --nodes 5 --dir /tmp/k5 --base-port 8400
-  kvnode dev --engine memory                  keeps nothing over a restart
-  kvnode dev --add                            one more node, while the cluster runs")]
+  kvnode dev --engine memory                  data is lost on restart
+  kvnode dev --add                            add a node to the running cluster")]
 pub(crate) struct DevArgs {
-    /// How many nodes; 3 at first, and then as many as there are
+    /// Number of nodes; defaults to 3 for a new cluster, otherwise to the number already in DIR
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=100))]
     pub(crate) nodes: Option<u16>,
 
-    /// Add a node to the cluster that runs in DIR
+    /// Add a node to the cluster that is running in DIR
     #[arg(long, conflicts_with_all = ["nodes", "base_port"])]
     pub(crate) add: bool,
 
-    /// Where their data and logs are kept
+    /// Directory for the nodes' data and logs
     #[arg(long, default_value = "./kvorum-dev", value_name = "DIR")]
     pub(crate) dir: PathBuf,
 
-    /// The first node's client port; 0 takes whatever ports are free
+    /// Client port of the first node; 0 picks free ports
     #[arg(long, default_value_t = 7400, value_name = "PORT")]
     pub(crate) base_port: u16,
 

@@ -1,4 +1,4 @@
-//! `kvnode dev`: runs a local cluster with `kvorum-devcluster`, and prints what happens to it.
+//! `kvnode dev`: runs a local cluster with `kvorum-devcluster` and prints its events.
 
 mod settings;
 
@@ -27,7 +27,7 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
     let nodes = settings::write(args, directory).map_err(Failure::usage)?;
     print(format!("starting {} nodes in {}", nodes.len(), args.dir.display()));
     if usize::from(directory.node_count()) > nodes.len() {
-        print("more nodes have data there: leave --nodes away to start them all");
+        print("the directory has data for more nodes: omit --nodes to start them all");
     }
     nodes.iter().for_each(|node| print(format!("  {node}")));
     let mut kvctl = shell_command("kvctl");
@@ -50,7 +50,10 @@ async fn add(directory: &Directory) -> Result<()> {
     let node = directory.next_node()?;
     let first = directory.add(&node, &settings::like_first(directory, &node)?).await?;
     let kvctl = format!("{} -e {}", shell_command("kvctl"), first.client_address());
-    print(format!("{} is up, and takes its share: {kvctl} layout show --watch", node.name()));
+    print(format!(
+        "{} is up and receiving its share of the data: {kvctl} layout show --watch",
+        node.name()
+    ));
     Ok(())
 }
 

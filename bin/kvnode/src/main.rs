@@ -1,5 +1,5 @@
-//! `kvnode`: one node (`run`), what it would be started with (`config`), or a whole local cluster
-//! as child processes (`dev`). Arguments become a configuration, and that becomes one call.
+//! `kvnode` runs one node (`run`), prints its configuration (`config`), or runs a local cluster as
+//! child processes (`dev`). Each command parses its arguments and makes one library call.
 
 mod args;
 mod config;
@@ -37,14 +37,14 @@ fn main() -> ExitCode {
     }
 }
 
-/// For the commands that have no log.
+/// Prints the warnings to standard error, for commands that do not set up logging.
 fn warn_about_unknown_variables() {
     for warning in unknown_variable_warnings(std::env::vars_os()) {
         KVNODE.complain(&format!("warning: {warning}"));
     }
 }
 
-/// Why a command ended, and the exit code that says so.
+/// A command's error and the corresponding exit code.
 struct Failure {
     error: anyhow::Error,
     exit: Exit,

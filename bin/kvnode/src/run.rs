@@ -12,7 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::Failure;
 use crate::args::RunArgs;
 
-/// Overrides the versions of the peer protocol that a node speaks, for upgrade tests.
+/// Overrides the peer protocol versions that a node supports, for upgrade tests.
 const PROTOCOLS: &str = "KVORUM_TEST_PEER_PROTOCOLS";
 
 pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
@@ -39,7 +39,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     let ready = |ready: &kvorum_server::Ready| {
         let kvorum_server::Ready { name, id, client, peer, http } = ready;
         let mut out = std::io::stdout();
-        // Whoever started the node may have closed its end; the node serves all the same.
+        // The parent process may have closed the pipe; the node keeps serving regardless.
         let _ = writeln!(out, "ready name={name} id={id} client={client} peer={peer} http={http}")
             .and_then(|()| out.flush());
     };
@@ -47,7 +47,7 @@ pub(crate) fn run(args: &RunArgs) -> Result<(), Failure> {
     explicit.retain(|setting| settings.get(setting.key()).is_some());
     kvorum_server::run_checked(config, &tuning, &explicit, ready, stop).map_err(|error| match error
     {
-        // The file was named by a setting, which is wrong.
+        // A setting points to an invalid key file, so this is a usage error.
         ServerError::ClusterKey(_) => Failure::usage(error),
         error => error.into(),
     })
@@ -58,23 +58,23 @@ fn protocols(range: &OsStr) -> Result<RangeInclusive<u32>> {
         let (oldest, newest) = text.split_once('-')?;
         Some(oldest.parse().ok()?..=newest.parse().ok()?)
     });
-    range.with_context(|| format!("variable {PROTOCOLS}: it is a range, such as 7-8"))
+    range.with_context(|| format!("variable {PROTOCOLS}: expected a range, such as 7-8"))
 }
 
 fn start_log(filter: &str, json: bool) -> Result<()> {
     let log = tracing_subscriber::fmt()
-        // A line that cannot be written is lost. To say so on standard error would panic.
+        // Drop lines that cannot be written: reporting the failure on standard error would panic.
         .log_internal_errors(false)
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .with_target(false);
     let colour = std::io::IsTerminal::is_terminal(&std::io::stderr());
     let started = if json { log.json().try_init() } else { log.with_ansi(colour).try_init() };
-    started.map_err(|error| anyhow!(error)).context("cannot start the log")
+    started.map_err(|error| anyhow!(error)).context("cannot initialise logging")
 }
 
-/// A panic anywhere is a defect that leaves a thread's state unknown: the whole process stops, as
-/// after a crash, and what it acknowledged is found again when it is started.
+/// Aborts the process on any panic, because the thread's state is then unknown. As after a crash,
+/// acknowledged writes are recovered on restart.
 fn stop_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -83,7 +83,7 @@ fn stop_on_panic() {
     }));
 }
 
-/// Connections and store files are all files: lets the process have as many as it may.
+/// Raises the open-file limit to the maximum: connections and store files both need descriptors.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
@@ -92,7 +92,7 @@ fn raise_file_limit() {
     let fallback = Rlimit { current: Some(10_240), ..limit };
     let raised = setrlimit(Resource::Nofile, limit);
     if let Err(error) = raised.or_else(|_| setrlimit(Resource::Nofile, fallback)) {
-        tracing::warn!("cannot raise the limit of open files: {error}");
+        tracing::warn!("cannot raise the open-file limit: {error}");
     }
 }
 
@@ -114,12 +114,12 @@ async fn signalled() {
     }
 }
 
-/// Reads on a thread of its own: one of the runtime's could not end before standard input does,
-/// and nor could the process that was asked to stop in another way.
+/// Reads on a dedicated thread. A runtime thread blocked on standard input would keep the process
+/// from exiting when it is stopped in another way.
 async fn stdin_ended() {
     let (ends, ended) = tokio::sync::oneshot::channel::<()>();
     std::thread::spawn(move || {
-        // Also when it cannot be read: then whoever started the node is gone.
+        // A read error also means that the parent process is gone.
         let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
         drop(ends);
     });

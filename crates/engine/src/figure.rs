@@ -1,22 +1,21 @@
-//! What an engine counts: a name, what it means, and its numbers. How that is told to whom belongs
-//! to `metrics`.
+//! Engine metrics: names, help text and values. The server is responsible for exporting them.
 
-/// One figure, perhaps of several parts.
+/// A metric, with one or more series.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Figure {
-    /// What it is called, without the unit.
+    /// The metric name, without the unit suffix.
     pub name: &'static str,
-    /// What it means, without a full stop.
+    /// The help text, without a trailing full stop.
     pub help: &'static str,
-    /// What is counted.
+    /// The unit of the values, if any.
     pub unit: Option<Unit>,
-    /// How its numbers behave.
+    /// Whether this is a counter or a gauge.
     pub kind: FigureKind,
-    /// The numbers; with the name and value of the part that each is of, if there are parts.
+    /// One value per series, each with its label name and label value if the metric is labelled.
     pub numbers: Vec<(Option<(&'static str, String)>, Number)>,
 }
 
-/// What stands behind a name.
+/// The value of a series.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Number {
     /// A count, or a size in bytes.
@@ -25,16 +24,16 @@ pub enum Number {
     Real(f64),
 }
 
-/// How a figure's numbers behave.
+/// The type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FigureKind {
-    /// They grow from the start of the process on.
+    /// Increases monotonically from process start.
     Counter,
-    /// They go up and down.
+    /// Can go up and down.
     Gauge,
 }
 
-/// What a figure's numbers are of.
+/// The unit of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
     /// Bytes.
@@ -68,13 +67,13 @@ impl Figure {
         Self { unit: Some(unit), ..self }
     }
 
-    /// Replaces the numbers with one floating-point value.
+    /// Replaces the series with one floating-point value.
     #[must_use]
     pub fn with_value(self, number: f64) -> Self {
         Self { numbers: vec![(None, Number::Real(number))], ..self }
     }
 
-    /// Replaces the numbers with one series for each value of `label`.
+    /// Replaces the series with one for each value of `label`.
     #[must_use]
     pub fn with_label(
         self,

@@ -22,145 +22,147 @@ pub use shares::{MIN_MEMORY, Shares};
 #[cfg(feature = "sled")]
 pub use sled::SledEngine;
 
-/// What a shard appends in one turn, in the order of the sequences, the last of which is `seq`.
+/// The changes that a shard appends in one turn of its event loop, in sequence order.
 #[derive(Debug)]
 pub struct Batch {
-    /// The shard whose rows these are.
+    /// The shard that submits the batch.
     pub shard: ShardIndex,
-    /// The last sequence in it.
+    /// The sequence number of the last change.
     pub seq: LogSeq,
-    /// Records that replace what is stored, and keys under which nothing is to be stored any more.
+    /// The new record for each key, or `None` to erase the key.
     pub changes: Vec<(StoredKey, Option<Record>)>,
 }
 
-/// The answer to [`Engine::try_get`].
+/// The result of [`Engine::try_get`].
 #[derive(Debug)]
 pub enum TryGet {
-    /// It is there.
+    /// The record was found.
     Hit(Record),
-    /// Nothing is there.
+    /// The key is not stored.
     Absent,
-    /// A disk may have to be asked: call [`Engine::get`] where waiting is allowed.
+    /// The read may need disk I/O: call [`Engine::get`] from a thread that may block.
     WouldBlock,
-    /// What is there is damaged.
+    /// The stored data is corrupt.
     Failed(StoreError),
 }
 
-/// When a submitted batch is durable.
+/// Whether a submitted batch is already durable.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Submitted {
-    /// It is durable already.
+    /// The batch is durable.
     Durable,
-    /// When [`Completions::durable`] says so.
+    /// The batch is durable once [`Completions::durable`] reports it.
     Pending,
 }
 
-/// Where an engine reports; called on the engine's own thread, or on the one that submits.
+/// Callbacks from an engine. They run on an engine thread or on the submitting thread.
 pub trait Completions: Send + Sync {
-    /// Everything this shard submitted up to `seq` is durable, and reads see it.
+    /// All batches of this shard up to `seq` are durable and visible to reads.
     fn durable(&self, shard: ShardIndex, seq: LogSeq);
-    /// The log failed; nothing more will become durable, for any shard.
+    /// The write-ahead log failed. No further batch of any shard will become durable.
     fn failed(&self, error: &StoreError);
-    /// Somebody has come upon a damaged table; may be told again and again.
+    /// A corrupt table was found. The same table may be reported repeatedly.
     fn damaged(&self, _: &Damage) {}
 }
 
-/// Something that is stored, and not as it was written.
+/// Corruption in stored data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// The file to be [set aside](Opening::damaged), if the engine can go on without it.
+    /// The file to [set aside](Opening::damaged), if the engine can continue without it.
     pub table: Option<String>,
-    /// What is wrong, and where.
+    /// A description of the corruption and its location.
     pub what: String,
 }
 
-/// What a check of all that an engine stores has come to.
+/// The result of a scrub with [`Engine::check`].
 #[derive(Clone, Debug, Default)]
 pub struct Checked {
-    /// Tables that are as they were written.
+    /// Number of intact tables.
     pub tables: u64,
-    /// What is damaged.
+    /// The corruption that was found.
     pub damage: Vec<Damage>,
-    /// What an operator should know of how this engine is checked; may be empty.
+    /// A note for the operator on how this engine is checked. May be empty.
     pub note: &'static str,
 }
 
-/// A storage engine: a seam between `lsm`, `sled` and `memory`.
+/// A storage engine. Implemented by `lsm`, `sled` and `memory`.
 pub trait Engine: Send + Sync {
-    /// Reads without waiting for a disk.
+    /// Reads a record without blocking on disk I/O.
     fn try_get(&self, key: &StoredKey) -> TryGet;
 
-    /// Reads; may wait.
+    /// Reads a record. May block.
     ///
     /// # Errors
-    /// When reading fails or what was read is damaged.
+    /// The read fails, or the data is corrupt.
     fn get(&self, key: &StoredKey) -> Result<Option<Record>, StoreError>;
 
-    /// Reads a page of a range; may wait. The page ends when its keys and records reach
-    /// `limit_bytes`, but holds at least one row if there is one.
+    /// Reads one page of a range. May block. The page ends once its keys and records reach
+    /// `limit_bytes`, but has at least one entry unless the range is empty.
     ///
     /// # Errors
-    /// When reading fails or what was read is damaged.
+    /// The read fails, or the data is corrupt.
     fn scan(&self, range: &KeyRange, limit_bytes: u32) -> Result<Page, StoreError>;
 
-    /// Stores a batch. Never waits for a disk.
+    /// Submits a batch. Never blocks on disk I/O.
     fn submit(&self, batch: Batch) -> Submitted;
 
-    /// Removes all that a keyspace holds; may wait. Says whether there was anything. Nothing is
-    /// written to it any more, but for what was on its way. When this returns the removal is as
-    /// durable as the engine makes anything, and interrupted it may have been done in part.
+    /// Deletes all data of a keyspace, and returns whether there was any. May block. Only writes
+    /// that were already in flight may still reach the keyspace. On return, the deletion is as
+    /// durable as any other write; if interrupted, it may be partial.
     ///
     /// # Errors
-    /// When it may not have been removed, or not durably.
+    /// The data may not have been deleted, or not durably.
     fn drop_keyspace(&self, keyspace: KeyspaceId) -> Result<bool, StoreError>;
 
-    /// Reads and checks all that is stored; takes long. `pace` is told before so many bytes are
-    /// read, or after, may wait, and says whether to go on.
+    /// Scrubs the store by reading and verifying all data, which is slow. `pace` is called with a
+    /// byte count before or after each read. It may block to throttle the scrub, and returns
+    /// `false` to cancel it.
     ///
     /// # Errors
-    /// When it cannot be checked. That something is damaged is no error.
+    /// The scrub cannot run. Corruption is part of the result, not an error.
     fn check(&self, pace: &mut dyn FnMut(u64) -> bool) -> Result<Checked, StoreError>;
 
-    /// The bytes it takes, about.
+    /// The approximate size of the store in bytes.
     fn size_bytes(&self) -> u64;
 
-    /// What it counts, for operators. Cheap, and waits for nothing.
+    /// The engine's metrics. Cheap and non-blocking.
     fn figures(&self) -> Vec<Figure> {
         Vec::new()
     }
 
-    /// How long what was submitted waited, was written and was synced; empty if it does not tell.
+    /// Time that batches spent queued, being written and being synced. Empty if the engine does not
+    /// measure it.
     fn phases(&self) -> Phases {
         Phases::default()
     }
 
-    /// Makes everything durable and stops; nothing may be submitted after.
+    /// Makes all batches durable and stops the engine. Do not submit batches afterwards.
     ///
     /// # Errors
-    /// When the last batches could not be made durable.
+    /// The last batches could not be made durable.
     fn close(&self) -> Result<(), StoreError>;
 }
 
 /// The engines a node can run on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EngineKind {
-    /// A log-structured tree on disk, `kvorum-lsm`.
+    /// The on-disk log-structured merge tree of `kvorum-lsm`.
     Lsm,
-    /// Another tree on disk, sled 0.34.
+    /// The on-disk tree of sled 0.34.
     Sled,
-    /// Keeps nothing over a restart.
+    /// In memory only: all data is lost on restart.
     Memory,
 }
 
-/// When a write counts as stored.
+/// When a write is reported as durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// When the disk has it.
+    /// After it has been synced to disk.
     Always,
-    /// When the engine has it; the disk within half a second. `lsm` has it in the operating
-    /// system, which keeps it when the process is killed; `sled` has it in the process.
+    /// After the engine has accepted it; it is synced within half a second. Until then `lsm` keeps
+    /// it in the page cache, which survives a process crash, and `sled` keeps it in process memory.
     Interval,
-    /// When the engine has it, as above; the disk some time later.
+    /// As for `Interval`, but with no bound on the time until it is synced.
     Never,
 }
 
@@ -174,28 +176,28 @@ impl fmt::Display for EngineKind {
     }
 }
 
-/// What an engine is opened with.
+/// Options for opening an engine.
 pub struct Opening<'a> {
-    /// The data directory; each engine has a place of its own below it.
+    /// The data directory. Each engine uses its own subdirectory.
     pub directory: &'a Path,
-    /// When a write counts as stored.
+    /// When a write is reported as durable.
     pub durability: Durability,
-    /// What memory it may use.
+    /// The memory budget.
     pub memory: Shares,
-    /// Which values have expired.
+    /// Decides which expired values can be dropped.
     pub expiry: Expiry,
-    /// Where it reports.
+    /// Receives the engine's callbacks.
     pub completions: Arc<dyn Completions>,
-    /// Tables to go on without, as far as they are damaged; see [`Damage::table`].
+    /// Tables to set aside if they are corrupt; see [`Damage::table`].
     pub damaged: &'a [String],
 }
 
-/// Tells engines that can make use of it which values nobody will read again.
+/// Lets an engine decide which expired values can no longer be read, and so can be dropped.
 #[derive(Clone)]
 pub struct Expiry {
     /// The wall clock, in milliseconds since the Unix epoch.
     pub unix_ms: Arc<dyn Fn() -> u64 + Send + Sync>,
-    /// How long after its expiry a value is safe to take away, whatever other clocks say.
+    /// How long after expiry a value can safely be dropped, allowing for clock skew between nodes.
     pub grace_ms: u64,
 }
 
@@ -206,10 +208,10 @@ impl fmt::Debug for Expiry {
 }
 
 impl EngineKind {
-    /// Opens the engine in its place below the data directory.
+    /// Opens the engine in its subdirectory of the data directory.
     ///
     /// # Errors
-    /// When the store cannot be opened, or this build lacks the engine.
+    /// The store cannot be opened, or this build does not include the engine.
     pub fn open(self, opening: Opening<'_>) -> Result<Arc<dyn Engine>, StoreError> {
         let place = opening.directory.join(self.to_string());
         let opening = Opening { directory: &place, ..opening };
@@ -226,12 +228,12 @@ impl EngineKind {
     }
 }
 
-/// Where the keys of a keyspace begin, and where those of the next one do, if there can be one.
+/// The key prefix of a keyspace, and that of the next keyspace ID if there is one.
 fn keyspace_bounds(keyspace: KeyspaceId) -> ([u8; 4], Option<[u8; 4]>) {
     (keyspace.0.to_be_bytes(), keyspace.0.checked_add(1).map(u32::to_be_bytes))
 }
 
-/// Collects rows into a page until its limit.
+/// Collects entries into a page until it reaches the limit.
 fn fill_page(
     rows: impl Iterator<Item = Result<(StoredKey, Record), StoreError>>,
     limit_bytes: u32,

@@ -1,13 +1,13 @@
-//! The `lsm` engine: `kvorum-lsm`, with its own log thread and compactions, and before its disk a
-//! cache of hot records.
+//! The `lsm` engine: `kvorum-lsm`, which has its own log and compaction threads, plus a hot-record
+//! cache in front of the disk.
 //!
-//! A batch of a shard is one batch of the log. The log thread writes what all shards have submitted
-//! in one go, syncs once, makes it visible, and reports it, in that order. So nothing here waits on
-//! a shard's thread, and `durable` means what [`Durability`] says it does: with `always` an
-//! `fdatasync` lies between the write and the report.
+//! Each shard batch becomes one batch in the write-ahead log. The log thread writes the batches of
+//! all shards as a group, syncs once, makes them visible and reports them, in that order. Shard
+//! threads therefore never block here, and `durable` has the meaning that [`Durability`] defines:
+//! with `always`, an `fdatasync` separates the write from the report.
 //!
-//! A stored key begins with keyspace and partition, and keys are ordered as bytes: a partition is
-//! one range of the tree.
+//! Stored keys start with the keyspace and partition and are ordered bytewise, so a partition is
+//! one contiguous range of the tree.
 
 mod expiry;
 mod figures;
@@ -37,29 +37,29 @@ use super::{
 };
 use crate::Shares;
 
-/// What the system may have that the disk has not, with durability `interval`.
+/// The maximum time between log syncs with durability `interval`.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
-/// Keys and values are accompanied by their kind and lengths.
+/// Per-operation overhead in a log batch: the kind and the lengths.
 const OPERATION_BYTES: usize = 11;
 const BLOCK_BYTES: u64 = 4 << 10;
-/// What the caches lack is read at once if the system has it in memory. One in so many of these
-/// reads goes to another thread all the same, and fills the caches: so what is read often gets in
-/// soon, and little is pushed out for what is read once.
+/// A cache miss is served inline if the data is in the page cache. One in this many misses still
+/// goes to a disk thread, which fills the caches. Frequently read keys are thus cached soon, while
+/// one-off reads evict little.
 const MISSES_PER_FILL: u64 = 16;
 
-/// See the module's documentation.
+/// The default engine: `kvorum-lsm` with a hot-record cache.
 pub struct LsmEngine {
     db: Db,
     durability: kvorum_lsm::Durability,
     hot: Arc<HotRecords>,
-    /// Reads that no cache could answer, and how many of the first ones all fill the caches: as
-    /// many as these have room for. What scans and compactions have put in counts as read.
+    /// Number of cache misses. The first `first_fills` of them all fill the caches, which is about
+    /// enough to warm them. Blocks cached by scans and compactions count as misses.
     misses: AtomicU64,
     first_fills: u64,
     reports: Arc<Reports>,
 }
 
-/// Tells what is durable, that the log has failed, once, and what is damaged.
+/// Reports durable batches, corruption and, at most once, a log failure.
 struct Reports {
     completions: Arc<dyn Completions>,
     failed: AtomicBool,
@@ -69,9 +69,9 @@ struct Reports {
 /// The group of batches that the log thread writes.
 #[derive(Default)]
 struct Group {
-    /// The last sequence of each shard in it.
+    /// The last sequence number of each shard in the group.
     durable: Vec<(ShardIndex, LogSeq)>,
-    /// How long this and all groups before took.
+    /// Cumulative timings of all groups.
     phases: Phases,
 }
 
@@ -84,7 +84,7 @@ impl Reports {
         self.group.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A batch is durable, and reads see it. Its shard hears of it with the rest of the group.
+    /// Records a batch as durable and visible. Its shard is notified when the whole group is done.
     fn durable(&self, shard: ShardIndex, seq: LogSeq) {
         let durable = &mut self.group().durable;
         match durable.iter_mut().find(|(known, _)| *known == shard) {
@@ -93,7 +93,7 @@ impl Reports {
         }
     }
 
-    /// All of a group is done: each shard is woken once.
+    /// Completes a group, waking each shard once.
     fn group_is_done(&self, times: GroupTimes) {
         let mut group = self.group();
         group.phases.add(RequestPhase::LogQueue, times.waited);
@@ -114,7 +114,7 @@ impl Reports {
         }
     }
 
-    /// The log or a compaction has failed, and perhaps nobody writes who would hear of it.
+    /// Reports a log or compaction failure, which would go unnoticed while there are no writes.
     fn background_failed(&self, error: &Error) {
         if error.damaged_table().is_some() {
             self.completions.damaged(&damage(error));
@@ -123,7 +123,7 @@ impl Reports {
         }
     }
 
-    /// An error of the store as it is answered. If a table is damaged, that is told.
+    /// Converts a store error, and reports the table if it is corrupt.
     fn error(&self, error: &Error) -> StoreError {
         if error.damaged_table().is_some() {
             self.completions.damaged(&damage(error));
@@ -133,11 +133,11 @@ impl Reports {
 }
 
 impl LsmEngine {
-    /// Opens or creates the store in a directory, and starts its threads. What a crash left in the
-    /// log is recovered first.
+    /// Opens or creates the store in a directory, replays the write-ahead log, and starts the
+    /// background threads.
     ///
     /// # Errors
-    /// When it is damaged, in use, or cannot be read or written; each says what to do.
+    /// The store is corrupt, in use, unreadable or unwritable. The message suggests a remedy.
     pub fn open(opening: Opening<'_>) -> Result<Self, StoreError> {
         let Opening { directory, durability, memory, expiry, completions, damaged } = opening;
         let reports = Arc::new(Reports::new(completions));
@@ -159,8 +159,8 @@ impl LsmEngine {
             tracing::info!(
                 target: "kvorum_server::engine::lsm",
                 bytes = recovered.torn_bytes,
-                "the end of the log was incomplete and is dropped: writes under way when the node \
-                 stopped"
+                "dropped the incomplete end of the write-ahead log: writes that were in flight \
+                 when the node stopped"
             );
         }
         Ok(Self {
@@ -172,14 +172,14 @@ impl LsmEngine {
             },
             hot: Arc::new(HotRecords::new(memory.records)),
             misses: AtomicU64::new(0),
-            // The rest is for filters and indexes, or fills up unevenly.
+            // The remaining quarter allows for filters, indexes and uneven filling.
             first_fills: memory.blocks / 4 * 3 / BLOCK_BYTES,
             reports,
         })
     }
 }
 
-/// The engine's settings, from the memory it may use.
+/// Derives the engine options from the memory budget.
 fn options(memory: &Shares) -> Options {
     let memtable_bytes = memory.memtable_bytes();
     let l0_compact = 4;
@@ -267,8 +267,8 @@ impl Engine for LsmEngine {
         let (start, end) = super::keyspace_bounds(keyspace);
         let end = end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
         let range = (Bound::Included(&start[..]), end);
-        // What cannot be read can be dropped all the same. To drop it flushes the memtables, so it
-        // is not done for nothing.
+        // An unreadable entry also counts, since it can still be dropped. Skip empty ranges,
+        // because dropping a range flushes the memtables.
         let found = self.db.range::<[u8]>(range).next().is_some();
         if found {
             self.db.drop_range::<[u8]>(range).map_err(|error| store_error(&error))?;
@@ -278,7 +278,8 @@ impl Engine for LsmEngine {
     }
 
     fn check(&self, pace: &mut dyn FnMut(u64) -> bool) -> Result<Checked, StoreError> {
-        // So that all is in tables. A store that takes no writes can be checked all the same.
+        // Flush so that all data is in tables. Ignore errors: a store that rejects writes can still
+        // be checked.
         let _ = self.db.flush();
         let checked = self.db.check_tables(pace).map_err(|error| store_error(&error))?;
         let damage = checked.damage.iter().map(damage).collect();
@@ -327,7 +328,7 @@ fn log_batch(changes: &[(StoredKey, Option<Record>)]) -> kvorum_lsm::Result<LogB
 }
 
 fn record(key: &[u8], value: Value) -> Result<Record, StoreError> {
-    // A copy: the value would keep its whole block in memory.
+    // Copy the value, which would otherwise pin its whole block in memory.
     parse(key, value.into())
 }
 
@@ -348,19 +349,19 @@ fn store_error(error: &Error) -> StoreError {
     }
 }
 
-/// Why the store cannot be opened, and what to do about it.
+/// Adds a suggested remedy to an error from opening the store.
 fn opening_error(error: &Error) -> StoreError {
     let advice = match error {
         Error::Corruption { .. } => {
-            "restore the data directory from a copy, or start this node anew with an empty \
+            "restore the data directory from a backup, or restart this node with an empty \
              --data-dir"
         }
         Error::Locked { .. } => "stop that process, or choose another --data-dir",
         Error::Format { .. } => {
-            "start the version that wrote it; to change versions, export with that one and import \
-             with this one"
+            "start the version that wrote it; to change versions, export with that version and \
+             import with this one"
         }
-        _ => "check the free space and the permissions there",
+        _ => "check free disk space and permissions",
     };
     match store_error(error) {
         StoreError::Corruption(what) => StoreError::Corruption(format!("{what}; {advice}")),

@@ -1,6 +1,6 @@
-//! The `memory` engine: keeps nothing over a restart. Records lie in a hash map, since comparing
-//! keys down an ordered one was a fifth of a whole put; a set keeps their keys in order for scans,
-//! and changes only when a key is new.
+//! The `memory` engine, which loses all data on restart. Records are in a hash map, because key
+//! comparisons in an ordered map took a fifth of the time of a put. A separate ordered set of keys
+//! serves scans, and is updated only for new keys.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
@@ -11,10 +11,10 @@ use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey};
 
 use super::{Batch, Checked, Engine, Submitted, TryGet, fill_page, keyspace_bounds};
 
-/// How many keys are removed while the lock is held.
+/// Number of keys removed per lock acquisition.
 const DROP_AT_ONCE: usize = 256;
 
-/// See the module's documentation.
+/// An in-memory engine. All data is lost on restart.
 #[derive(Debug, Default)]
 pub struct MemoryEngine {
     content: Mutex<Content>,
@@ -39,7 +39,7 @@ impl Content {
 
 impl MemoryEngine {
     fn content(&self) -> MutexGuard<'_, Content> {
-        // A panic while the lock was held leaves a map that is still a map.
+        // The map remains usable after a panic under the lock.
         self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -96,7 +96,7 @@ impl Engine for MemoryEngine {
         let end = end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(&end[..]));
         let mut found = false;
         loop {
-            // The shards wait for this lock, so it is held for a few keys at a time.
+            // Shards block on this lock, so hold it for only a few keys at a time.
             let mut content = self.content();
             let range = content.order.range::<[u8], _>((Bound::Included(&start[..]), end));
             let keys: Vec<Bytes> = range.take(DROP_AT_ONCE).cloned().collect();
@@ -109,7 +109,7 @@ impl Engine for MemoryEngine {
     }
 
     fn check(&self, _: &mut dyn FnMut(u64) -> bool) -> Result<Checked, StoreError> {
-        let note = "engine memory keeps nothing on a disk, so there is nothing to check";
+        let note = "engine memory stores nothing on disk, so there is nothing to check";
         Ok(Checked { note, ..Checked::default() })
     }
 
@@ -122,8 +122,7 @@ impl Engine for MemoryEngine {
     }
 }
 
-/// Whether a range holds nothing; an ordered map refuses to be asked for a range that runs
-/// backwards, and a peer's may.
+/// Whether a range is empty. `BTreeSet::range` panics on an inverted range, which a peer may send.
 fn is_empty(start: &Bound<Bytes>, end: &Bound<Bytes>) -> bool {
     match (start, end) {
         (Bound::Excluded(start) | Bound::Included(start), Bound::Excluded(end)) => start >= end,

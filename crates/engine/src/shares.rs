@@ -1,35 +1,33 @@
-//! How the memory that a node is allowed is divided. The budget is meant for the whole process, so
-//! a part of it is given to nobody: what the process needs besides its stores of data, and what an
-//! allocator loses between blocks of many sizes.
+//! Divides a node's memory budget. The budget covers the whole process, so part of it is reserved
+//! for memory other than memtables and caches, and for allocator fragmentation.
 
 use kvorum_node::Limits;
 
-/// The least budget. Below it so little would be left for data that a node would do nothing but
-/// read and write its disk.
+/// The minimum budget. With less, so little would be left for data that the node would be bound by
+/// disk I/O.
 pub const MIN_MEMORY: u64 = 64 << 20;
 
-/// Code, stacks, connections with their windows, requests under way: what a busy node holds before
-/// it holds any data.
+/// Fixed overhead of a busy node: code, stacks, connections and their flow-control windows, and
+/// in-flight requests.
 const PROCESS_BYTES: u64 = 32 << 20;
-/// The part of the budget that covers what grows with it but is counted nowhere: the allocator's
-/// gaps, what compactions have in their hands, the directories of open tables. One part in so many.
+/// Divisor for the part of the budget that covers untracked memory which grows with it: allocator
+/// fragmentation, compaction buffers and the directories of open tables.
 const SLACK_PART: u64 = 8;
-/// More memory than this makes flushes no cheaper, and recovery slower.
+/// Larger memtables do not make flushes cheaper, and they slow down recovery.
 const MOST_MEMTABLE_BYTES: u64 = 64 << 20;
-/// One memtable takes writes, two may be on their way to the disk.
+/// One memtable takes writes while up to two are being flushed.
 const MEMTABLES: u64 = 3;
 
-/// Of a shard's part of what is reserved for the process, writes that are not durable yet may hold
-/// one part in so many.
+/// Divisor for the part of a shard's reserved memory that writes may use until they are durable.
 const UNDURABLE_PART: usize = 4;
-/// And the trees by which replicas are compared one part in so many.
+/// Divisor for the part of a shard's reserved memory that Merkle trees may use.
 const TREE_PART: usize = 8;
 
-/// Who gets what of a node's memory, in bytes.
+/// The division of a node's memory budget, in bytes.
 ///
-/// Of the budget `M`, 32 MiB and an eighth of `M` are reserved for the process itself. Three tenths
-/// of the rest go to memtables (at most 3 of 64 MiB), a fifth of what is left then to the cache of
-/// hot records, and the others to the cache of blocks.
+/// Of a budget `M`, 32 MiB plus `M / 8` is reserved for the process itself. Memtables get 30% of
+/// the rest, up to three of 64 MiB each. The hot-record cache gets a fifth of the remainder, and
+/// the block cache gets the other four fifths.
 ///
 /// ```
 /// let shares = kvorum_engine::Shares::of(1 << 30);
@@ -38,18 +36,18 @@ const TREE_PART: usize = 8;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shares {
-    /// Reserved for everything that is not below.
+    /// Reserved for all memory that the other fields do not cover.
     pub process: u64,
     /// All memtables together.
     pub memtables: u64,
-    /// Blocks, indexes and filters of tables.
+    /// The block cache, including table indexes and filters.
     pub blocks: u64,
-    /// Records that are read often.
+    /// The hot-record cache.
     pub records: u64,
 }
 
 impl Shares {
-    /// Divides a budget; one below [`MIN_MEMORY`] counts as that.
+    /// Divides a budget, raising it to at least [`MIN_MEMORY`].
     #[must_use]
     pub fn of(budget: u64) -> Self {
         let budget = budget.max(MIN_MEMORY);
@@ -81,13 +79,13 @@ impl Shares {
         }
     }
 
-    /// Of how many memtables [`Self::memtables`] is made.
+    /// Number of memtables that share [`Self::memtables`].
     #[must_use]
     pub fn memtable_count(&self) -> usize {
         MEMTABLES as usize
     }
 
-    /// How large one memtable may become.
+    /// The maximum size of one memtable.
     #[must_use]
     pub fn memtable_bytes(&self) -> u64 {
         self.memtables / MEMTABLES

@@ -1,12 +1,15 @@
-//! The `sled` engine: the tree-structured alternative (sled 0.34), flushed before each
-//! acknowledgement.
+//! The `sled` engine: an alternative based on sled 0.34.
 //!
-//! One log thread takes whatever all shards have submitted, applies it as one batch and flushes
-//! once: group commit. With a durability below `always` it does not flush: sled then keeps what was
-//! acknowledged in buffers of this process, for half a second with `interval`, and a killed process
-//! loses them. A node that was killed so is in doubt when it starts again. sled's flush ends in
-//! `sync_file_range` on Linux, which is weaker than fsync: the pages reach the disk, but a drive's
-//! own cache and a file's length are not forced out. A node says so when it starts.
+//! One log thread does group commit: it applies the batches of all shards as one sled batch and
+//! flushes once before acknowledging them.
+//!
+//! With a durability weaker than `always` it does not flush. Acknowledged writes then stay in
+//! process buffers (for half a second with `interval`) and are lost if the process is killed. Such
+//! a node restarts in the recovering state.
+//!
+//! On Linux, sled flushes with `sync_file_range`, which is weaker than fsync: it writes the pages,
+//! but flushes neither the drive's cache nor the file's length. The node warns about this at
+//! startup.
 
 use std::fmt;
 use std::ops::Bound;
@@ -22,19 +25,19 @@ use super::{
     keyspace_bounds,
 };
 
-/// How many keys are removed in one batch.
+/// Number of keys removed per batch.
 const DROP_AT_ONCE: usize = 1024;
 
-/// About how many bytes a check reads at once.
+/// Approximate number of bytes that a scrub reads between calls to `pace`.
 const CHECKED_AT_ONCE: u64 = 1 << 20;
 
-/// How long the files of a tree that was closed may still be held.
+/// How long to wait for a closed tree to release its file lock.
 const LET_GO: Duration = Duration::from_secs(2);
 
-/// How long sled keeps records in its buffers with durability `interval`.
+/// The flush interval with durability `interval`.
 const FLUSH_INTERVAL_MS: u64 = 500;
 
-/// See the module's documentation.
+/// An engine based on sled 0.34, with group commit.
 pub struct SledEngine {
     db: ::sled::Db,
     queue: Arc<Queue>,
@@ -59,7 +62,7 @@ impl Queue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for batches; none when the engine is closing and all have been taken.
+    /// Waits for batches. Returns `None` once the engine is closing and the queue is empty.
     fn take(&self) -> Option<Vec<Batch>> {
         let mut state = self.state();
         while state.batches.is_empty() {
@@ -72,7 +75,8 @@ impl Queue {
     }
 }
 
-/// Opens the tree. Its threads may hold the files for a moment after it was closed in this process.
+/// Opens the tree, retrying while it is locked: sled's threads may hold the lock briefly after this
+/// process has closed the tree.
 fn open_when_let_go(settings: &::sled::Config) -> ::sled::Result<::sled::Db> {
     let given_up = Instant::now() + LET_GO;
     loop {
@@ -92,18 +96,18 @@ impl SledEngine {
     /// Opens or creates the tree in a directory, and starts its log thread.
     ///
     /// # Errors
-    /// When the tree cannot be opened.
+    /// The tree cannot be opened.
     pub fn open(opening: Opening<'_>) -> Result<Self, StoreError> {
         let Opening { directory, durability, memory, completions, .. } = opening;
         let flush_every_ms = (durability == Durability::Interval).then_some(FLUSH_INTERVAL_MS);
         let settings = ::sled::Config::new()
             .path(directory)
-            // It has no memtables; how much it takes besides its cache, nobody can tell it.
+            // sled has no memtables, and its memory use outside the cache cannot be limited.
             .cache_capacity(memory.total() - memory.process)
             .flush_every_ms(flush_every_ms);
         let db = open_when_let_go(&settings).map_err(|error| {
             StoreError::Io(format!(
-                "{}: {error}; check the free space and the permissions there",
+                "{}: {error}; check free disk space and permissions",
                 directory.display()
             ))
         })?;
@@ -119,8 +123,8 @@ impl SledEngine {
     }
 }
 
-/// The log thread. The first failure is the last thing it reports: what a failed flush has left
-/// behind is unknown, so nothing after it may be acknowledged.
+/// The log thread. It stops at the first failure: the state after a failed flush is unknown, so no
+/// later write may be acknowledged.
 fn write_batches(
     db: &::sled::Db,
     queue: &Queue,
@@ -157,7 +161,7 @@ fn write_group(db: &::sled::Db, durability: Durability, batches: &[Batch]) -> ::
 
 impl Engine for SledEngine {
     fn try_get(&self, _key: &StoredKey) -> TryGet {
-        // sled does not tell whether a page is in memory.
+        // sled does not expose whether a page is in memory.
         TryGet::WouldBlock
     }
 
@@ -218,7 +222,7 @@ impl Engine for SledEngine {
     }
 
     fn check(&self, pace: &mut dyn FnMut(u64) -> bool) -> Result<Checked, StoreError> {
-        let note = "engine sled is checked by reading every record, up to the first damage";
+        let note = "engine sled is checked by reading every record, up to the first corrupt one";
         let mut checked = Checked { note, ..Checked::default() };
         let mut bytes = 0;
         for row in self.db.iter() {

@@ -1,4 +1,4 @@
-//! The same behaviour of every engine.
+//! Conformance tests that run on every engine.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +14,7 @@ use kvorum_vclock::{Dot, Timestamp};
 use super::{Batch, Completions, Durability, Engine, EngineKind, Expiry, Opening, Submitted};
 use crate::{MIN_MEMORY, Shares};
 
-/// Remembers what was reported, and lets a test wait for it.
+/// Records the engine's callbacks, and lets a test wait for them.
 #[derive(Default)]
 struct Reports {
     durable: Mutex<BTreeMap<u16, LogSeq>>,
@@ -160,19 +160,15 @@ fn a_dropped_keyspace_is_gone_and_its_neighbours_are_whole() {
         for (seq, id) in (1..).zip([6, 7, 8, last - 1, last]) {
             let rows = (0..3000).map(|n| (in_keyspace(id, n), record(1, "v"))).collect();
             store(&*engine, &reports, seq, rows);
-            // What was read may be in a cache.
+            // Reading may put the records into a cache.
             assert!(whole(&*engine, id), "{kind}");
         }
         let before = engine.size_bytes();
         assert_eq!(engine.drop_keyspace(KeyspaceId(7)), Ok(true), "{kind}");
-        assert_eq!(
-            engine.drop_keyspace(KeyspaceId(7)),
-            Ok(false),
-            "once more there is nothing to do"
-        );
+        assert_eq!(engine.drop_keyspace(KeyspaceId(7)), Ok(false), "a second drop finds nothing");
         assert_eq!(engine.drop_keyspace(KeyspaceId(5)), Ok(false));
         assert_eq!(engine.drop_keyspace(KeyspaceId(last)), Ok(true));
-        // A write that was on its way.
+        // A write that was in flight during the drop.
         store(&*engine, &reports, 6, vec![(in_keyspace(7, 1), record(2, "late"))]);
         assert_eq!(engine.drop_keyspace(KeyspaceId(7)), Ok(true));
         for id in [7, last] {
@@ -193,7 +189,10 @@ fn a_dropped_keyspace_is_gone_and_its_neighbours_are_whole() {
         drop(engine);
         if *kind != EngineKind::Memory {
             let engine = open(*kind, directory.path(), &Arc::new(Reports::default()));
-            assert!(empty(&*engine, 7) && empty(&*engine, last), "{kind}: it does not come back");
+            assert!(
+                empty(&*engine, 7) && empty(&*engine, last),
+                "{kind}: dropped data must not reappear"
+            );
             assert!([6, 8, last - 1].into_iter().all(|id| whole(&*engine, id)), "{kind}");
             engine.close().unwrap();
         }

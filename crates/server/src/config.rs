@@ -43,61 +43,63 @@ pub use self::validate::Validated;
 /// The configuration of one node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Its name, unique in the cluster.
+    /// The node's name, unique in the cluster.
     pub name: String,
-    /// Where its data stand.
+    /// The data directory.
     pub data_dir: PathBuf,
-    /// Where it listens for clients and operators.
+    /// The listen address for clients and operators.
     pub listen: SocketAddr,
-    /// Where it listens for other nodes.
+    /// The listen address for other nodes.
     pub peer_listen: SocketAddr,
-    /// Where it answers `/livez`, `/readyz` and `/metrics`.
+    /// The listen address for `/livez`, `/readyz` and `/metrics`.
     pub http_listen: SocketAddr,
-    /// The address clients should use; the one it listens on when none is given.
+    /// The address advertised to clients. Defaults to `listen`.
     pub advertise: Option<String>,
-    /// The address other nodes should use; the one it listens on when none is given.
+    /// The address advertised to other nodes. Defaults to `peer_listen`.
     pub peer_advertise: Option<String>,
-    /// Holds the key that all members share; without one nothing between nodes is authenticated.
+    /// The file with the key that all members share. Without it, peer traffic is not authenticated.
     pub cluster_key_file: Option<PathBuf>,
-    /// Peer addresses of some members. Empty nodes that are among them found a cluster, and so does
-    /// one without seeds.
+    /// Peer addresses of some members. Empty nodes that are themselves seeds bootstrap a cluster,
+    /// as does an empty node without seeds.
     pub seeds: Vec<String>,
-    /// Its data centre.
+    /// The node's data centre.
     pub dc: String,
-    /// Its rack.
+    /// The node's rack.
     pub rack: String,
-    /// The share of the data it takes, relative to the others'; 0 takes none.
+    /// The node's share of the data, relative to other nodes. With 0 it stores none.
     pub weight: u32,
-    /// Where its data is kept.
+    /// The storage engine.
     pub engine: EngineKind,
-    /// When a write counts as stored.
+    /// When a write is acknowledged as durable.
     pub durability: Durability,
-    /// Used if it founds a cluster.
+    /// Cluster parameters, used only if this node bootstraps the cluster.
     pub founding: Plan,
-    /// What memory it may use, in bytes: see [`Shares`](kvorum_engine::Shares).
+    /// The memory budget in bytes; see [`Shares`](kvorum_engine::Shares).
     pub memory: u64,
-    /// How many bytes are kept for absent nodes, all shards together.
+    /// The limit on stored hints in bytes, across all shards.
     pub hint_bytes: u64,
-    /// How long they are kept, unless they stand in for a replica.
+    /// The maximum age of a best-effort hint. Hints that this node stores as a fallback do not
+    /// expire.
     pub hint_age: Duration,
-    /// Data shards, each on a thread of its own.
+    /// Number of data shards. Each runs on its own thread.
     pub shards: usize,
 }
 
-/// The name that [`Plan`] had first.
+/// The original name of [`Plan`].
 pub type FoundingConfig = Plan;
 
-/// What a program may leave as it is.
+/// Optional settings, whose defaults suit most nodes.
 #[derive(Clone, Debug)]
 pub struct Tuning {
-    /// What is read and fetched in a second to repair replicas, in bytes, all shards together;
-    /// none: as much as requests leave room for.
+    /// The limit on bytes read and fetched per second for anti-entropy repair, across all shards.
+    /// `None` uses the capacity that client requests leave free.
     pub repair_rate: Option<u64>,
-    /// What is fetched in a second of partitions that come here, in bytes; as above.
+    /// The limit on bytes per second streamed to this node during rebalancing. `None` is as for
+    /// `repair_rate`.
     pub transfer_rate: Option<u64>,
-    /// Whether a new node takes its share of the data without being asked.
+    /// Whether a new node joins the layout automatically.
     pub joins: bool,
-    /// The versions of the peer protocol that the node speaks.
+    /// The peer protocol versions that the node supports.
     pub peer_protocols: RangeInclusive<u32>,
 }
 
@@ -107,27 +109,26 @@ impl Default for Tuning {
     }
 }
 
-/// What is kept for absent nodes when nothing is configured.
+/// The default limits for hinted handoff.
 #[must_use]
 pub fn default_hints() -> kvorum_node::HintsConfig {
     kvorum_node::HintsConfig::default()
 }
 
-/// K when none is configured: half the cores leave room for the log, the disks and the clients.
+/// The default shard count: half the cores, which leaves CPU for the log, disk reads and clients.
 #[must_use]
 pub fn default_shards() -> usize {
     std::thread::available_parallelism().map_or(1, |cores| (cores.get() / 2).max(1))
 }
 
-/// The memory budget when none is configured: a quarter of what the machine has, or of what its
-/// container may use.
+/// The default memory budget: a quarter of the machine's memory, or of the container's limit.
 #[must_use]
 pub fn default_memory() -> u64 {
     (crate::host::memory_limit::available() / 4).max(MIN_MEMORY)
 }
 
-/// Whether a text can name a node, a data centre or a rack: they stand in lines and lists between
-/// blanks, commas and equals signs.
+/// Whether `text` is a valid node, data centre or rack name. Names appear in output and in lists
+/// that are delimited by spaces, commas and equals signs, so they cannot contain these.
 #[must_use]
 pub fn is_name(text: &str) -> bool {
     let is_apart = |c: char| c.is_whitespace() || c.is_control() || c == ',' || c == '=';

@@ -1,4 +1,4 @@
-//! Connections, whatever they carry: accepting them, send queues, and when a message arrived.
+//! Protocol-independent networking: accepting connections, send queues and message arrival times.
 
 pub(crate) mod accept;
 pub(crate) mod arrival;

@@ -1,4 +1,5 @@
-//! Starts a node, connects its parts and stops them again. The only layer that knows all others.
+//! Starts a node, connects its components and stops them. The only layer that depends on all
+//! others.
 
 pub(crate) mod bootstrap_settings;
 pub(crate) mod checkup;

@@ -1,5 +1,5 @@
-//! The limits of the fields of requests, and the tables for `src/limits.rs` that follow from them.
-//! The build fails if a request has a repeated field without a limit. `docs/limits.md` lists them.
+//! The limits on request fields, and the generator of the tables for `src/limits.rs`. The build
+//! fails if a request has a repeated field without a limit. `docs/limits.md` lists them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -7,7 +7,7 @@ use std::fmt::Write;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 
-/// The most elements of each repeated field, summed over one whole message.
+/// The maximum number of elements in each repeated field, summed over a whole message.
 const ELEMENTS: &[(&str, usize)] = &[
     ("BatchGetRequest.gets", 1000),
     ("BatchPutRequest.puts", 1000),
@@ -37,13 +37,13 @@ const ELEMENTS: &[(&str, usize)] = &[
     ("Exclusion.partitions", 1 << 22),
 ];
 
-/// The longest string or bytes field of an operator's request.
+/// The maximum length of a string or bytes field in an operator request.
 const ADMIN_BYTES: usize = 4 << 10;
-/// The longest string between nodes. Their bytes fields are not copied when they are decoded, and
-/// have parsers of their own.
+/// The maximum length of a string in a peer message. Bytes fields need no limit here: decoding does
+/// not copy them, and they have their own parsers.
 const PEER_TEXT_BYTES: usize = 128 << 10;
-/// Fields whose handlers enforce a tighter limit, with a more helpful error. So do all of kv.proto,
-/// where one bad operation must not fail the others in its message.
+/// Fields whose handlers enforce a tighter limit, with a more helpful error. The same applies to
+/// all of kv.proto, where one bad operation must not fail the others in its message.
 const CHECKED_BY_HANDLER: &[&str] = &[
     "Keyspace.name",
     "DropKeyspaceRequest.name",
@@ -54,7 +54,7 @@ const CHECKED_BY_HANDLER: &[&str] = &[
     "TraceRequest.value",
 ];
 
-/// Travels inside a bytes field, so no method names it.
+/// Sent inside a bytes field, so it is not the input type of any method.
 const SEALED: &str = "ControlFrame";
 
 /// Messages by name, with the name of their file.
@@ -82,7 +82,7 @@ pub(crate) fn generate(descriptors: &FileDescriptorSet) -> String {
     code
 }
 
-/// The fields of a message that have a limit or contain one that has.
+/// The fields of a message that have a limit or contain a field that does.
 fn fields(messages: &Messages<'_>, message: &str) -> String {
     let (file, descriptor) = messages[message];
     let mut code = String::new();
@@ -117,7 +117,7 @@ fn fields(messages: &Messages<'_>, message: &str) -> String {
     code
 }
 
-/// Content with nothing to check in it.
+/// Content that needs no checks.
 const OPAQUE: &str = "Message(&[])";
 
 fn longest(file: &str, field: &str, kind: Type) -> Option<usize> {

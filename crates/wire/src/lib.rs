@@ -20,14 +20,14 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 pub const CLIENT_DESCRIPTORS: &[u8] =
     include_bytes!(concat!(env!("OUT_DIR"), "/client_descriptors.bin"));
 
-/// The metadata of an error that says whether the request may have been applied: `rejected`
-/// (certainly not) or `indeterminate`.
+/// The error metadata that indicates whether a request may have been applied: `rejected`
+/// (definitely not) or `indeterminate`.
 pub const OUTCOME_HEADER: &str = "kvorum-outcome";
 
-/// The longest message that a node takes from a client, in bytes.
+/// The maximum size of a client message, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 4 << 20;
 
-/// The header by which a call of `Admin.Topology` waits for an epoch after the one it names.
+/// The header that makes `Admin.Topology` wait for a layout epoch above the given one.
 pub const AFTER_EPOCH_HEADER: &str = "kvorum-after-epoch";
 
 /// The header that carries a cluster id in hexadecimal, on the client port.
@@ -48,8 +48,7 @@ pub fn wrong_cluster(actual: &str, expected: &str) -> String {
     )
 }
 
-/// The versions of the peer protocol that are known here. A cluster uses the newest that all its
-/// members know.
+/// The supported peer protocol versions. A cluster uses the newest one that all members support.
 pub const PEER_PROTOCOLS: core::ops::RangeInclusive<u32> = 7..=8;
 
 #[cfg(test)]
@@ -69,7 +68,7 @@ mod tests {
         }
     }
 
-    /// Fields whose names are words of a language cannot be reached in it like others.
+    /// A field named after a keyword cannot be accessed as a normal attribute.
     #[test]
     fn no_new_field_has_a_name_that_is_a_word_of_python() {
         const WORDS: [&str; 35] = [
@@ -86,6 +85,6 @@ mod tests {
         let fields = messages
             .flat_map(|message| message.field.iter().map(|field| (message.name(), field.name())));
         let unreachable: Vec<_> = fields.filter(|(_, field)| WORDS.contains(field)).collect();
-        assert_eq!(unreachable, [("MemberEvent", "from")], "`from_state` says the same");
+        assert_eq!(unreachable, [("MemberEvent", "from")], "`from_state` is its alias");
     }
 }

@@ -43,7 +43,7 @@ pub struct Limits {
 struct Field {
     number: u32,
     name: &'static str,
-    /// For a repeated field, the index of its counter and the most elements.
+    /// For a repeated field, the index of its counter and the maximum number of elements.
     elements: Option<(usize, usize)>,
     content: Content,
 }

@@ -1,22 +1,23 @@
-//! Plain streams: one streaming call of gRPC, alone on a TCP connection, without HTTP/2. Messages,
-//! metadata and statuses are those of gRPC, so one handler serves both.
+//! Raw TCP streams: one streaming gRPC call on a dedicated TCP connection, without HTTP/2.
+//! Messages, metadata and statuses are those of gRPC, so one handler serves both transports.
+//! "Plain" in the API refers to this framing, not to the absence of TLS.
 //!
-//! A session and a lane have a connection to themselves and number their own requests. HTTP/2 adds
-//! nothing for them but processor time.
+//! Sessions and peer data streams have their own connection and their own request IDs, so HTTP/2
+//! would only add CPU cost.
 //!
-//! Each side sends the preface of the call, its metadata, any messages, and the end:
+//! Each side sends the call's preface, its metadata, any number of messages, and an end frame:
 //!
 //! ```text
 //! preface (24 bytes) | { kind (1) | length (4, big-endian) | content }
 //!
 //! kind 0, message    protobuf
-//! kind 1, metadata   a line `name:value` for each; a server that refuses sends the end instead
-//! kind 2, heartbeat  nothing; every two seconds, whatever else is sent
+//! kind 1, metadata   one `name:value` line each; to reject a call, a server sends `end` instead
+//! kind 2, heartbeat  empty; every two seconds, regardless of other traffic
 //! kind 3, end        the code of a gRPC status (1) | its message
 //! ```
 //!
-//! The preface is as long as that of HTTP/2, so both are served on one port. Whoever answers it
-//! with anything else, such as an older node or a proxy for gRPC, is to be called by gRPC.
+//! The preface has the same length as that of HTTP/2, so one port serves both. If the other side
+//! responds with different bytes, as an older node or a gRPC proxy does, fall back to gRPC.
 
 mod frame;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -48,27 +49,28 @@ pub use incoming::Incoming;
 use outgoing::Outgoing;
 use shared::Shared;
 
-/// The first bytes of a connection, which name the call.
+/// The first bytes of a connection, which identify the call.
 pub type Preface = [u8; 24];
-/// Of `Kv.Session`.
+/// The preface of `Kv.Session`.
 pub const SESSION: &Preface = b"KVORUM PLAIN SESSION\r\n\r\n";
-/// Of `Peer.Lane`.
+/// The preface of `Peer.Lane`.
 pub const LANE: &Preface = b"KVORUM PLAIN LANE   \r\n\r\n";
 
-/// The header with which a node answers `Kv.Session` if it serves that by a plain stream, too.
+/// The response header of `Kv.Session` by which a node offers the raw TCP transport.
 pub const OFFER_HEADER: &str = "kvorum-plain";
 
 /// The time between heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 2000 });
-/// For how many of them a caller waits to hear anything, and a server. Either waits as long as a
-/// server for the other side to read on.
+/// The idle timeouts of a caller and a server, in heartbeat intervals. The server's value is also
+/// the write timeout on both sides.
 const CALLER_PATIENCE: u32 = 4;
 const SERVER_PATIENCE: u32 = 15;
 
-/// Connects to `HOST:PORT`. An address of the host that does not answer leaves time for the others.
+/// Connects to `HOST:PORT`. The timeout is divided among the host's addresses, so that an
+/// unresponsive one leaves time for the others.
 ///
 /// # Errors
-/// Why none of them was reached in time.
+/// No address could be reached in time.
 pub async fn connect(address: &str, timeout: Duration) -> Result<TcpStream, StdError> {
     let mut connector = HttpConnector::new();
     connector.set_connect_timeout(Some(timeout));
@@ -77,21 +79,21 @@ pub async fn connect(address: &str, timeout: Duration) -> Result<TcpStream, StdE
     Ok(tokio::time::timeout(timeout, connecting).await??.into_inner())
 }
 
-/// A call that the server has accepted. Requests leave while answers are waited for.
+/// A call that the server has accepted. Requests are sent while waiting for responses.
 #[derive(Debug)]
 pub struct Call<A, S = TcpStream> {
     incoming: Incoming<A, S>,
     outgoing: Outgoing<S>,
-    /// No more can be sent. Why, reading tells, after all that the server has said before.
+    /// Sending has ended. The reader reports the reason, after all earlier responses.
     has_sent: bool,
 }
 
 impl<A: Message + Default> Call<A> {
-    /// Calls on a new connection. No answer may be longer than `limit_bytes`. None if the other
-    /// side does not speak plain streams.
+    /// Opens a call on a new connection. Responses are limited to `limit_bytes`. Returns `None` if
+    /// the other side does not support raw TCP streams.
     ///
     /// # Errors
-    /// The server's refusal or silence, or how the connection broke.
+    /// The server rejected the call or did not respond, or the connection broke.
     pub async fn open(
         socket: TcpStream,
         preface: &Preface,
@@ -125,11 +127,11 @@ impl<A: Message + Default, S: AsyncRead + AsyncWrite + Unpin> Call<A, S> {
         Ok(Some(Response::from_parts(metadata, call, tonic::Extensions::new())))
     }
 
-    /// Sends `requests` until the next answer comes. None when the server has ended the call in
-    /// good order.
+    /// Sends `requests` until the next response arrives. Returns `None` when the server has ended
+    /// the call cleanly.
     ///
     /// # Errors
-    /// The status with which the server has ended it, or how the connection broke.
+    /// The server ended the call with an error status, or the connection broke.
     pub async fn answer(
         &mut self,
         requests: &mut (impl Stream<Item: Message> + Unpin),
@@ -155,9 +157,10 @@ impl<A: Message + Default, S: AsyncRead + AsyncWrite + Unpin> Call<A, S> {
     }
 }
 
-/// Serves the call on a connection whose preface has been read, to its end. No request may be
-/// longer than `limit_bytes`. The next answer is asked for when the last has left, so a handler
-/// that reads requests only then holds little for a caller who does not read.
+/// Serves a call to completion, on a connection whose preface has been read. Requests are limited
+/// to `limit_bytes`. The response stream is polled only after the previous response has been sent,
+/// so a handler that reads requests only when polled buffers little for a caller that does not
+/// read.
 pub async fn serve<R, A, S>(
     socket: TcpStream,
     preface: &Preface,
@@ -200,7 +203,8 @@ pub async fn serve_stream<R, A, S, T>(
     }
 }
 
-/// Patience is counted in these ticks. So a process that stood still blames nobody for that time.
+/// Timeouts count these ticks rather than elapsed time, so that a paused process does not blame its
+/// peer for the pause.
 fn heartbeats() -> Interval {
     let mut ticks = tokio::time::interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

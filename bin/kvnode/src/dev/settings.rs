@@ -47,8 +47,8 @@ fn file(mut settings: Settings, node: &Node) -> String {
     format!("# Written by `kvnode dev` at every start.\n{}", settings.to_toml())
 }
 
-/// What holds for every node: flags, over variables. A setting that is wrong is told before
-/// anything is started.
+/// The settings shared by all nodes: flags override environment variables. Invalid settings are
+/// reported before any node starts.
 fn common(
     flags: &Settings,
     variable: impl Fn(&str) -> Option<std::ffi::OsString>,
@@ -57,9 +57,7 @@ fn common(
     let keys = Setting::all().iter().map(Setting::key);
     let mut reserved = keys.filter(|key| Node::RESERVED_SETTINGS.contains(key));
     if let Some(origin) = reserved.find_map(|key| common.origin(key)) {
-        bail!(
-            "{origin}: `kvnode dev` chooses it for each node; leave it away, or use `kvnode run`"
-        );
+        bail!("{origin}: `kvnode dev` chooses it for each node; omit it, or use `kvnode run`");
     }
     let mut node = common.clone();
     node.set("name", "n1");
@@ -115,9 +113,9 @@ mod tests {
     fn a_cluster_that_runs_keeps_its_settings() {
         let directory = tempfile::tempdir().unwrap();
         let dir = directory.path();
-        assert!(refuse_if_it_runs(dir).is_ok(), "there is none");
+        assert!(refuse_if_it_runs(dir).is_ok(), "no cluster exists");
         plan(&dev_args(&["--dir", dir.to_str().unwrap(), "--base-port", "8400"])).unwrap();
-        assert!(refuse_if_it_runs(dir).is_ok(), "it has not begun");
+        assert!(refuse_if_it_runs(dir).is_ok(), "the cluster has not started");
         let running = DataDir::open(&dir.join("n3")).unwrap();
         let refused = refuse_if_it_runs(dir).unwrap_err().to_string();
         assert!(refused.starts_with("n3 runs in ") && refused.contains("--dir"), "{refused}");
@@ -143,7 +141,10 @@ mod tests {
         assert_eq!(configs[1].listen.to_string(), "127.0.0.1:8410");
         assert_eq!(configs[1].http_listen.to_string(), "127.0.0.1:8412");
         let seeds = ["127.0.0.1:8401", "127.0.0.1:8411", "127.0.0.1:8421"];
-        assert!(configs.iter().all(|config| config.seeds == seeds), "they found it together");
+        assert!(
+            configs.iter().all(|config| config.seeds == seeds),
+            "all nodes are initial members"
+        );
         assert!(configs.iter().all(|config| config.founding.nodes == 3));
         assert_eq!(format!("{:?}", configs[2].engine), "Memory");
         let together: u64 = configs.iter().map(|config| config.memory).sum();

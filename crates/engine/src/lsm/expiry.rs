@@ -1,10 +1,10 @@
-//! What becomes of expired values when they are compacted: the value goes, the version stays.
+//! The compaction filter for expired values: it drops the value and keeps the version.
 //!
-//! An expired cell reads as a tombstone with the same dot. It may not be dropped whole: another
-//! replica may still hold an older version of the key, which would come back. Without its value it
-//! is a few bytes, sorts above every older version as before, and keeps its expiry. As it is judged
-//! by wall clocks, which differ, a value is taken only when it has been expired for so long that
-//! every clock within the allowed drift agrees.
+//! An expired cell reads as a tombstone with the same dot. It cannot be dropped entirely, because
+//! another replica may still hold an older version, which would be resurrected. Without its value
+//! the cell takes a few bytes, still sorts above every older version, and keeps its expiry time.
+//! Wall clocks differ, so a value is dropped only once every clock within the allowed drift agrees
+//! that it has expired.
 
 use bytes::Bytes;
 use kvorum_lsm::{CompactionFilter, Decision};
@@ -18,11 +18,11 @@ impl CompactionFilter for Expiry {
     }
 }
 
-/// An expired record without its value; none if there is nothing to take away.
+/// Returns the record without its expired values, or `None` if there are none to drop.
 fn stripped(stored: &[u8], expiry: &Expiry) -> Option<Vec<u8>> {
     let expired_by = (expiry.unix_ms)().checked_sub(expiry.grace_ms)?;
-    // The head of an `lww` record is a record with less of the value, or none: most values are not
-    // copied to be looked at.
+    // A prefix of an `lww` record is itself a valid record with a truncated value, so most values
+    // need not be copied for this check.
     let head = &stored[..stored.len().min(RECORD_OVERHEAD)];
     let record = match Record::parse(Bytes::copy_from_slice(head)) {
         Ok(head) if !head.is_causal() => head,
@@ -61,17 +61,17 @@ mod tests {
             assert_eq!(left.versions().collect::<Vec<_>>(), [version]);
             assert!(
                 left.covers(&record) && !record.covers(&left),
-                "replicas that differ in this agree on what is left"
+                "replicas must converge on the stripped record"
             );
             assert!(!record.is_live(NOW) && !left.is_live(NOW));
             assert_eq!(
                 decide(Some(value), Some(NOW - GRACE + 1)).1,
                 Decision::Keep,
-                "not for long enough"
+                "still within the grace period"
             );
             assert_eq!(decide(Some(value), None).1, Decision::Keep, "it never expires");
         }
-        assert_eq!(decide(None, Some(1)).1, Decision::Keep, "it has lost its value already");
+        assert_eq!(decide(None, Some(1)).1, Decision::Keep, "the value is already gone");
         assert_eq!(decide(Some(b"v"), Some(u64::MAX)).1, Decision::Keep);
     }
 

@@ -1,4 +1,4 @@
-//! The engine's figures, as operators see them.
+//! Metrics of the `lsm` engine.
 
 use kvorum_lsm::{LevelMetrics, Metrics};
 
@@ -14,116 +14,131 @@ pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
         )
     };
     vec![
-        by_level(gauge("kvorum_lsm_level_tables", "Tables of each level", 0), |level| level.tables),
+        by_level(gauge("kvorum_lsm_level_tables", "Number of tables in each level", 0), |level| {
+            level.tables
+        }),
         by_level(
-            gauge("kvorum_lsm_level", "Size of the tables of each level", 0).with_unit(Unit::Bytes),
+            gauge("kvorum_lsm_level", "Total size of the tables in each level", 0)
+                .with_unit(Unit::Bytes),
             |level| level.bytes,
         ),
         by_level(
-            gauge("kvorum_lsm_level_entries", "Versions in the tables of each level", 0),
+            gauge("kvorum_lsm_level_entries", "Number of versions in the tables of each level", 0),
             |level| level.entries,
         ),
         by_level(
-            counter("kvorum_lsm_level_read", "Read from each level by compactions", 0)
+            counter("kvorum_lsm_level_read", "Bytes read from each level by compactions", 0)
                 .with_unit(Unit::Bytes),
             |level| level.read,
         ),
         by_level(
             counter(
                 "kvorum_lsm_level_written",
-                "Written to each level by flushes and compactions",
+                "Bytes written to each level by flushes and compactions",
                 0,
             )
             .with_unit(Unit::Bytes),
             |level| level.written,
         ),
-        counter("kvorum_lsm_batches", "Batches written to the log", lsm.batches),
-        counter("kvorum_lsm_operations", "Operations in these batches", lsm.operations),
+        counter("kvorum_lsm_batches", "Batches written to the write-ahead log", lsm.batches),
+        counter(
+            "kvorum_lsm_operations",
+            "Puts and deletes written to the write-ahead log",
+            lsm.operations,
+        ),
         counter(
             "kvorum_lsm_user",
-            "Size of these operations: what writes are amplified from",
+            "Bytes of puts and deletes submitted, before write amplification",
             lsm.user_bytes,
         )
         .with_unit(Unit::Bytes),
         counter(
             "kvorum_lsm_log_groups",
-            "Groups of batches that went to the log in one write",
+            "Group commits: writes of one or more batches to the write-ahead log",
             lsm.groups,
         ),
-        counter("kvorum_lsm_log_syncs", "Syncs of the log", lsm.log_syncs),
+        counter("kvorum_lsm_log_syncs", "Syncs of the write-ahead log", lsm.log_syncs),
         counter(
             "kvorum_lsm_log_torn",
-            "Dropped from the ends of logs when the store was opened",
+            "Bytes of torn writes dropped from the write-ahead log when the store was opened",
             lsm.torn_bytes,
         )
         .with_unit(Unit::Bytes),
         counter(
             "kvorum_lsm_delays",
-            "How often writers were delayed since compaction was behind",
+            "Times that writers were throttled because compaction was behind",
             lsm.delays,
         ),
-        counter("kvorum_lsm_delayed", "How long writers were delayed in all", 0)
+        counter("kvorum_lsm_delayed", "Total time that writers were throttled", 0)
             .with_unit(Unit::Seconds)
             .with_value(lsm.delayed.as_secs_f64()),
         counter(
             "kvorum_lsm_stops",
-            "How often a writer waited for a flush or a compaction",
+            "Times that a writer stalled waiting for a flush or a compaction",
             lsm.stops,
         ),
-        counter("kvorum_lsm_flushes", "Memtables written to tables", lsm.flushes),
+        counter("kvorum_lsm_flushes", "Memtables flushed to tables", lsm.flushes),
         counter("kvorum_lsm_compactions", "Compactions that wrote tables", lsm.compactions),
-        counter("kvorum_lsm_moves", "Tables moved to the next level as they are", lsm.moves),
-        counter("kvorum_lsm_manifest_edits", "Changes of the set of tables", lsm.edits),
-        gauge("kvorum_lsm_compaction_debt", "What compaction has still to rewrite", lsm.debt)
+        counter(
+            "kvorum_lsm_moves",
+            "Tables moved to the next level without being rewritten",
+            lsm.moves,
+        ),
+        counter(
+            "kvorum_lsm_manifest_edits",
+            "Manifest edits, each of which changes the set of tables",
+            lsm.edits,
+        ),
+        gauge("kvorum_lsm_compaction_debt", "Bytes that compaction still has to rewrite", lsm.debt)
             .with_unit(Unit::Bytes),
         counter(
             "kvorum_lsm_dropped_versions",
-            "Overwritten versions left out by flushes and compactions",
+            "Overwritten versions dropped by flushes and compactions",
             lsm.hidden,
         ),
         counter(
             "kvorum_lsm_dropped_tombstones",
-            "Deletions left out with nothing more to hide",
+            "Tombstones dropped because they no longer shadow any data",
             lsm.tombstones,
         ),
         counter(
             "kvorum_lsm_expired_cells",
-            "Expired cells that compaction took the value from",
+            "Expired cells whose value was dropped by compaction",
             lsm.replaced,
         ),
-        gauge("kvorum_lsm_memtable", "Memory of the memtables", lsm.memtable_bytes)
+        gauge("kvorum_lsm_memtable", "Memory used by memtables", lsm.memtable_bytes)
             .with_unit(Unit::Bytes),
         gauge(
             "kvorum_lsm_sealed_memtables",
-            "Memtables that wait to be written",
+            "Memtables waiting to be flushed",
             lsm.sealed_memtables,
         ),
-        gauge("kvorum_lsm_cache", "Memory of cached blocks, indexes and filters", lsm.cache_bytes)
-            .with_unit(Unit::Bytes),
-        counter("kvorum_lsm_block_reads", "Blocks read from the disk", lsm.block_reads),
+        gauge(
+            "kvorum_lsm_cache",
+            "Memory used by cached blocks, indexes and filters",
+            lsm.cache_bytes,
+        )
+        .with_unit(Unit::Bytes),
+        counter("kvorum_lsm_block_reads", "Blocks read from disk", lsm.block_reads),
         counter(
             "kvorum_lsm_filter_hits",
-            "Searches of a table that its filter ended",
+            "Table lookups avoided by the table's filter",
             lsm.filter_hits,
         ),
         counter(
             "kvorum_lsm_filter_misses",
-            "Searches of a table that its filter let pass in vain",
+            "Table lookups that passed the filter but found no key (false positives)",
             lsm.filter_misses,
         ),
-        counter("kvorum_lsm_table_hits", "Searches of a table that found the key", lsm.table_hits),
-        counter(
-            "kvorum_hot_records_hits",
-            "Disk reads saved by the cache of hot records",
-            hot.hits,
-        ),
+        counter("kvorum_lsm_table_hits", "Table lookups that found the key", lsm.table_hits),
+        counter("kvorum_hot_records_hits", "Disk reads avoided by the hot-record cache", hot.hits),
         counter(
             "kvorum_hot_records_misses",
-            "Reads that the cache of hot records left to the disk",
+            "Reads that missed the hot-record cache and went to disk",
             hot.misses,
         ),
-        gauge("kvorum_hot_records", "Records in the cache of hot records", hot.records),
-        gauge("kvorum_hot_records_memory", "Memory of the cache of hot records", hot.bytes)
+        gauge("kvorum_hot_records", "Number of records in the hot-record cache", hot.records),
+        gauge("kvorum_hot_records_memory", "Memory used by the hot-record cache", hot.bytes)
             .with_unit(Unit::Bytes),
     ]
 }

@@ -1,31 +1,30 @@
-//! The cache of hot records: whole records whose blocks are not in memory, so that reading one
-//! often costs one disk read and not many. It keeps what is used most (TinyLFU), by weight.
+//! The hot-record cache. It holds whole records whose blocks are not in memory, so that repeated
+//! reads of a key cost only one disk read. Eviction is by frequency (TinyLFU), weighted by size.
 //!
-//! # When it is asked
+//! # Lookup order
 //!
-//! After [`Db::try_get`](kvorum_lsm::Db::try_get), and only if that would have to read. Asking here
-//! first would gain nothing where both know: a hit costs as much processor time as finding the
-//! record in a cached block. And where this cache does not know, which is so for all that lies in a
-//! memtable or is read too seldom, asking it would almost double the time of the read
-//! (`docs/benchmarks.md`). So a hit here is a read of a file saved, and a miss one done.
+//! The cache is consulted after [`Db::try_get`](kvorum_lsm::Db::try_get), and only if that would
+//! need disk I/O. Consulting it first would gain nothing when both have the record: a hit costs as
+//! much CPU time as a lookup in a cached block. On a miss, as for records that are in a memtable or
+//! rarely read, it would almost double the read time (`docs/benchmarks.md`). So each hit here saves
+//! a file read, and each miss causes one.
 //!
-//! # Why it never tells of the past
+//! # Why it never returns stale records
 //!
-//! Keys share *stripes*, counters that only grow. A writer whose batch has become visible in the
-//! store counts the stripes of its keys up, and only then is the batch reported durable. A reader
-//! that fills the cache notes the stripe's count *before* it reads the store, and the entry keeps
-//! that count. An entry is believed only while the stripe still has it.
+//! Keys share *stripes*, which are monotonic counters. Once a batch is visible in the store, the
+//! writer increments the stripes of its keys, and only then reports the batch as durable. A reader
+//! that fills the cache loads the stripe *before* it reads the store, and saves that count in the
+//! entry. An entry is valid only while the stripe still has that count.
 //!
-//! Let a read begin after version `v` of a key was reported durable, and find an entry with an
-//! older version. Whoever made that entry did not see `v` in the store, so it noted the stripe
-//! before `v` was counted: had its load seen that count, or a later one, then it would have seen
-//! all that was visible before, `v` included (release and acquire). So the noted count is less than
-//! the one after `v`, which the read, beginning later, sees at least. They differ, and the entry is
-//! not believed. There is no moment in which a filler has put something in and not yet looked
-//! whether that was right.
+//! Suppose that a read starts after version `v` of a key was reported durable, and finds an entry
+//! with an older version. The thread that created the entry did not see `v` in the store, so it
+//! loaded the stripe before the increment for `v`. Had it seen that increment or a later one,
+//! release-acquire ordering would have made `v` visible to it. The saved count is therefore lower
+//! than the count that the later read sees, and the entry is ignored. There is no window in which
+//! an entry has been inserted but not yet validated.
 //!
-//! The price is that a write makes a few other keys' entries worthless, those of the same stripe. A
-//! record that is read often is soon back.
+//! The cost is that a write also invalidates the few other entries in its stripe. Frequently read
+//! records are soon cached again.
 
 use std::hash::BuildHasher;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,15 +34,14 @@ use foldhash::quality::RandomState;
 use kvorum_node::{Record, StoredKey};
 use moka::sync::Cache;
 
-/// What an entry takes besides key and record: moka's maps, lists and counters, and what the
-/// allocator adds.
+/// Per-entry overhead: moka's maps, lists and counters, plus allocator overhead.
 const ENTRY_BYTES: usize = 256;
-/// One stripe for so many bytes of the cache: a good deal more stripes than entries of common size,
-/// so that few share one.
+/// Cache bytes per stripe. This gives many more stripes than typical entries, so few entries share
+/// a stripe.
 const BYTES_PER_STRIPE: u64 = 256;
 const STRIPES: std::ops::RangeInclusive<u64> = 1 << 10..=1 << 20;
 
-/// See the module's documentation.
+/// See the module documentation.
 pub(super) struct HotRecords {
     entries: Cache<Bytes, Entry, RandomState>,
     stripes: Box<[AtomicU64]>,
@@ -52,18 +50,18 @@ pub(super) struct HotRecords {
     misses: AtomicU64,
 }
 
-/// A stripe, by its number.
+/// The index of a stripe.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stripe(u32);
 
 #[derive(Clone)]
 struct Entry {
     record: Record,
-    /// What the stripe had before the record was read.
+    /// The stripe's count before the record was read.
     noted: u64,
 }
 
-/// What the cache has come to.
+/// Cache statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct HotFigures {
     pub(super) hits: u64,
@@ -73,7 +71,7 @@ pub(super) struct HotFigures {
 }
 
 impl HotRecords {
-    /// A cache of at most so many bytes, the stripes among them.
+    /// Creates a cache of at most `capacity` bytes, including the stripes.
     pub(super) fn new(capacity: u64) -> Self {
         let stripes = (capacity / BYTES_PER_STRIPE)
             .clamp(*STRIPES.start(), *STRIPES.end())
@@ -96,7 +94,6 @@ impl HotRecords {
         }
     }
 
-    /// Which stripe a key has.
     pub(super) fn place(&self, key: &StoredKey) -> Stripe {
         Stripe(self.hash.hash_one(key.as_bytes()) as u32 & (self.stripes.len() - 1) as u32)
     }
@@ -105,7 +102,7 @@ impl HotRecords {
         &self.stripes[self.place(key).0 as usize]
     }
 
-    /// The record of a key, if it is here and still the newest.
+    /// Returns the cached record, unless it may be stale.
     pub(super) fn get(&self, key: &StoredKey) -> Option<Record> {
         let count = self.stripe(key).load(Ordering::Acquire);
         let entry = self.entries.get(&key.as_bytes()[..]).filter(|entry| entry.noted == count);
@@ -114,10 +111,10 @@ impl HotRecords {
         entry.map(|entry| entry.record)
     }
 
-    /// Reads a record from the store, and keeps it.
+    /// Reads a record with `read` and caches it.
     ///
     /// # Errors
-    /// Those of reading.
+    /// Any error from `read`.
     pub(super) fn fill<E>(
         &self,
         key: &StoredKey,
@@ -126,23 +123,23 @@ impl HotRecords {
         let noted = self.stripe(key).load(Ordering::Acquire);
         let record = read()?;
         if let Some(record) = &record {
-            // The key may be a slice of a whole message, which the cache must not keep.
+            // Copy the key: it may be a slice of a whole message, which the cache must not pin.
             let key = Bytes::copy_from_slice(key.as_bytes());
             self.entries.insert(key, Entry { record: record.clone(), noted });
         }
         Ok(record)
     }
 
-    /// New versions of keys with these stripes are visible in the store, and not yet reported
-    /// durable.
+    /// Invalidates these stripes. Call after the new versions are visible in the store, and before
+    /// they are reported durable.
     pub(super) fn written(&self, places: &[Stripe]) {
         for place in places {
             self.stripes[place.0 as usize].fetch_add(1, Ordering::Release);
         }
     }
 
-    /// Gives up all records whose keys begin so. One that is being read meanwhile may come in after
-    /// this, and is then not asked for any more.
+    /// Evicts all records with this key prefix. A concurrent read may insert one afterwards, but
+    /// that entry is never looked up again.
     pub(super) fn forget(&self, prefix: &[u8]) {
         for (key, _) in self.entries.iter().filter(|(key, _)| key.starts_with(prefix)) {
             self.entries.invalidate(&*key);
@@ -203,12 +200,12 @@ mod tests {
     #[test]
     fn what_was_read_before_a_write_is_not_believed_after_it() {
         let hot = HotRecords::new(1 << 20);
-        // The write becomes visible while the filler has the old record in its hands.
+        // The write becomes visible after the reader has loaded the old record.
         let old = hot.fill(&key("a"), || {
             hot.written(&[hot.place(&key("a"))]);
             Ok::<_, Infallible>(Some(record(1, 10)))
         });
-        assert_eq!(old, Ok(Some(record(1, 10))), "the reader itself began before");
+        assert_eq!(old, Ok(Some(record(1, 10))), "this read started before the write");
         assert_eq!(hot.get(&key("a")), None);
     }
 
@@ -235,8 +232,8 @@ mod tests {
         assert!(figures.bytes <= 1 << 20 && figures.records > 500, "{figures:?}");
     }
 
-    /// One key, hammered: writers make versions visible, count them, and report them; readers must
-    /// never see less than was reported when they began.
+    /// A writer publishes versions of one key, invalidates the stripe and reports them. A reader
+    /// must never see a version older than the one reported when it started.
     #[test]
     fn threads_on_one_key_never_see_less_than_was_reported() {
         let hot = HotRecords::new(1 << 20);
@@ -280,7 +277,7 @@ mod tests {
             }
             done.store(true, Ordering::Relaxed);
             let hits: u64 = readers.into_iter().map(|reader| reader.join().unwrap()).sum();
-            assert!(hits > 0, "the cache was never of use, so this has shown nothing");
+            assert!(hits > 0, "the cache had no hits, so the test proved nothing");
         });
     }
 }

@@ -1,4 +1,4 @@
-//! What is particular to this engine: coherence of the cache of hot records, expiry, failures.
+//! Tests specific to this engine: hot-record cache coherence, expiry and failures.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
@@ -12,7 +12,7 @@ use super::*;
 use crate::Expiry;
 use crate::MIN_MEMORY;
 
-/// What was reported.
+/// Records the engine's callbacks.
 #[derive(Default)]
 struct Journal {
     durable: Mutex<u64>,
@@ -101,7 +101,7 @@ fn submit(engine: &LsmEngine, seq: u64, records: Vec<(StoredKey, Record)>) {
     engine.submit(Batch { shard: ShardIndex(0), seq: LogSeq(seq), changes });
 }
 
-/// The files of an engine whose names end so.
+/// The engine's files with this suffix.
 fn files(directory: &Path, end: &str) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     paths.filter(|path| path.to_str().unwrap().ends_with(end)).collect()
@@ -115,20 +115,20 @@ fn the_hot_cache_saves_reads_of_what_is_not_in_memory_and_never_hides_a_write() 
     journal.wait(1);
     assert!(
         matches!(engine.try_get(&key("a")), TryGet::Hit(found) if found == record(1, b"old", None)),
-        "a memtable"
+        "the record is in a memtable"
     );
     assert!(matches!(engine.try_get(&key("b")), TryGet::Absent));
-    // A new process has nothing of its tables in memory.
+    // After reopening, no table data is cached.
     engine.db.flush().unwrap();
     engine.close().unwrap();
     let (engine, journal) = open(directory.path());
     let found = engine.try_get(&key("a"));
-    assert!(matches!(found, TryGet::WouldBlock), "on disk alone, not {found:?}");
+    assert!(matches!(found, TryGet::WouldBlock), "expected a disk read, got {found:?}");
     assert_eq!(engine.get(&key("a")), Ok(Some(record(1, b"old", None))));
     assert_eq!(engine.hot.get(&key("a")), Some(record(1, b"old", None)));
     submit(&engine, 1, vec![(key("a"), record(2, b"new", None))]);
     journal.wait(1);
-    assert_eq!(engine.hot.get(&key("a")), None, "a write makes the entry worthless");
+    assert_eq!(engine.hot.get(&key("a")), None, "a write invalidates the entry");
     assert!(
         matches!(engine.try_get(&key("a")), TryGet::Hit(found) if found == record(2, b"new", None))
     );
@@ -144,19 +144,21 @@ fn what_the_system_has_in_memory_is_read_at_once_and_now_and_then_left_to_fill_t
     let probe = RealDisk.create(&directory.path().join("probe")).unwrap();
     probe.write_all_at(&[b"x"], 0).unwrap();
     if !probe.read_exact_at_once(&mut [0], 0) {
-        return eprintln!("skipped: this file system cannot tell what it has in memory");
+        return eprintln!(
+            "skipped: this file system does not support non-blocking reads from the page cache"
+        );
     }
     let (engine, journal) = open(&directory.path().join("store"));
-    // A block for each.
+    // One block per record.
     let stored = record(1, &[7; 5000], None);
     submit(&engine, 1, vec![(key("a"), stored.clone()), (key("b"), stored.clone())]);
     journal.wait(1);
     engine.db.flush().unwrap();
-    // That opens the table.
+    // Opens the table.
     engine.get(&key("a")).unwrap();
     let is_hit = |_: &u64| matches!(engine.try_get(&key("b")), TryGet::Hit(it) if it == stored);
     let hits = || (0..2 * MISSES_PER_FILL).filter(is_hit).count() as u64;
-    assert_eq!(hits(), 0, "the caches have room yet");
+    assert_eq!(hits(), 0, "the caches are still warming up");
     engine.misses.store(engine.first_fills, Ordering::Relaxed);
     assert_eq!(hits(), 2 * (MISSES_PER_FILL - 1));
     engine.get(&key("b")).unwrap();
@@ -181,8 +183,8 @@ fn a_cache_that_scans_have_filled_is_not_filled_once_more() {
     assert!(!is_filling());
 }
 
-/// A writer, readers of both kinds, flushes and compactions on one key: nobody who begins after a
-/// version was reported durable sees an older one.
+/// With a writer, blocking and non-blocking readers, flushes and compactions on one key, a read
+/// that starts after a version was reported durable never sees an older one.
 #[test]
 fn threads_that_hammer_one_key_see_every_write_that_was_reported() {
     let directory = tempfile::tempdir().unwrap();
@@ -223,7 +225,7 @@ fn threads_that_hammer_one_key_see_every_write_that_was_reported() {
         }
         done.store(true, Ordering::Relaxed);
     });
-    assert!(engine.hot.figures().hits > 0, "the cache was never of use, so this has shown nothing");
+    assert!(engine.hot.figures().hits > 0, "the cache had no hits, so the test proved nothing");
 }
 
 #[test]
@@ -231,7 +233,7 @@ fn an_expired_value_is_taken_by_compaction_and_its_version_stays() {
     let directory = tempfile::tempdir().unwrap();
     let clock = Arc::new(AtomicU64::new(1_000));
     let (engine, journal) = try_open(directory.path(), &clock).unwrap();
-    // What blake3 makes of anything cannot be compressed.
+    // BLAKE3 output is incompressible.
     let mut large = vec![0; 10_000];
     blake3::Hasher::new().finalize_xof().fill(&mut large);
     let names: Vec<String> = (0..100).map(|n| format!("k{n:03}")).collect();
@@ -246,7 +248,7 @@ fn an_expired_value_is_taken_by_compaction_and_its_version_stays() {
     let before = engine.size_bytes();
 
     clock.store(2_000 + 60_000, Ordering::Relaxed);
-    // Something new, so that there is something to compact.
+    // Write new data, so that compaction has work to do.
     submit(
         &engine,
         2,
@@ -297,7 +299,7 @@ fn damage_is_told_with_file_and_place_and_what_to_do() {
     engine.close().unwrap();
     drop(engine);
 
-    // In a table: only who reads there notices.
+    // Corruption in a table fails only the reads that touch it.
     let table = files(directory.path(), ".table").pop().unwrap();
     let whole = std::fs::read(&table).unwrap();
     let mut damaged = whole.clone();
@@ -306,7 +308,11 @@ fn damage_is_told_with_file_and_place_and_what_to_do() {
     let (engine, journal) = open(directory.path());
     let checked = engine.check(&mut |_| true).unwrap();
     assert_eq!(checked.damage.len(), 1);
-    assert_eq!(*journal.damaged.lock().unwrap(), [], "who checks tells by itself");
+    assert_eq!(
+        *journal.damaged.lock().unwrap(),
+        [],
+        "a check returns corruption instead of reporting it"
+    );
     let errors: Vec<_> =
         (0..2000).filter_map(|n| engine.get(&key(&format!("k{n}"))).err()).collect();
     assert!(!errors.is_empty() && errors.len() < 100, "{} errors", errors.len());
@@ -322,14 +328,14 @@ fn damage_is_told_with_file_and_place_and_what_to_do() {
     drop(engine);
     std::fs::write(&table, &whole).unwrap();
 
-    // In the manifest: the store is not opened.
+    // Corruption in the manifest prevents opening the store.
     let current = std::fs::read_to_string(directory.path().join("CURRENT")).unwrap();
     let manifest = directory.path().join(current.split_whitespace().next().unwrap());
     let mut bytes = std::fs::read(&manifest).unwrap();
     bytes[20] ^= 1;
     std::fs::write(&manifest, &bytes).unwrap();
     let Err(StoreError::Corruption(what)) = try_open(directory.path(), &Arc::default()) else {
-        panic!("it opened")
+        panic!("the corrupt store was opened")
     };
     for words in [manifest.to_str().unwrap(), " at byte ", "restore the data directory"] {
         assert!(what.contains(words), "{what}");
@@ -359,7 +365,7 @@ fn a_store_in_use_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     let (_engine, _) = open(directory.path());
     let Err(StoreError::Io(what)) = try_open(directory.path(), &Arc::default()) else {
-        panic!("it opened twice")
+        panic!("the store was opened twice")
     };
     assert!(what.contains("in use") && what.contains("--data-dir"), "{what}");
 }

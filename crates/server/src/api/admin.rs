@@ -25,17 +25,18 @@ pub(crate) use watch_status::StatusUpdate;
 
 /// The longest wait for the next layout.
 const LAYOUT_WAIT: Duration = Duration::from_secs(60);
-/// Each waiting client holds a connection. Beyond this many, the current layout is returned at once.
+/// Limits clients that wait for a layout, since each holds a connection. Further requests get the
+/// current layout immediately.
 static LAYOUT_WAITERS: Semaphore = Semaphore::const_new(128);
 
 /// Why an operator action failed.
 #[derive(Debug)]
 pub(crate) enum AdminError {
-    /// It failed in one of the ways of a data request.
+    /// A failure of the same kind as for data requests.
     Request(Failure),
     /// A change was not made, or its outcome is indeterminate.
     Change(ChangeError),
-    /// A fault of this node.
+    /// An internal error on this node.
     Internal(String),
 }
 
@@ -132,7 +133,7 @@ impl Admin {
         self.authorize(Right::Monitor)?.ask(ControlEvent::Health).await
     }
 
-    /// The state that the voters have agreed on.
+    /// Returns the state that the voters have agreed on.
     pub(crate) async fn cluster(&self) -> Result<ClusterStatus, AdminError> {
         self.authorize(Right::Monitor)?.ask(ControlEvent::ClusterStatus).await
     }

@@ -81,18 +81,18 @@ impl<'a> Turn<'a> {
         &self.view
     }
 
-    /// The current time, on the clock of deadlines.
+    /// The current time, on the clock used for deadlines.
     pub(crate) fn now(&self) -> Duration {
         self.now.elapsed
     }
 
-    /// Converts an instant to the clock of deadlines.
+    /// Converts an instant to the clock used for deadlines.
     pub(crate) fn time_of(&self, instant: Instant) -> Duration {
         self.shard.clock().elapsed_at(instant)
     }
 
-    /// Admits a request, which its reply will call `id`. If the session is overloaded or the node
-    /// is stopping, the rejection goes to the sink and there is no ticket.
+    /// Admits a request whose reply will carry `id`. If the session is overloaded or the node is
+    /// stopping, sends a rejection to the sink and returns `None`.
     pub(crate) fn reserve(&mut self, id: u64, kind: RequestKind) -> Option<Ticket> {
         self.shard.reserve(self.session, id, kind, self.now.elapsed)
     }
@@ -136,7 +136,7 @@ pub(crate) fn call(
     receiver
 }
 
-/// The current time, on the clock of deadlines.
+/// The current time, on the clock used for deadlines.
 pub(crate) fn now() -> Duration {
     shard_loop::with(|shard| shard.clock().elapsed())
 }
@@ -146,7 +146,7 @@ pub(crate) fn is_draining() -> bool {
     shard_loop::with(|shard| shard.is_draining())
 }
 
-/// The size limit of a key and its value together.
+/// The maximum entry size: key plus value.
 pub(crate) fn max_pair_bytes() -> usize {
     shard_loop::with(|shard| shard.pair_bytes())
 }
@@ -157,8 +157,8 @@ pub(crate) fn keyspace<'a>(view: &'a View, name: &str) -> Result<&'a Keyspace, F
         let is_behind = view.members.values().any(|member| member.catalog > view.catalog.version());
         if is_behind {
             let message = format!(
-                "this node does not know a keyspace `{name}`, and others know newer keyspaces; \
-                 retry"
+                "this node does not know the keyspace `{name}`, but its keyspace list is out of \
+                 date; retry"
             );
             return Failure::new(FailureKind::Rejected, message);
         }

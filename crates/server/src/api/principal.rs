@@ -27,7 +27,8 @@ pub(crate) struct Principal {
 }
 
 impl Principal {
-    /// A client that has not authenticated. Nodes do not authenticate clients, so it has all rights.
+    /// A client that has not authenticated. Nodes do not authenticate clients, so it has all
+    /// rights.
     pub(crate) fn anonymous(address: Option<SocketAddr>) -> Self {
         use Right::{Admin, Manage, Monitor, Read, Write};
         Self { address, rights: &[Read, Write, Monitor, Manage, Admin] }

@@ -1,5 +1,5 @@
-//! Between keyspaces, catalogs and changes of them, and their protobuf forms: for peers, for the
-//! saved state, and for the `Admin` service, which has the same messages.
+//! Converts keyspaces, catalogs and catalog changes to and from protobuf. The peer protocol, the
+//! saved state and the `Admin` service share these messages.
 
 use kvorum_node::{
     Alteration, Catalog, CatalogChange, CatalogError, Keyspace, KeyspaceId, Mode, Secret, Settings,
@@ -10,14 +10,14 @@ use crate::codec::client::{
     consistency_from_wire, consistency_to_wire, level_from_wire, level_to_wire,
 };
 
-/// What makes a message no keyspace, no catalog, or no change of one.
+/// Why a message is not a valid keyspace, catalog or catalog change.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BadCatalog {
-    /// A level or a consistency that does not exist.
+    /// An unknown consistency level or consistency mode.
     #[error("{0}")]
     Level(String),
-    /// A minimum that no number of replicas reaches.
-    #[error("min_{kind} {minimum} is more than the replicas there can be; ask for less")]
+    /// A minimum above any possible replica count.
+    #[error("min_{kind} {minimum} exceeds the maximum number of replicas; use a lower value")]
     Minimum { kind: &'static str, minimum: u32 },
     /// An alteration names a field that cannot be altered.
     #[error(
@@ -25,15 +25,15 @@ pub(crate) enum BadCatalog {
          `consistency` can"
     )]
     Field(String),
-    /// The secret has another length.
+    /// The secret has the wrong length.
     #[error("its secret has {0} bytes, not 32")]
     Secret(usize),
-    /// The parts do not fit together.
+    /// The catalog is inconsistent.
     #[error(transparent)]
     Catalog(#[from] CatalogError),
 }
 
-/// A keyspace without its replication, which is the layout's.
+/// Encodes a keyspace without its replication factor, which belongs to the layout.
 pub(crate) fn keyspace_to_wire(keyspace: &Keyspace) -> v1::Keyspace {
     let Keyspace { id, name, mode, settings } = keyspace;
     v1::Keyspace { id: id.0, mode: mode.to_string(), ..settings_to_wire(name, settings) }
@@ -80,14 +80,14 @@ fn settings_from_wire(keyspace: &v1::Keyspace) -> Result<Settings, BadCatalog> {
     })
 }
 
-/// The creation of a keyspace; without a mode it is the default one.
+/// Decodes a request to create a keyspace. An empty mode selects the default.
 pub(crate) fn creation_from_wire(keyspace: v1::Keyspace) -> Result<CatalogChange, BadCatalog> {
     let mode = if keyspace.mode.is_empty() { Mode::default() } else { keyspace.mode.parse()? };
     let settings = settings_from_wire(&keyspace)?;
     Ok(CatalogChange::Create { name: keyspace.name.into(), mode, settings })
 }
 
-/// The alteration of a keyspace in these fields.
+/// Decodes a request to alter the given fields of a keyspace.
 pub(crate) fn alteration_from_wire(
     keyspace: v1::Keyspace,
     fields: &[String],
@@ -120,7 +120,7 @@ pub(crate) fn catalog_to_wire(catalog: &Catalog) -> v1::Catalog {
 
 pub(crate) fn catalog_from_wire(catalog: v1::Catalog) -> Result<Catalog, BadCatalog> {
     let secret = catalog.charter.map_or(catalog.secret, |charter| charter.secret);
-    // Clusters that are older than keyspaces have none.
+    // Clusters that predate keyspaces have no secret.
     let secret = match secret.len() {
         0 => None,
         length => {

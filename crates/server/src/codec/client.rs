@@ -8,13 +8,13 @@ use kvorum_wire::v1;
 
 use crate::codec::error_text;
 
-/// A get, without its keyspace and timeout.
+/// Decodes a get, ignoring its keyspace and timeout.
 pub(crate) fn get_from_wire(get: v1::GetRequest) -> Result<Operation, Failure> {
     let consistency = consistency_from_wire(get.consistency)?;
     Ok(Operation::Get { key: get.key, level: level_from_wire(get.level)?, consistency })
 }
 
-/// A put, without its keyspace and timeout.
+/// Decodes a put, ignoring its keyspace and timeout.
 pub(crate) fn put_from_wire(put: v1::PutRequest) -> Result<Operation, Failure> {
     let (level, consistency) =
         (level_from_wire(put.level)?, consistency_from_wire(put.consistency)?);
@@ -34,7 +34,7 @@ pub(crate) fn put_from_wire(put: v1::PutRequest) -> Result<Operation, Failure> {
     })
 }
 
-/// A delete, without its keyspace and timeout.
+/// Decodes a delete, ignoring its keyspace and timeout.
 pub(crate) fn delete_from_wire(delete: v1::DeleteRequest) -> Result<Operation, Failure> {
     let (level, consistency) =
         (level_from_wire(delete.level)?, consistency_from_wire(delete.consistency)?);
@@ -63,9 +63,7 @@ pub(crate) fn consistency_from_wire(consistency: i32) -> Result<Option<Consisten
         Ok(v1::Consistency::Unspecified) => Ok(None),
         Ok(v1::Consistency::Sloppy) => Ok(Some(Consistency::Sloppy)),
         Ok(v1::Consistency::Strict) => Ok(Some(Consistency::Strict)),
-        Err(_) => {
-            Err(invalid(format!("there is no consistency {consistency}; use sloppy or strict")))
-        }
+        Err(_) => Err(invalid(format!("unknown consistency {consistency}; use sloppy or strict"))),
     }
 }
 
@@ -87,15 +85,15 @@ pub(crate) fn level_from_wire(level: Option<v1::Level>) -> Result<Option<Level>,
     let Some(level) = level.and_then(|level| level.level) else { return Ok(None) };
     let bad = |what: &dyn std::fmt::Display| {
         invalid(format!(
-            "there is no level {what}; use one, two, three, quorum, all, local_quorum, each_quorum \
-             or a number from 1 to 64"
+            "invalid consistency level {what}; use one, two, three, quorum, all, local_quorum, \
+             each_quorum or a number from 1 to 64"
         ))
     };
     let level = match level {
         Wire::Number(number) => {
             let number =
                 u8::try_from(number).ok().filter(|number| *number <= 64).and_then(NonZeroU8::new);
-            Level::Number(number.ok_or_else(|| bad(&"of that number"))?)
+            Level::Number(number.ok_or_else(|| bad(&"(number out of range)"))?)
         }
         Wire::Name(name) => match Name::try_from(name) {
             Ok(Name::One) => Level::One,
@@ -172,7 +170,7 @@ pub(crate) fn error_from_wire(error: v1::Error) -> Failure {
         Kind::TimedOut => FailureKind::TimedOut,
         Kind::DataLoss => FailureKind::DataLoss,
         Kind::Precondition => FailureKind::Precondition,
-        // What a newer peer means cannot be known: no more is promised than is certain.
+        // An unknown kind comes from a newer peer. Indeterminate is the only safe interpretation.
         Kind::Indeterminate | Kind::Unspecified => FailureKind::Indeterminate,
     };
     Failure::new(kind, error.message)

@@ -1,5 +1,4 @@
-//! Between the state of a cluster, what a node votes for, what it saves of both, and their protobuf
-//! forms.
+//! Converts the cluster state, Paxos votes and the saved state to and from protobuf.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,28 +16,28 @@ use kvorum_wire::v1;
 
 use crate::codec::catalog::{BadCatalog, catalog_from_wire, catalog_to_wire};
 
-/// No number of a version is higher: there must be room for the next ones.
+/// The highest accepted version number, which leaves headroom for later versions.
 const HIGHEST: u64 = 1 << 60;
 
-/// What makes a message no state of a cluster, and no vote for one.
+/// Why a message is not a valid cluster state or vote.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BadCluster {
-    /// A part is missing.
+    /// A required field is missing.
     #[error("it has no {0}")]
     Missing(&'static str),
-    /// The layout does not hold together.
+    /// The layout is inconsistent.
     #[error("its layout: {0}")]
     Layout(#[from] kvorum_node::LayoutError),
-    /// The layout's numbers make no sense.
+    /// The partition count or replication factor is invalid.
     #[error("its layout: {0}")]
     Ring(#[from] kvorum_ring::Error),
-    /// A layout names a member by a number that is too large.
-    #[error("its layout names member {0}")]
+    /// A member index in the layout is out of range.
+    #[error("its layout has the invalid member index {0}")]
     MemberIndex(u32),
-    /// No cluster comes so far.
-    #[error("it has version {0}")]
+    /// The version number is implausibly high.
+    #[error("its version {0} is out of range")]
     Version(u64),
-    /// The keyspaces make no sense.
+    /// The catalog is invalid.
     #[error("its keyspaces: {0}")]
     Catalog(#[from] BadCatalog),
 }
@@ -165,7 +164,7 @@ fn exclusion_from_wire(exclusion: v1::Exclusion) -> Exclusion {
     Exclusion::new(NodeId(exclusion.node), exclusion.name.into(), reason, partitions)
 }
 
-/// A bit for each place, the first the lowest.
+/// Encodes replica slots as a bit mask, with the first slot in the lowest bit.
 fn bits(places: ReplicaSet) -> u64 {
     places.iter().fold(0, |bits, place| bits | 1 << place)
 }
@@ -303,7 +302,7 @@ pub(crate) fn vote_from_wire(
 ) -> Result<VoteAnswer, BadCluster> {
     use v1::vote::Answer as Wire;
     let ballot = ballot_from_wire(ballot)?;
-    Ok(match answer.ok_or(BadCluster::Missing("answer of a kind this version knows"))? {
+    Ok(match answer.ok_or(BadCluster::Missing("vote of a kind that this version supports"))? {
         Wire::Promise(promise) => {
             let accepted = promise.accepted.map(accepted_from_wire).transpose()?;
             Answer::Promised { ballot, accepted }
@@ -355,8 +354,9 @@ pub(crate) fn saved_state_from_wire(mut saved: v1::SavedState) -> Result<SavedSt
     Ok(SavedState { cluster: cluster.map(Arc::new), votes, known })
 }
 
-/// What format 1 tells of a cluster. Its founder decided alone: it is named as the only voter, with
-/// no directory. Before there was a layout, no node held anything, and the cluster is founded anew.
+/// Reads the cluster state from format 1, in which the bootstrap node decided alone. That node
+/// becomes the only voter, with no directory ID. Without a layout no node held data, so the cluster
+/// bootstraps again.
 fn by_founder(saved: v1::SavedState) -> Result<Option<Cluster>, BadCluster> {
     let v1::SavedState { cluster: Some(id), layout: Some(layout), catalog, .. } = saved else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! Between the messages of control parts and their protobuf forms.
+//! Converts control plane messages to and from protobuf.
 
 use std::sync::Arc;
 
@@ -15,27 +15,27 @@ use crate::codec::cluster::{
     vote_to_wire,
 };
 
-/// What makes a control frame no such thing.
+/// Why a control frame is invalid.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BadControl {
-    /// A part is missing.
+    /// A required field is missing.
     #[error("it has no {0}")]
     Missing(&'static str),
-    /// The gossip makes no sense.
+    /// The gossip message cannot be decoded.
     #[error("its gossip: {0}")]
     Gossip(#[from] DecodeError),
-    /// What it tells of the cluster, or a vote for it, makes no sense.
+    /// The cluster state or vote is invalid.
     #[error(transparent)]
     Cluster(#[from] BadCluster),
 }
 
-/// What a frame, its seal and the heads of both add to a message of gossip, but for the sender's
-/// address.
+/// Overhead that the frame, its MAC and their headers add to a gossip message, excluding the
+/// sender's address.
 const FRAME_BYTES: usize = 96;
-/// What a message of gossip may take when it has left, its frame included.
+/// The maximum size of a gossip message on the wire, including its frame.
 const LEAVING_BYTES: usize = 1400;
 
-/// The settings of gossip for a node that is reached at an address of this length.
+/// The gossip configuration for a node whose advertised address has this length.
 pub(crate) fn gossip_config(address_len: usize) -> gossip::Config {
     const LEAST: usize = 1200;
     gossip::Config {
@@ -89,7 +89,10 @@ pub(crate) fn control_frame(message: ControlMessage) -> v1::ControlFrame {
 }
 
 pub(crate) fn control_message(frame: v1::ControlFrame) -> Result<ControlMessage, BadControl> {
-    let body = match frame.body.ok_or(BadControl::Missing("body of a kind this version knows"))? {
+    let body = match frame
+        .body
+        .ok_or(BadControl::Missing("body of a kind that this version supports"))?
+    {
         Wire::Gossip(bytes) => ControlBody::Gossip(gossip::Message::decode(&bytes)?),
         Wire::Recall(recall) => ControlBody::Recall { actor: ActorId(recall.actor) },
         Wire::Recalled(recalled) => ControlBody::Recalled(Remembered {
@@ -134,7 +137,7 @@ mod tests {
     use super::*;
     use crate::codec::cluster::tests::cluster;
 
-    /// What a node says to its seed when it is asked to, and what both have to say of themselves.
+    /// The message with which a node contacts its seed, with `metadata` entries of node metadata.
     fn gossip(metadata: usize) -> gossip::Message<NodeId, kvorum_node::Address> {
         let address = kvorum_node::Address::from("127.0.0.1:65535");
         let setup = gossip::Setup::new(NodeId(u64::MAX), address.clone());
@@ -193,7 +196,7 @@ mod tests {
     fn a_full_message_of_gossip_fits_its_limit_when_it_leaves_sealed() {
         let message = gossip(60);
         let body = message.encoded_len();
-        assert!(body > 1000, "it is full: {body} bytes");
+        assert!(body > 1000, "the message should be full, but has {body} bytes");
         let (from, reply_to) = (NodeId(u64::MAX), "127.0.0.1:65535".into());
         let body = ControlBody::Gossip(message);
         let message = ControlMessage {

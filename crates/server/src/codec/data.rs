@@ -1,4 +1,4 @@
-//! Between the messages of data shards and the frames they travel in.
+//! Converts data shard messages to and from peer protocol frames.
 
 use std::time::Duration;
 
@@ -21,9 +21,9 @@ mod repair;
 #[cfg(test)]
 mod repair_costs;
 
-/// A frame that cannot be understood: from a newer peer, or damaged.
+/// A frame that cannot be decoded, because it is corrupt or comes from a newer peer.
 #[derive(Debug, thiserror::Error)]
-#[error("a frame from a peer cannot be understood: {0}")]
+#[error("cannot decode a frame from a peer: {0}")]
 pub(crate) struct BadFrame(String);
 
 impl BadFrame {
@@ -41,15 +41,15 @@ where
     }
 }
 
-/// The errors of taking a frame apart.
+/// Marks the errors that can occur while decoding a frame.
 pub(crate) trait KnownCause {}
 impl KnownCause for kvorum_node::BadStoredKey {}
 impl KnownCause for kvorum_node::BadRecord {}
 impl KnownCause for kvorum_node::Failure {}
 impl KnownCause for kvorum_merkle::BadListing {}
 
-/// Puts a message into a frame. `to` is the shard it is for, if it answers one. How long it is
-/// waited for is not known before it leaves.
+/// Encodes a message as a frame. For a response, `to` is the requesting shard. The timeout is
+/// filled in when the frame is sent.
 pub(crate) fn frame(to: PeerShard, row: RowVersion, message: Message) -> v1::Frame {
     let op = message.op().to_bits();
     let message = match message {
@@ -219,7 +219,7 @@ fn forward(request: Request) -> v1::Forward {
             })
         }
         Operation::Scan(_) | Operation::Why { .. } => {
-            unreachable!("any node coordinates a scan or a why, so they are never forwarded")
+            unreachable!("any node can coordinate a scan or a `why`, so they are never forwarded")
         }
     };
     v1::Forward {
@@ -245,8 +245,8 @@ fn forwarded(forward: v1::Forward) -> Result<Request, BadFrame> {
     Ok(Request { keyspace: KeyspaceId(forward.keyspace), timeout, operation })
 }
 
-/// Only gets, puts and deletes are forwarded. Unlike a client's, the answer carries the record as
-/// it is stored.
+/// Only gets, puts and deletes are forwarded. Unlike a response to a client, this one carries the
+/// record in its stored form.
 fn forward_reply(response: Response) -> v1::ForwardReply {
     use v1::forward_reply::Outcome;
     let outcome = match response {
@@ -268,7 +268,7 @@ fn forward_reply(response: Response) -> v1::ForwardReply {
         }
         Response::Failed(failure) => Outcome::Failed(error_to_wire(failure)),
         Response::Page { .. } | Response::Why(_) => {
-            unreachable!("neither a scan nor a why is forwarded")
+            unreachable!("scans and `why` requests are never forwarded")
         }
     };
     v1::ForwardReply { outcome: Some(outcome) }
@@ -295,19 +295,19 @@ fn forward_answer(reply: v1::ForwardReply) -> Result<Response, BadFrame> {
     })
 }
 
-/// A message taken out of its frame, with the shard it is for if it answers one.
+/// A decoded frame. For a response, `shard` is the requesting shard.
 #[derive(Debug)]
 pub(crate) struct Unpacked {
     pub(crate) shard: ShardIndex,
     pub(crate) row: RowVersion,
-    /// How long the sender waits for it; none if always.
+    /// How long the sender waits for a response; `None` means no limit.
     pub(crate) timeout: Option<Duration>,
     pub(crate) message: Message,
 }
 
 /// A frame that a peer has sent.
 pub(crate) enum Received {
-    /// The frames after this one left at this time, in milliseconds since the lane was opened.
+    /// The send time of the following frames, in milliseconds since the connection was opened.
     LeftAt(i64),
     Message(Unpacked),
 }
@@ -319,18 +319,18 @@ pub(crate) fn receive(frame: v1::Frame) -> Result<Received, BadFrame> {
     }
 }
 
-/// Says that what follows leaves now.
+/// A marker frame with the send time of the frames that follow it.
 pub(crate) fn leaving(lane_time: Duration) -> v1::Frame {
     let left_ms = u64::try_from(lane_time.as_millis()).unwrap_or(u64::MAX);
     v1::Frame { message: Some(Wire::LeftMs(left_ms)), ..Default::default() }
 }
 
-/// Takes a frame apart.
+/// Decodes a message frame.
 pub(crate) fn unpack(frame: v1::Frame) -> Result<Unpacked, BadFrame> {
     let op = Op::from_bits(frame.op);
     let message = match frame
         .message
-        .ok_or_else(|| BadFrame::missing("message of a kind this version knows"))?
+        .ok_or_else(|| BadFrame::missing("message of a kind that this version supports"))?
     {
         Wire::Write(write) => {
             let (key, record) = (StoredKey::parse(write.stored_key)?, Record::parse(write.record)?);
@@ -358,7 +358,7 @@ pub(crate) fn unpack(frame: v1::Frame) -> Result<Unpacked, BadFrame> {
             }
         }
         Wire::LeftMs(_) => {
-            unreachable!("it says something of the others, and was taken out by `left_ms`")
+            unreachable!("`receive` handles send-time markers")
         }
         Wire::WriteReply(reply) => {
             let newest =
@@ -432,7 +432,7 @@ fn shard_of(number: u32) -> Result<ShardIndex, BadFrame> {
         .map_err(|_| BadFrame(format!("there is no shard {number}")))
 }
 
-/// Whether a frame asks for something, see [`Message::is_request`].
+/// Whether a frame is a request; see [`Message::is_request`].
 pub(crate) fn is_request(frame: &v1::Frame) -> bool {
     matches!(
         frame.message,
@@ -628,7 +628,8 @@ mod tests {
         let row = RowVersion(4);
         for message in messages() {
             let frame = frame(to, row, message.clone());
-            // What is handed on goes to whoever owns the key, and carries the coordinator's shard.
+            // A relayed write goes to the shard that owns the key, and carries the coordinator's
+            // shard.
             let to =
                 if let Message::Relayed { coordinator, .. } = &message { *coordinator } else { to };
             assert_eq!(is_request(&frame), message.is_request());

@@ -1,16 +1,15 @@
-//! How long the text of an error may be. The text of a gRPC status travels as metadata, of which
-//! clients take 8 KiB unless they are told otherwise: with more of it they report their own limit
-//! instead of the error. Names that a client sends come back in such texts, so they may be of any
-//! length.
+//! Limits the length of error messages. A gRPC status message travels as metadata, which clients
+//! limit to 8 KiB by default; beyond that they report the limit instead of the error. Messages
+//! quote names sent by the client, so their length is otherwise unbounded.
 
-/// A byte that is not a letter takes three in metadata: this is 6 KiB there at most, and the rest
-/// is for other headers.
+/// Percent-encoding can triple the size, so this takes at most 6 KiB of metadata and leaves the
+/// rest for other headers.
 const LONGEST: usize = 2 << 10;
-/// The end of a text says what to do, and stays.
+/// Bytes kept from the end of a message, where the suggested remedy is.
 const END: usize = 512;
 const GAP: &str = " ... ";
 
-/// The text, without its middle if it is too long.
+/// Elides the middle of a message that is too long.
 pub(crate) fn bounded(mut text: String) -> String {
     if text.len() > LONGEST {
         let gap = text.floor_char_boundary(LONGEST - END - GAP.len())

@@ -1,10 +1,8 @@
-//! Addresses as people write them: `HOST:PORT`. What cannot be one is refused, with the right
-//! spelling where that can be told.
+//! Parses `HOST:PORT` addresses. For an invalid one, suggests the correct form where possible.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Why a text is no address, as the end of a sentence: `; write [::1]:7401`. Empty when there is
-/// nothing to advise.
+/// A suffix for the error message, such as `; write [::1]:7401`. Empty if there is no suggestion.
 #[derive(Debug, PartialEq)]
 pub(super) struct Wrong(pub(super) String);
 
@@ -14,7 +12,7 @@ impl Wrong {
     }
 }
 
-/// An address to listen on, or one of another machine. `port` is what such addresses usually have.
+/// Parses a local or remote address. `port` is the default port, used in suggestions.
 pub(super) fn parse(text: &str, port: u16) -> Result<String, Wrong> {
     if let Some((_, rest)) = text.split_once("://") {
         let place = rest.split(['/', '?', '#']).next().unwrap_or(rest);
@@ -26,8 +24,7 @@ pub(super) fn parse(text: &str, port: u16) -> Result<String, Wrong> {
     let bare = |host: &str, port: u16| format!("[{host}]:{port}");
     let (host, own_port) = match text.rsplit_once(':') {
         Some((host, digits)) if !host.starts_with('[') && host.contains(':') => {
-            // IPv6 without brackets: nobody can tell where its port begins, but most likely it has
-            // one.
+            // IPv6 without brackets is ambiguous, but the last group is most likely the port.
             return Err(
                 match (host.parse::<Ipv6Addr>(), number(digits), text.parse::<Ipv6Addr>()) {
                     (Ok(_), Some(port), _) => Wrong::write(&bare(host, port)),
@@ -47,33 +44,33 @@ pub(super) fn parse(text: &str, port: u16) -> Result<String, Wrong> {
     }
 }
 
-/// An address at which others can be reached.
+/// Parses an address to advertise, which must not be a wildcard.
 pub(super) fn parse_reachable(text: &str, port: u16) -> Result<String, Wrong> {
     let address = parse_seed(text, port)?;
     everywhere(&address).map_or(Ok(address), |why| Err(Wrong(format!("; {why}"))))
 }
 
-/// What to say of an address that names no machine: systems take it for the one they run on.
+/// Explains the problem if this is a wildcard address, which the OS treats as the local machine.
 pub(super) fn everywhere(address: &str) -> Option<String> {
     let (host, _) = address.rsplit_once(':')?;
     let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
     ip.is_ok_and(|ip| ip.is_unspecified()).then(|| {
-        format!("{host} stands for every address of a machine: name one at which it is reached")
+        format!("{host} is a wildcard address: specify one at which the node is reachable")
     })
 }
 
-/// An address to connect to.
+/// Parses an address to connect to.
 pub(super) fn parse_seed(text: &str, port: u16) -> Result<String, Wrong> {
     let address = parse(text, port)?;
     if address.rsplit_once(':').and_then(|(_, own_port)| number(own_port)) == Some(0) {
         return Err(Wrong(
-            "; port 0 stands for any that is free: name the one that is used".to_owned(),
+            "; port 0 is a wildcard for any free port: specify the actual port".to_owned(),
         ));
     }
     Ok(address)
 }
 
-/// Whether it can be a name or a number that stands for a machine.
+/// Whether `host` can be a host name or an IP address.
 fn is_host(host: &str) -> bool {
     if let Some(inner) = host.strip_prefix('[') {
         return inner.strip_suffix(']').is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok());
@@ -83,7 +80,7 @@ fn is_host(host: &str) -> bool {
     !host.is_empty() && !host.contains(is_apart) && (!is_number || host.parse::<Ipv4Addr>().is_ok())
 }
 
-/// Digits alone: the parser would also take a sign.
+/// Accepts digits only; `parse` alone would also accept a sign.
 fn number(text: &str) -> Option<u16> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
@@ -145,7 +142,7 @@ mod tests {
     fn others_cannot_be_reached_everywhere_or_anyhow() {
         for text in ["0.0.0.0:7401", "[::]:7401", "db1:0"] {
             assert!(parse(text, 7401).is_ok());
-            assert!(parse_reachable(text, 7401).unwrap_err().0.contains("stands for"), "{text}");
+            assert!(parse_reachable(text, 7401).unwrap_err().0.contains("is a wildcard"), "{text}");
         }
         assert_eq!(parse_reachable("[::1]:7401", 7401), Ok("[::1]:7401".to_owned()));
     }

@@ -1,4 +1,4 @@
-//! The error of reading or validating settings.
+//! The error type for reading and validating settings.
 
 /// A setting is invalid, or its file cannot be read. The message names the flag, environment
 /// variable or line at fault, and what is allowed there.

@@ -1,5 +1,5 @@
-//! The layer that is a file: TOML as people save it, and what its mistakes are called. How the
-//! layers lie above each other is in `layers.rs`.
+//! Reads the TOML settings file and explains common mistakes in it. `layers.rs` defines the
+//! precedence of the layers.
 
 use std::path::Path;
 
@@ -10,12 +10,12 @@ use super::error::{Result, invalid};
 use super::layers::{Settings, Source};
 use super::table::{Kind, SETTINGS, Setting};
 
-/// All settings with their comments are a hundredth of that.
+/// The file size limit, about 100 times the size of a fully annotated file.
 const LONGEST: u64 = 1 << 20;
 
 impl Settings {
-    /// Reads a TOML settings file. `named_by` tells error messages where the path came from, such
-    /// as `flag --config`.
+    /// Reads a TOML settings file. `named_by` is the origin of the path for error messages, such as
+    /// `flag --config`.
     ///
     /// # Errors
     /// The file is unreadable or not TOML, or has an unknown key or a value of the wrong type.
@@ -24,7 +24,7 @@ impl Settings {
             invalid!("cannot read {} ({named_by}), which must be a TOML file", path.display())
                 .caused_by(error)
         })?;
-        // TOML knows no lines that end with a carriage return alone.
+        // TOML does not accept a lone carriage return as a line ending.
         let text = text.replace("\r\n", "\n").replace('\r', "\n");
         let line = |at: usize| text[..at].matches('\n').count() + 1;
         let table = DeTable::parse(&text).map_err(|error| {
@@ -60,7 +60,7 @@ impl Settings {
     }
 }
 
-/// What to write in place of a key that no setting has.
+/// Suggests a replacement for an unknown key.
 fn instead_of(key: &str) -> String {
     match Setting::find(&key.to_lowercase().replace('_', "-")) {
         Some(setting) => format!("it is written {}", setting.key),
@@ -68,17 +68,16 @@ fn instead_of(key: &str) -> String {
     }
 }
 
-/// The complaint about a blank that is none to TOML, and looks like one: it comes with text that is
-/// copied from a web page.
+/// Diagnoses non-ASCII whitespace, which TOML rejects. It usually comes from text copied from a web
+/// page.
 fn odd_blank(line: &str) -> Option<String> {
     let is_odd = |c: char| c.is_whitespace() && !c.is_ascii();
     line.contains(is_odd).then(|| {
-        "there is a no-break space in this line; type a common one in its place".to_owned()
+        "there is a no-break space in this line; replace it with a regular space".to_owned()
     })
 }
 
-/// The complaint about a broken line that sets something, if what it lacks are quotes: the parser
-/// takes it for a number.
+/// Diagnoses a value with missing quotes, which the parser would report as an invalid number.
 fn unquoted(line: &str) -> Option<String> {
     const CURLY: &[char] = &['“', '”', '„', '‘', '’'];
     let (key, value) = line.split_once('=')?;
@@ -108,12 +107,12 @@ fn unquoted(line: &str) -> Option<String> {
                 .map(bare)
                 .filter(|element| !element.is_empty());
             let quoted: Vec<String> = elements.map(|element| format!("\"{element}\"")).collect();
-            format!("{key}: each text of a list needs quotes: {key} = [{}]", quoted.join(", "))
+            format!("{key}: each list element needs quotes: {key} = [{}]", quoted.join(", "))
         }
     })
 }
 
-/// A file's value as a flag would have it; nothing if it is of another kind.
+/// Converts a TOML value to its flag syntax. Returns `None` if it has the wrong type.
 fn text_of(kind: Kind, value: &DeValue<'_>) -> Option<String> {
     match (kind, value) {
         (Kind::Text | Kind::TextOrNumber, DeValue::String(text)) => Some(text.to_string()),

@@ -1,6 +1,6 @@
-//! The layers of a node's settings: what flags, variables and the file say, and which of them wins.
-//! Every value keeps the place it came from, for errors and for `kvnode config`. What a value may
-//! be is in `table.rs`, how a file is read in `file.rs`.
+//! Merges settings from flags, environment variables and the file. Each value keeps its origin, for
+//! errors and for `kvnode config`. `table.rs` defines the allowed values, and `file.rs` reads the
+//! file.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -27,12 +27,11 @@ pub(super) enum Source {
     },
     Variable,
     Flag,
-    /// It follows from where the seeds are.
+    /// Detected from the route to the seeds.
     Seeds,
 }
 
-/// One setting's value, as text, and where it came from. The elements of a list are separated by
-/// commas.
+/// A setting's value as text, and its origin. List elements are separated by commas.
 #[derive(Debug)]
 pub(super) struct Value<'a> {
     pub(super) setting: &'static Setting,
@@ -124,13 +123,13 @@ impl Settings {
         self.given.insert(setting.key, (text.into(), source));
     }
 
-    /// What was given, if anything was.
+    /// The explicitly set value, if any.
     pub(super) fn given(&self, setting: &'static Setting) -> Option<Value<'_>> {
         let (text, source) = self.given.get(setting.key)?;
         Some(Value { setting, text: text.into(), source: source.clone() })
     }
 
-    /// What holds: what was given, or else the default, if there is one.
+    /// The effective value: the explicit one, or else the default if there is one.
     pub(super) fn value(&self, setting: &'static Setting) -> Option<Value<'_>> {
         let fallback = || {
             let text = setting.fallback.value()?.into();
@@ -141,7 +140,7 @@ impl Settings {
 }
 
 impl Value<'_> {
-    /// The error of a value that may not be.
+    /// The error for an invalid value.
     pub(super) fn refused(&self) -> SettingsError {
         invalid!("{}: `{}` is not {}", self.place(), self.text, self.setting.allowed)
     }
@@ -154,7 +153,7 @@ impl Value<'_> {
         self.text.split(',').map(str::trim).filter(|element| !element.is_empty())
     }
 
-    /// As a file has it: `key = value`.
+    /// Formats the value as `key = value`.
     pub(super) fn to_toml(&self) -> String {
         let text = |text: &str| toml::Value::String(text.to_owned());
         let value = match self.setting.kind {
@@ -169,7 +168,7 @@ impl Value<'_> {
 }
 
 impl Source {
-    /// The place to look at when the value of this key is wrong.
+    /// Describes the origin of this key's value, for error messages.
     pub(super) fn place(&self, key: &str) -> String {
         match self {
             Source::Default => format!("default of {key}"),
@@ -181,7 +180,7 @@ impl Source {
                 )
             }
             Source::Flag => format!("flag --{key}"),
-            Source::Seeds => format!("{key}, as the seeds see this machine"),
+            Source::Seeds => format!("{key}, detected from the route to the seeds"),
         }
     }
 }

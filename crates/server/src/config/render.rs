@@ -1,12 +1,12 @@
-//! Settings as TOML that [`Settings::from_file`] reads back.
+//! Renders settings as TOML that [`Settings::from_file`] can read back.
 
 use super::layers::{Settings, Source, Value};
 use super::table::{SETTINGS, Setting};
 
 const HEAD: &str = "\
-# The effective configuration of a node. Behind each value stands where it came from: a flag wins
-# over a variable, a variable over the file, the file over the default. `kvnode run --config` takes
-# this as it is.
+# The effective configuration of a node. The comment after each value gives its origin: flags
+# override environment variables, which override the file, which overrides the defaults. You can
+# pass this file to `kvnode run --config` unchanged.
 ";
 
 impl Settings {
@@ -43,7 +43,7 @@ fn origin(value: &Value<'_>) -> String {
             format!("file {}:{line}", path.display()).chars().map(escape).collect()
         }
         Source::Variable | Source::Flag => value.place(),
-        Source::Seeds => "as the seeds see this machine".to_owned(),
+        Source::Seeds => "detected from the route to the seeds".to_owned(),
     }
 }
 
@@ -100,10 +100,10 @@ mod tests {
                 "# The node's name, unique in the cluster. Default: the host name. Allowed: a word",
                 "name = \"n1\"  # flag --name",
             ),
-            ("# What its data is kept in; ", "engine = \"memory\"  # variable KVORUM_ENGINE"),
-            ("# How much it takes, relative to the others; ", "weight = 3  # file a\\nb.toml:7"),
-            ("# For other nodes; ", "peer-listen = \"127.0.0.1:7401\"  # default"),
-            ("# The address clients should use. ", "# advertise =  # default: the listen address"),
+            ("# Storage engine; ", "engine = \"memory\"  # variable KVORUM_ENGINE"),
+            ("# Share of the data, relative to other nodes; ", "weight = 3  # file a\\nb.toml:7"),
+            ("# Listen address for other nodes; ", "peer-listen = \"127.0.0.1:7401\"  # default"),
+            ("# Address advertised to clients. ", "# advertise =  # default: the listen address"),
         ] {
             let lines: Vec<&str> = text.lines().collect();
             let at = lines

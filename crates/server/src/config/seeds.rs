@@ -1,5 +1,6 @@
-//! Where a node listens that was not told, nor by which address it is found: on this machine alone,
-//! unless its seeds are on others. Those could not reach it there, so it listens where they see it.
+//! Chooses default listen addresses. Without a listen or advertise address, a node listens on
+//! loopback. If its seeds are on other machines, it listens on the local address that routes to
+//! them instead.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 use std::sync::mpsc;
@@ -10,7 +11,6 @@ use super::table::Setting;
 use super::validate::{CLIENT_PORT, PEER_PORT};
 use super::{Config, address};
 
-/// How long name servers may take.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 impl Settings {
@@ -19,7 +19,7 @@ impl Settings {
     #[must_use]
     pub fn with_detected_addresses(self) -> Settings {
         self.seen_by(|mut seeds| {
-            // No name server is asked for what is an address.
+            // Try IP addresses first, since they need no DNS lookup.
             seeds.sort_by_key(|seed| seed.parse::<SocketAddr>().is_err());
             let (found, address) = mpsc::channel();
             let find = move || seeds.iter().find_map(|seed| local_address(seed));
@@ -28,11 +28,11 @@ impl Settings {
         })
     }
 
-    /// The same, where `seen_by` gives the address at which some seed sees this machine, if one is
-    /// on another.
+    /// Implements address detection. `seen_by` returns the local address that routes to a remote
+    /// seed, if there is one.
     fn seen_by(mut self, seen_by: impl FnOnce(Vec<String>) -> Option<IpAddr>) -> Settings {
-        let given = |key| self.given(Setting::find(key).expect("it is in the table"));
-        // Who named one of these has said where other nodes find it.
+        let given = |key| self.given(Setting::find(key).expect("the key is in the settings table"));
+        // Either setting already determines how peers reach this node.
         if given("peer-listen").is_some() || given("peer-advertise").is_some() {
             return self;
         }
@@ -51,8 +51,7 @@ impl Settings {
     }
 }
 
-/// The address from which this machine would send something to a seed on another one. Nothing is
-/// sent.
+/// The local address that routes to a remote seed. Sends no packets.
 fn local_address(seed: &str) -> Option<IpAddr> {
     let seed = elsewhere(seed)?;
     let any: IpAddr =
@@ -63,8 +62,8 @@ fn local_address(seed: &str) -> Option<IpAddr> {
     (!ip.is_loopback() && !ip.is_unspecified()).then_some(ip)
 }
 
-/// The address of a seed, if it is on another machine. One that counts on one link only says
-/// nothing of how others are reached.
+/// Resolves a seed if it is on another machine. Link-local addresses are skipped, since they do not
+/// show how to reach other nodes.
 fn elsewhere(seed: &str) -> Option<SocketAddr> {
     let is_on_a_link = |ip: IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
     let seed = address::parse_seed(seed, PEER_PORT).ok()?;
@@ -78,19 +77,19 @@ impl Config {
     pub fn warn_about_seeds(&self) {
         for seed in &self.seeds {
             if let Some(why) = address::everywhere(seed) {
-                tracing::warn!("the seed {seed} is tried on this machine alone: {why}");
+                tracing::warn!("the seed {seed} can only reach this machine: {why}");
             }
         }
         warn_if_hidden(self.seeds.clone(), self.peer_listen, self.peer_advertise.is_some());
     }
 }
 
-/// Says so if a node whose seeds are on other machines can be reached from this one only.
+/// Warns if the seeds are on other machines but this node listens only on loopback.
 fn warn_if_hidden(seeds: Vec<String>, peer: SocketAddr, is_advertised: bool) {
     if !peer.ip().is_loopback() || is_advertised {
         return;
     }
-    // Name servers may take their time.
+    // DNS lookups can be slow.
     std::thread::spawn(move || {
         if let Some(seed) = seeds.iter().find(|seed| elsewhere(seed).is_some()) {
             tracing::warn!(

@@ -1,46 +1,46 @@
-//! The table of settings: what each is called, what it means, what it may be, and what holds when
-//! it is not set. Flags, help, errors, and what `kvnode config` prints come from here. How values
-//! are layered is in `layers.rs`, how they become a valid configuration in `validate.rs`.
+//! The table of settings: each one's key, description, allowed values and default. Flags, help,
+//! errors and the output of `kvnode config` are generated from it. `layers.rs` merges values, and
+//! `validate.rs` parses them.
 
 use super::{default_memory, default_shards};
 
 /// An entry in the table of settings.
 #[derive(Debug)]
 pub struct Setting {
-    /// As a file has it. The flag is `--key`, the variable `KVORUM_KEY`.
+    /// The key in the file. The flag is `--key`, and the environment variable is `KVORUM_KEY`.
     pub(super) key: &'static str,
     pub(super) kind: Kind,
-    /// What stands for the value in the help.
+    /// The name of the value in help.
     pub(super) placeholder: &'static str,
     pub(super) meaning: &'static str,
-    /// What it may be; "`x` is not ..." makes a sentence of it.
+    /// The allowed values, worded to complete "`x` is not ...".
     pub(super) allowed: &'static str,
     pub(super) fallback: Fallback,
 }
 
-/// How a file writes it.
+/// The TOML type of a setting.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Kind {
     Text,
     Number,
-    /// Written as a text, and read as a number too.
+    /// Rendered as a string, but also accepted as a number.
     TextOrNumber,
     List,
 }
 
-/// What holds when it is not set.
+/// The default of a setting.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Fallback {
-    /// This value is used.
+    /// A fixed value.
     Value(&'static str),
-    /// What the machine has; in words, and how it is found.
+    /// A machine-dependent value: its description, and the function that detects it.
     Machine(&'static str, fn() -> Option<String>),
-    /// No value; in words, what that means.
+    /// No value: a description of the resulting behaviour.
     Open(&'static str),
 }
 
 const ADDRESS: &str = "HOST:PORT, such as 127.0.0.1:7400";
-const WORD: &str = "a word of at most 255 bytes, without blanks, commas and equals signs";
+const WORD: &str = "a word of at most 255 bytes, without spaces, commas or equals signs";
 
 pub(super) static SETTINGS: [Setting; 27] = [
     Setting {
@@ -55,7 +55,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "data-dir",
         kind: Kind::Text,
         placeholder: "DIR",
-        meaning: "Where its data is kept",
+        meaning: "Data directory",
         allowed: "a path",
         fallback: Fallback::Value("./kvorum-data"),
     },
@@ -63,8 +63,9 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "gRPC for clients and operators; port 0 takes a free one; with seeds on other \
-                  machines the default is the address that they see, unless you name one for peers",
+        meaning: "Listen address for gRPC clients and operators; port 0 picks a free port; with seeds \
+             on other machines, defaults to the local address that routes to them unless a peer \
+             address is set",
         allowed: ADDRESS,
         fallback: Fallback::Value("127.0.0.1:7400"),
     },
@@ -72,7 +73,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "peer-listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "For other nodes; port 0 takes a free one; the default is as for `listen`",
+        meaning: "Listen address for other nodes; port 0 picks a free port; with seeds on other \
+             machines, defaults to the local address that routes to them",
         allowed: ADDRESS,
         fallback: Fallback::Value("127.0.0.1:7401"),
     },
@@ -80,7 +82,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "http-listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "/livez, /readyz and /metrics; port 0 takes a free one",
+        meaning: "Listen address for /livez, /readyz and /metrics; port 0 picks a free port",
         allowed: ADDRESS,
         fallback: Fallback::Value("127.0.0.1:7402"),
     },
@@ -88,7 +90,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "advertise",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "The address clients should use",
+        meaning: "Address advertised to clients",
         allowed: ADDRESS,
         fallback: Fallback::Open("the listen address"),
     },
@@ -96,7 +98,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "peer-advertise",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "The address other nodes should use",
+        meaning: "Address advertised to other nodes",
         allowed: ADDRESS,
         fallback: Fallback::Open("the peer-listen address"),
     },
@@ -104,7 +106,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "seeds",
         kind: Kind::List,
         placeholder: "HOST:PORT,...",
-        meaning: "Peer addresses of some members; an empty node without seeds founds a cluster",
+        meaning: "Peer addresses of some cluster members; an empty node without seeds bootstraps a new \
+             cluster",
         allowed: "a list of HOST:PORT, such as 10.0.0.1:7401,10.0.0.2:7401",
         fallback: Fallback::Open("none"),
     },
@@ -112,17 +115,16 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "cluster-key-file",
         kind: Kind::Text,
         placeholder: "FILE",
-        meaning: "Holds the key that all members share, so that nobody else can speak to them as a \
-                  node",
-        allowed: "the path of a file with 64 hexadecimal digits, as `openssl rand -hex 32` makes \
-                  them",
+        meaning: "File with the shared key that authenticates nodes to each other",
+        allowed: "the path of a file with 64 hexadecimal digits, such as the output of `openssl rand \
+             -hex 32`",
         fallback: Fallback::Open("none: nodes are not authenticated"),
     },
     Setting {
         key: "dc",
         kind: Kind::Text,
         placeholder: "NAME",
-        meaning: "The data centre it stands in",
+        meaning: "Data centre of this node",
         allowed: WORD,
         fallback: Fallback::Value("dc1"),
     },
@@ -130,7 +132,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "rack",
         kind: Kind::Text,
         placeholder: "NAME",
-        meaning: "The rack it stands in",
+        meaning: "Rack of this node",
         allowed: WORD,
         fallback: Fallback::Value("rack1"),
     },
@@ -138,7 +140,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "weight",
         kind: Kind::Number,
         placeholder: "0..1000",
-        meaning: "How much it takes, relative to the others; 0 takes no data",
+        meaning: "Share of the data, relative to other nodes; 0 stores no data",
         allowed: "a whole number from 0 to 1000",
         fallback: Fallback::Value("1"),
     },
@@ -146,8 +148,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "join",
         kind: Kind::Text,
         placeholder: "HOW",
-        meaning: "How a new node gets its share of the data: auto takes it at once, manual waits \
-                  for `kvctl node add`",
+        meaning: "How a new node gets its share of the data; auto joins immediately, manual waits for \
+             `kvctl node add`",
         allowed: "one of auto, manual",
         fallback: Fallback::Value("auto"),
     },
@@ -155,7 +157,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "engine",
         kind: Kind::Text,
         placeholder: "ENGINE",
-        meaning: "What its data is kept in; memory keeps nothing over a restart",
+        meaning: "Storage engine; memory loses all data on restart",
         allowed: "one of lsm, sled, memory",
         fallback: Fallback::Value("lsm"),
     },
@@ -163,8 +165,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "durability",
         kind: Kind::Text,
         placeholder: "WHEN",
-        meaning: "When a write counts as stored; always is when the disk has it, less can lose the \
-                  last writes",
+        meaning: "When writes are synced to disk; always syncs before acknowledging, the others can \
+             lose the latest writes",
         allowed: "one of always, interval, never",
         fallback: Fallback::Value("always"),
     },
@@ -172,7 +174,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "partitions",
         kind: Kind::Number,
         placeholder: "Q",
-        meaning: "For the founder, the number of partitions",
+        meaning: "Number of partitions; used only at bootstrap",
         allowed: "a power of two from 1 to 65536",
         fallback: Fallback::Value("256"),
     },
@@ -180,7 +182,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "replication",
         kind: Kind::TextOrNumber,
         placeholder: "N|DC=N,...",
-        meaning: "For the founder, replicas per data centre",
+        meaning: "Replication factor per data centre; used only at bootstrap",
         allowed: "a number of replicas, such as 3, or one for each data centre, such as \
                   dc1=3,dc2=2",
         fallback: Fallback::Value("3"),
@@ -189,8 +191,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "initial-nodes",
         kind: Kind::Number,
         placeholder: "N",
-        meaning: "For the founder, how many nodes share the data; the layout is made when they are \
-                  present",
+        meaning: "Number of nodes to wait for before creating the first layout; used only at bootstrap",
         allowed: "a whole number, at least 1",
         fallback: Fallback::Value("1"),
     },
@@ -198,7 +199,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "max-pair",
         kind: Kind::TextOrNumber,
         placeholder: "SIZE",
-        meaning: "For the founder, the largest key and value together",
+        meaning: "Maximum entry size (key plus value); used only at bootstrap",
         allowed: "a size from 1KiB to 1MiB",
         fallback: Fallback::Value("10KiB"),
     },
@@ -206,10 +207,10 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "memory",
         kind: Kind::TextOrNumber,
         placeholder: "SIZE",
-        meaning: "The memory that the whole process may use",
+        meaning: "Memory budget for the whole process",
         allowed: "a size of at least 64MiB, such as 512MiB",
         fallback: Fallback::Machine(
-            "a quarter of the memory of the machine, or of its container",
+            "a quarter of the machine's memory, or of the container's limit",
             || Some(format_size(default_memory())),
         ),
     },
@@ -217,7 +218,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "hint-bytes",
         kind: Kind::TextOrNumber,
         placeholder: "SIZE",
-        meaning: "How much is kept on disk for nodes that are away",
+        meaning: "Disk space for hints, which hold writes for nodes that are down",
         allowed: "a size, such as 256MiB",
         fallback: Fallback::Value("1GiB"),
     },
@@ -225,7 +226,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "hint-age",
         kind: Kind::Text,
         placeholder: "DURATION",
-        meaning: "How long it is kept, unless the node stood in for one that is away",
+        meaning: "Maximum age of a hint; hints stored as a fallback in a sloppy quorum do not expire",
         allowed: "a duration, such as 30m or 3h",
         fallback: Fallback::Value("3h"),
     },
@@ -233,23 +234,23 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "repair-rate",
         kind: Kind::TextOrNumber,
         placeholder: "SIZE",
-        meaning: "What is read and fetched in a second to repair replicas",
+        meaning: "Limit on bytes read and fetched per second for anti-entropy repair",
         allowed: "a size of at least 1KiB, such as 16MiB",
-        fallback: Fallback::Open("as much as requests leave room for"),
+        fallback: Fallback::Open("the capacity that client requests leave free"),
     },
     Setting {
         key: "transfer-rate",
         kind: Kind::TextOrNumber,
         placeholder: "SIZE",
-        meaning: "What is fetched in a second of the data that comes to this node",
+        meaning: "Limit on bytes per second streamed to this node during rebalancing",
         allowed: "a size of at least 1KiB, such as 16MiB",
-        fallback: Fallback::Open("as much as requests leave room for"),
+        fallback: Fallback::Open("the capacity that client requests leave free"),
     },
     Setting {
         key: "shards",
         kind: Kind::Number,
         placeholder: "K",
-        meaning: "Data shards, each on a thread of its own",
+        meaning: "Number of data shards, each running on its own thread",
         allowed: "a whole number from 1 to 256",
         fallback: Fallback::Machine("half the cores, at least 1", || {
             Some(default_shards().to_string())
@@ -259,7 +260,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "log",
         kind: Kind::Text,
         placeholder: "FILTER",
-        meaning: "What is logged to stderr",
+        meaning: "Log level or filter for messages on stderr",
         allowed: "a level (error, warn, info, debug, trace, off) or a filter such as \
                   info,kvorum_server=debug",
         fallback: Fallback::Value("info"),
@@ -268,7 +269,7 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "log-format",
         kind: Kind::Text,
         placeholder: "FORMAT",
-        meaning: "How it is logged",
+        meaning: "Log format",
         allowed: "one of text, json",
         fallback: Fallback::Value("text"),
     },
@@ -306,12 +307,11 @@ impl Setting {
         self.kind == Kind::List
     }
 
-    /// The setting of this key.
     pub(super) fn find(key: &str) -> Option<&'static Setting> {
         SETTINGS.iter().find(|setting| setting.key == key)
     }
 
-    /// The environment variable that sets it.
+    /// The name of this setting's environment variable.
     pub(super) fn variable(&self) -> String {
         format!("KVORUM_{}", self.key.to_uppercase().replace('-', "_"))
     }
@@ -334,13 +334,13 @@ impl Fallback {
 }
 
 impl Kind {
-    /// "`x` is not ..." makes a sentence of it.
+    /// The type, worded to complete "`x` is not ...".
     pub(super) fn words(self) -> &'static str {
         match self {
-            Kind::Text => "a text in quotes",
+            Kind::Text => "a quoted string",
             Kind::Number => "a number without quotes",
-            Kind::TextOrNumber => "a text in quotes or a number",
-            Kind::List => "a list of texts in quotes, such as [\"10.0.0.1:7401\"]",
+            Kind::TextOrNumber => "a quoted string or a number",
+            Kind::List => "a list of quoted strings, such as [\"10.0.0.1:7401\"]",
         }
     }
 }
@@ -372,7 +372,7 @@ mod tests {
             );
         }
         assert_eq!(Setting::find("peer-listen").unwrap().variable(), "KVORUM_PEER_LISTEN");
-        assert!(Setting::find("config").is_none(), "that is where settings come from");
+        assert!(Setting::find("config").is_none(), "`config` names the file and is not a setting");
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! From settings to a valid configuration: every value is parsed here, once, and what may not be is
-//! refused with the place it came from and what is allowed.
+//! Parses settings into a valid configuration. Each value is parsed once, here. An error gives the
+//! value's origin and the allowed values.
 
 use std::fmt::Display;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -16,11 +16,11 @@ use super::layers::{Settings, Value};
 use super::table::Setting;
 use super::{Config, PAIR_BYTES_RANGE, Plan, Tuning, is_name};
 
-/// The ports that nodes have unless they are told others.
+/// The default ports.
 pub(super) const CLIENT_PORT: u16 = 7400;
 pub(super) const PEER_PORT: u16 = 7401;
 const HTTP_PORT: u16 = 7402;
-/// What a seed is.
+/// The allowed form of a seed, for error messages.
 const SEED: &str = "HOST:PORT, such as 10.0.0.1:7401";
 
 /// The result of [`Settings::validate`].
@@ -53,7 +53,6 @@ impl Settings {
     }
 }
 
-/// The configuration of a node.
 fn config(settings: &Settings) -> Result<Config> {
     let engines =
         [("lsm", EngineKind::Lsm), ("sled", EngineKind::Sled), ("memory", EngineKind::Memory)];
@@ -109,7 +108,6 @@ fn config(settings: &Settings) -> Result<Config> {
     })
 }
 
-/// What most nodes leave as it is.
 fn tuning(settings: &Settings) -> Result<Tuning> {
     let rate = |text: &str| size(text).filter(|bytes| *bytes >= 1 << 10);
     let repair_rate = parse_given(settings, "repair-rate", rate)?;
@@ -118,13 +116,13 @@ fn tuning(settings: &Settings) -> Result<Tuning> {
     Ok(Tuning { repair_rate, transfer_rate, joins, ..Tuning::default() })
 }
 
-/// The value that holds, parsed.
+/// Parses the effective value.
 fn parse<T>(settings: &Settings, key: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T> {
     let value = value(settings, key)?;
     parse(&value.text).ok_or_else(|| value.refused())
 }
 
-/// The value that was given, parsed.
+/// Parses the explicitly set value, if any.
 fn parse_given<T>(
     settings: &Settings,
     key: &str,
@@ -139,17 +137,17 @@ fn value<'a>(settings: &'a Settings, key: &str) -> Result<Value<'a>> {
     let value = settings.value(setting);
     value.ok_or_else(|| {
         invalid!(
-            "{key} has no default, for this machine does not tell {}; give --{key}",
+            "{key} has no default, because {} cannot be determined; specify --{key}",
             setting.fallback.words()
         )
     })
 }
 
 fn setting(key: &str) -> &'static Setting {
-    Setting::find(key).expect("it is in the table")
+    Setting::find(key).expect("the key is in the settings table")
 }
 
-/// An address to listen on; one that stands for all of the machine's needs another to be found by.
+/// Parses a listen address. A wildcard address requires an advertised address too.
 fn listen(
     settings: &Settings,
     (key, port): (&str, u16),
@@ -160,8 +158,8 @@ fn listen(
     if address.ip().is_unspecified() && advertised.is_none() {
         let place = value(settings, key)?.place();
         return Err(invalid!(
-            "{place}: `{address}` is every address of this machine: set --{advertise} HOST:PORT, \
-             the one others should use"
+            "{place}: `{address}` is a wildcard address: set --{advertise} HOST:PORT to the \
+             address that others should use"
         ));
     }
     Ok(address)
@@ -169,7 +167,8 @@ fn listen(
 
 fn address(settings: &Settings, key: &str, port: u16) -> Result<SocketAddr> {
     let value = value(settings, key)?;
-    // A link-local address has a scope, which no other has: `[fe80::1%2]:7400`.
+    // Try this first, because only it accepts the scope of a link-local address:
+    // `[fe80::1%2]:7400`.
     if let Ok(address) = value.text.parse() {
         return Ok(address);
     }
@@ -177,15 +176,15 @@ fn address(settings: &Settings, key: &str, port: u16) -> Result<SocketAddr> {
         .map_err(|Wrong(advice)| invalid!("{}{advice}", value.refused()))?;
     let unknown = |why: &dyn Display| {
         invalid!(
-            "{}: `{text}` has no address here: {why}; use an address of this machine",
+            "{}: `{text}` cannot be resolved: {why}; use an address of this machine",
             value.place()
         )
     };
     let mut found = text.to_socket_addrs().map_err(|error| unknown(&error))?;
-    found.next().ok_or_else(|| unknown(&"the name is known without one"))
+    found.next().ok_or_else(|| unknown(&"the name has no address records"))
 }
 
-/// An address that others are told.
+/// Parses an advertised address.
 fn advertised(settings: &Settings, key: &str, port: u16) -> Result<Option<String>> {
     let Some(value) = settings.given(setting(key)) else { return Ok(None) };
     let address = address::parse_reachable(&value.text, port);
@@ -205,7 +204,7 @@ fn word(text: &str) -> Option<String> {
     is_name(text).then(|| text.to_owned())
 }
 
-/// Digits alone: the parser would also take a sign.
+/// Accepts digits only; `parse` alone would also accept a sign.
 fn number<T: FromStr>(text: &str) -> Option<T> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
@@ -218,8 +217,8 @@ fn one_of<T: Copy>(choices: &[(&str, T)], text: &str) -> Option<T> {
     choices.iter().find(|(word, _)| *word == text).map(|(_, choice)| *choice)
 }
 
-/// A bare word would be the name of a module, and nothing else would be logged: more likely it is a
-/// level misspelt.
+/// Rejects a bare word that is not a level. `EnvFilter` would treat it as a module name and
+/// suppress all other logs, but it is more likely a misspelt level.
 fn filter(text: &str) -> Option<String> {
     const LEVELS: [&str; 6] = ["error", "warn", "info", "debug", "trace", "off"];
     let is_level = |part: &str| LEVELS.contains(&part.trim().to_lowercase().as_str());

@@ -1,41 +1,37 @@
-//! What an operator should know of a configuration.
+//! Warnings about risky configurations.
 
 use kvorum_engine::{Durability, EngineKind};
 
 use super::Config;
 
 impl Config {
-    /// What it may cost that an operator might not expect.
+    /// Describes the data loss that the engine and durability settings allow, if any.
     pub(crate) fn warnings(&self) -> Option<String> {
         let name = &self.name;
         let lost = match (self.engine, self.durability) {
             (EngineKind::Lsm, Durability::Always) => return None,
             (EngineKind::Memory, _) => {
                 return Some(format!(
-                    "{name} runs on engine memory: it keeps nothing over a restart"
+                    "{name} runs on engine memory: all its data is lost on restart"
                 ));
             }
             (EngineKind::Sled, Durability::Always) => {
-                "runs on engine sled, whose flush is weaker than fsync: a write that was \
-                 acknowledged may be \
-             lost if the machine itself goes down"
+                "runs on engine sled, whose flush is weaker than fsync: acknowledged writes may be \
+                 lost if the machine crashes"
             }
             (EngineKind::Lsm, Durability::Interval) => {
                 "has durability interval: writes of the last half second are lost if the machine \
-                 itself goes \
-             down"
+                 crashes"
             }
             (EngineKind::Sled, Durability::Interval) => {
                 "has durability interval: engine sled loses writes of the last half second if the \
-                 process or \
-             the machine goes down"
+                 process or the machine crashes"
             }
             (EngineKind::Lsm, Durability::Never) => {
-                "has durability never: recent writes are lost if the machine itself goes down"
+                "has durability never: recent writes are lost if the machine crashes"
             }
             (EngineKind::Sled, Durability::Never) => {
-                "has durability never: recent writes are lost if the process or the machine goes \
-                 down"
+                "has durability never: recent writes are lost if the process or the machine crashes"
             }
         };
         Some(format!("{name} {lost}"))

@@ -39,10 +39,10 @@ use session::SessionStream;
 
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
-/// The largest that leaves: a record merged from siblings of several replicas may be larger than
-/// any that was written.
+/// The maximum response size. A record that merges siblings from several replicas can be larger
+/// than any single write.
 const MAX_CLIENT_ANSWER: usize = 16 << 20;
-/// The longest health or reflection request, which holds only a name.
+/// The maximum size of a health or reflection request, which holds only a name.
 const MAX_LOOKUP: usize = 16 << 10;
 const STREAMS_PER_CONNECTION: u32 = 256;
 
@@ -70,7 +70,7 @@ pub(crate) async fn serve(
     let kv = KvServer::new(KvService::new(process))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_CLIENT_ANSWER);
-    // Each plain session holds a receiver until its last answer has left.
+    // Each raw TCP session holds a receiver until its last response has been sent.
     let (plain_sessions, is_open) = watch::channel(());
     let plain_guard = guard.clone();
     let clients = for_grpc(connections, stalls, move |socket, address, backlog| {
@@ -98,7 +98,7 @@ pub(crate) async fn serve(
         .add_service(MaintenanceServer::with_interceptor(admin, call_time::note))
         .add_service(health_service.max_decoding_message_size(MAX_LOOKUP))
         .add_service(reflection().build_v1().expect(COMPILED).max_decoding_message_size(MAX_LOOKUP))
-        // What grpc_cli, Postman and others still speak.
+        // grpc_cli, Postman and other tools still use v1alpha.
         .add_service(
             reflection().build_v1alpha().expect(COMPILED).max_decoding_message_size(MAX_LOOKUP),
         )

@@ -1,5 +1,5 @@
-//! The HTTP port: `/livez`, `/readyz` and `/metrics`, for those who look after processes. What they
-//! ask is short, and so is what a connection may take: strangers cost little here too.
+//! The HTTP port: `/livez`, `/readyz` and `/metrics`. Probes and scrapes are small, so connections
+//! are limited in number, duration and size, which also keeps unwanted clients cheap.
 
 pub(crate) mod metrics;
 
@@ -27,12 +27,12 @@ use crate::net::wrong_port::WrongPort;
 use crate::runtime::control_loop::Snapshot;
 use crate::storage::disk_space::Room;
 
-/// Connections at a time. One more ends the oldest, so that strangers cannot keep those out who
-/// look after the node.
+/// The maximum number of connections. A new one evicts the oldest, so that idle clients cannot lock
+/// out probes and scrapes.
 const MAX_CONNECTIONS: usize = 256;
-/// How long a connection lives, idle or not: whoever asks regularly connects again.
+/// The maximum age of a connection, idle or not. Periodic clients reconnect.
 const LIFETIME: Duration = Duration::from_secs(10);
-/// What may be sent to one in that time, in bytes.
+/// The maximum number of bytes read from one connection.
 const MOST_READ: usize = 64 << 10;
 
 /// Serves probes and scrapes until it is dropped.
@@ -60,8 +60,8 @@ fn router(
         if *stopped.borrow() {
             (StatusCode::SERVICE_UNAVAILABLE, "not ready: the node is stopping\n".to_owned())
         } else if snapshot.ready && room.is_low() {
-            // Who sends requests by this must go on: reads are served, and writes that are refused
-            // go elsewhere.
+            // Load balancers must keep routing here: reads are served, and rejected writes are
+            // retried elsewhere.
             (StatusCode::OK, format!("ready for reads: {DISK_LOW}\n"))
         } else if snapshot.ready {
             (StatusCode::OK, "ready\n".to_owned())
@@ -84,7 +84,7 @@ fn router(
 struct Bounded {
     listener: TcpListener,
     descriptors: Bound,
-    /// The connections, oldest first; dropping one of these ends its connection.
+    /// Open connections, oldest first. Dropping a sender closes its connection.
     open: VecDeque<oneshot::Sender<()>>,
 }
 
@@ -123,20 +123,20 @@ impl axum::serve::Listener for Bounded {
     }
 }
 
-/// A connection that does not last.
+/// A connection with a limited lifetime and read quota.
 struct Brief {
     stream: TcpStream,
-    /// How much more is read.
+    /// The remaining read quota in bytes.
     left: usize,
     end: Pin<Box<Sleep>>,
-    /// Completes when the listener gives this connection up.
+    /// Completes when the listener evicts this connection.
     ended: oneshot::Receiver<()>,
     is_over: bool,
 }
 
 impl Brief {
     /// # Errors
-    /// When it has lived long enough, or must make room for another.
+    /// The connection has reached its maximum age or was evicted.
     fn poll_alive(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         // A channel must not be polled again once it has completed.
         self.is_over = self.is_over

@@ -1,5 +1,5 @@
-//! The peer port: the streams that other nodes' lanes arrive on. Like a session, a stream is its
-//! own task: polled by the transport, it hands on what has come, and never has anything to say.
+//! The peer port, which accepts connections from other nodes. As with a session, the transport
+//! drives each stream by polling it. The stream delivers incoming frames and never sends any.
 
 use std::ops::RangeInclusive;
 use std::pin::Pin;
@@ -55,7 +55,7 @@ pub(crate) async fn serve(
 
 /// The `Peer` service.
 pub(crate) struct PeerService {
-    /// The versions of the peer protocol that this node speaks.
+    /// The peer protocol versions that this node supports.
     pub(crate) protocols: RangeInclusive<u32>,
     pub(crate) process: ActorId,
     pub(crate) control: mpsc::Sender<ControlMessage>,
@@ -71,7 +71,7 @@ impl PeerService {
     }
 }
 
-/// The peer that opened the lane.
+/// The peer that opened the connection.
 struct Caller {
     from: PeerShard,
     cluster: Option<ClusterId>,
@@ -84,7 +84,7 @@ fn caller(metadata: &MetadataMap, protocols: &Protocols) -> Result<Caller, Statu
     let newest = number(NEWEST, 10).ok_or_else(|| {
         Status::invalid_argument("this port is for Kvorum nodes; clients use the client port")
     })?;
-    // Versions that spoke one protocol only named no other.
+    // Older versions support a single protocol and omit this header.
     let theirs = number(OLDEST, 10).unwrap_or(newest)..=newest;
     protocols.check(&theirs).map_err(Status::failed_precondition)?;
     let node = number("kvorum-node", 16)
@@ -113,7 +113,8 @@ impl v1::peer_server::Peer for PeerService {
         });
         let failure = delivered.filter_map(|ended| ended.err().map(Err));
         let mut response: Response<Self::ControlStream> = Response::new(Box::pin(failure));
-        let process = self.process.to_string().parse().expect("hexadecimal digits are metadata");
+        let process =
+            self.process.to_string().parse().expect("hexadecimal digits are valid metadata");
         response.metadata_mut().insert(PROCESS, process);
         Ok(response)
     }
@@ -143,7 +144,7 @@ async fn deliver_control(
             let frame = seal.open(sealed).map_err(|refusal| {
                 let (address, cluster) = told_of(&told);
                 traffic.refuse(refusal, WHAT, &address, cluster);
-                // The sender ought to know why nobody listens to it.
+                // Return the reason, so that the sender can log it.
                 Status::failed_precondition(refusal.to_string())
             })?;
             traffic.received.count(&frame, bytes);
@@ -152,7 +153,7 @@ async fn deliver_control(
                 // Sending fails only when the node has stopped.
                 Ok(message) => drop(control.send(message).await),
                 Err(bad) => {
-                    tracing::debug!("a control frame cannot be understood: {bad}");
+                    tracing::debug!("cannot decode a control frame: {bad}");
                     traffic.refuse(Refusal::Malformed, WHAT, &reply_to, told_of(&told).1);
                 }
             }
@@ -162,7 +163,7 @@ async fn deliver_control(
 }
 
 impl PeerService {
-    /// Takes on a lane, which comes by gRPC or by a plain stream.
+    /// Accepts a data connection over gRPC or raw TCP.
     fn open_lane(
         &self,
         metadata: &MetadataMap,
@@ -173,12 +174,16 @@ impl PeerService {
         self.seal.check_lane(cluster, from.node, from.shard, seal).map_err(|refusal| {
             let view = self.snapshot.borrow().view.clone();
             let address = view.members.get(&from.node).map_or("", |member| &*member.peer);
-            self.traffic.refuse(refusal, "a lane", address, cluster.map(|cluster| cluster.0));
+            self.traffic.refuse(
+                refusal,
+                "a data connection",
+                address,
+                cluster.map(|cluster| cluster.0),
+            );
             Status::failed_precondition(refusal.to_string())
         })?;
         let view = Arc::clone(&self.snapshot.borrow().view);
-        // Members hear of a node that joins before it has adopted their cluster: they try again
-        // soon.
+        // Members can learn of a joining node before it has adopted their cluster. They retry soon.
         let Some(mine) = view.cluster else {
             return Err(Status::unavailable("this node does not belong to a cluster yet"));
         };
@@ -188,8 +193,8 @@ impl PeerService {
                 "this node belongs to cluster {mine}, the caller to {theirs}"
             )));
         }
-        // Whom the shards have not heard of they cannot answer; it asks another until gossip has
-        // introduced it.
+        // Shards cannot respond to an unknown node. The caller uses other replicas until gossip
+        // introduces it.
         if !view.members.contains_key(&from.node) {
             return Err(Status::unavailable("this node has not heard of the caller yet"));
         }
@@ -202,7 +207,7 @@ impl PeerService {
                 shard_loop.peer_frames(from, &mut transit, frames, arrived);
                 if transit.is_always_late() {
                     return Err(Status::unavailable(
-                        "nothing comes in time on this lane; open another",
+                        "all requests on this connection arrive after their deadline; reconnect",
                     ));
                 }
                 Ok(())

@@ -1,14 +1,14 @@
-//! The shell's clock: the one place that reads the time.
+//! The I/O layer's clock, and the source of time for the state machines.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// For tests only: how far the wall clock is off, in milliseconds.
+/// For tests only: an offset to add to the wall clock, in milliseconds.
 const TEST_OFFSET: &str = "KVORUM_TEST_CLOCK_OFFSET_MS";
 
 use kvorum_node::{Fitness, Now};
 
-/// Time since the process's machines began.
+/// Measures time from the start of the node's state machines.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     epoch: Instant,
@@ -35,17 +35,17 @@ impl Clock {
         Now { elapsed: self.epoch.elapsed(), unix_ms }
     }
 
-    /// [`Now::elapsed`] alone.
+    /// Returns only [`Now::elapsed`].
     pub(crate) fn elapsed(self) -> Duration {
         self.epoch.elapsed()
     }
 
-    /// [`Now::elapsed`] at an earlier moment.
+    /// The value of [`Now::elapsed`] at an earlier instant.
     pub(crate) fn elapsed_at(self, moment: Instant) -> Duration {
         moment.saturating_duration_since(self.epoch)
     }
 
-    /// Sleeps until a machine's moment; for ever when it has none.
+    /// Sleeps until the elapsed time `at`, or forever if it is `None`.
     pub(crate) async fn sleep_until(self, at: Option<Duration>) {
         match at {
             Some(at) => tokio::time::sleep_until((self.epoch + at).into()).await,
@@ -54,12 +54,12 @@ impl Clock {
     }
 }
 
-/// The wall clock as this node's peers have last found it right. Expired values are taken away by
-/// it: a clock that is wrong for a while must not end what others still hold.
+/// The wall clock, as last validated against the peers. Compaction uses it to drop expired values,
+/// so that a temporarily wrong clock cannot destroy values that are still live.
 #[derive(Debug)]
 pub(crate) struct JudgedClock {
     clock: Clock,
-    /// What it showed when the process's machines began; [`UNJUDGED`] while nobody knows.
+    /// The wall-clock time at elapsed time zero, or [`UNVERIFIED`] until it is validated.
     at_zero_ms: AtomicI64,
 }
 
@@ -71,14 +71,15 @@ impl JudgedClock {
     }
 
     pub(crate) fn judge(&self, fitness: Fitness) {
-        // Otherwise it goes on from what was right.
+        // Otherwise keep extrapolating from the last valid reading.
         let is_right = fitness.clock.is_none() && fitness.is_clock_judged;
         if let Some(at_zero_ms) = fitness.wall_at_zero_ms.filter(|_| is_right) {
             self.at_zero_ms.store(at_zero_ms, Ordering::Relaxed);
         }
     }
 
-    /// Milliseconds since the Unix epoch; 0 while nobody knows, so that nothing has expired.
+    /// Milliseconds since the Unix epoch. Returns 0 until the clock is validated, so that nothing
+    /// expires.
     pub(crate) fn unix_ms(&self) -> u64 {
         let elapsed_ms = i64::try_from(self.clock.elapsed().as_millis()).unwrap_or(i64::MAX);
         let at_zero_ms = self.at_zero_ms.load(Ordering::Relaxed);
@@ -97,7 +98,7 @@ mod tests {
         let clock = JudgedClock::new(Clock { epoch: Instant::now(), offset_ms: 0 });
         let alone = Fitness { wall_at_zero_ms: Some(90_000_000), ..Fitness::default() };
         clock.judge(alone);
-        assert_eq!(clock.unix_ms(), 0, "nobody knows yet");
+        assert_eq!(clock.unix_ms(), 0, "the clock is not validated yet");
         clock.judge(Fitness { wall_at_zero_ms: Some(1_000_000), is_clock_judged: true, ..alone });
         let off = Some(ClockFault::Off { by_ms: 89_000_000 });
         for wrong in [alone, Fitness { clock: off, is_clock_judged: true, ..alone }] {

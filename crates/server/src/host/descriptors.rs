@@ -1,28 +1,29 @@
-//! File descriptors: the store's files, and every connection, take them from one bounded stock. A
-//! store that cannot open a file has failed, so connections leave some of them alone: clients the
-//! most, then other nodes, then those who look after the node.
+//! Budgets file descriptors, which store files and connections share. A store that cannot open a
+//! file fails, so connections must leave some free. Clients are rejected first, then peers, then
+//! the HTTP port.
 //!
-//! The system always gives the lowest that is free (POSIX, `open`). So the number of a new one
-//! tells how many are in use at least, whoever uses them, and costs nothing to ask for.
+//! POSIX `open` always returns the lowest free descriptor. The number of a new descriptor is
+//! therefore a lower bound on how many are in use, and costs nothing to obtain.
 
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 
 use tokio::net::TcpStream;
 
-/// Fewer than that are few: a busy node has thousands of connections, and a file for each table.
+/// A limit below this is considered low: a busy node has thousands of connections, plus one file
+/// per table.
 pub const FEW: u64 = 4096;
 
-/// The store has at least this part of all to itself, within these bounds.
+/// Divisor for the part of the limit that is reserved for the store, clamped to `STORE`.
 const STORE_PART: u64 = 4;
 const STORE: std::ops::RangeInclusive<u64> = 16..=4096;
-/// The next part is left alone by clients and nodes.
+/// Divisor for the next part, which clients and peers cannot use.
 const HTTP_PART: u64 = 16;
 const HTTP_MOST: u64 = 256;
-/// And this one by clients.
+/// Divisor for the part that peers can use but clients cannot.
 const PEERS_PART: u64 = 8;
 const PEERS_MOST: u64 = 4096;
 
-/// Below which number a descriptor must lie to be taken by a connection.
+/// The exclusive upper bound on descriptor numbers, for each kind of connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Bounds {
     pub(crate) clients: Bound,
@@ -35,7 +36,7 @@ pub(crate) struct Bounds {
 pub(crate) struct Bound(u64);
 
 impl Bounds {
-    /// Divides so many.
+    /// Divides the open-file limit.
     pub(crate) fn of(limit: u64) -> Self {
         let http = limit.saturating_sub((limit / STORE_PART).clamp(*STORE.start(), *STORE.end()));
         let peers = http.saturating_sub((limit / HTTP_PART).min(HTTP_MOST));
@@ -49,8 +50,8 @@ impl Bound {
         u64::try_from(file.as_raw_fd()).is_ok_and(|number: u64| number < self.0)
     }
 
-    /// Gives a connection that came with too high a number a lower one, if one has become free
-    /// since; or gives it back.
+    /// Moves a connection whose descriptor is too high to a lower one, if one has become free.
+    /// Otherwise returns the connection as the error.
     pub(crate) fn fit(self, stream: TcpStream) -> Result<TcpStream, TcpStream> {
         if self.allows(&stream) {
             return Ok(stream);
@@ -64,7 +65,7 @@ impl Bound {
     pub(crate) const NONE: Self = Self(RawFd::MAX as u64);
 }
 
-/// How many this process may have.
+/// The open-file limit of this process.
 #[must_use]
 pub fn limit() -> u64 {
     rustix::process::getrlimit(rustix::process::Resource::Nofile)
@@ -72,7 +73,7 @@ pub fn limit() -> u64 {
         .unwrap_or(RawFd::MAX as u64)
 }
 
-/// How many it has; none where the system does not tell.
+/// The number of open descriptors, if the OS exposes it.
 pub(crate) fn open() -> Option<u64> {
     std::fs::read_dir("/proc/self/fd")
         .or_else(|_| std::fs::read_dir("/dev/fd"))

@@ -1,17 +1,16 @@
-//! How much memory this process may use at all: what the machine has, or less if it runs in a
-//! container. A limit may lie on its control group or on any above that, and groups come in two
-//! versions (Linux, `cgroup-v1/memory.rst` and `cgroup-v2.rst`); the lowest limit counts.
+//! The memory available to this process: the machine's memory, or a lower container limit. A limit
+//! may be set on the process's cgroup or on any ancestor, in cgroup v1 or v2 (Linux,
+//! `cgroup-v1/memory.rst` and `cgroup-v2.rst`). The lowest limit applies.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where a group's limits stand: bytes, or `max`. Above `memory.high` a process is only slowed
-/// down, until it barely moves.
+/// The files with a cgroup's limits, in bytes or `max`. Exceeding `memory.high` only throttles a
+/// process, but until it barely runs.
 const LIMITS_V1: &[&str] = &["memory.limit_in_bytes"];
 const LIMITS_V2: &[&str] = &["memory.max", "memory.high"];
 
-/// What this process may use, in bytes: the machine's memory, or the limit of its container if
-/// that is lower.
+/// The available memory in bytes: the machine's memory, or the container's limit if that is lower.
 #[must_use]
 pub fn available() -> u64 {
     let machine = physical_memory();
@@ -19,7 +18,7 @@ pub fn available() -> u64 {
 }
 
 #[cfg(target_os = "linux")]
-#[expect(clippy::useless_conversion, reason = "the word is narrower on other machines")]
+#[expect(clippy::useless_conversion, reason = "the field is narrower on 32-bit platforms")]
 fn physical_memory() -> u64 {
     let info = rustix::system::sysinfo();
     u64::from(info.totalram) * u64::from(info.mem_unit)
@@ -36,15 +35,14 @@ fn physical_memory() -> u64 {
     sources.into_iter().find_map(read).unwrap_or(4 << 30)
 }
 
-/// The lowest limit of this process's groups; none outside of containers. Everything is looked up
-/// below `root`.
+/// The lowest limit of this process's cgroups, if any. All paths are resolved under `root`.
 fn container(root: &Path) -> Option<u64> {
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
     let mounts = fs::read_to_string(root.join("proc/self/mountinfo")).ok()?;
     let limits = groups.lines().filter_map(Group::parse).filter_map(|group| {
         let mount = mounts.lines().filter_map(Mount::parse).find(|mount| mount.shows(&group))?;
         let top = root.join(mount.point.strip_prefix("/").ok()?);
-        // A container may see only its own part of the groups, under a path that it cannot name.
+        // A container may see only its own subtree, which need not match the cgroup's path.
         let below = Path::new(group.path).strip_prefix(&mount.root).unwrap_or(Path::new(""));
         let (place, names) = (top.join(below), if group.is_v2 { LIMITS_V2 } else { LIMITS_V1 });
         let levels = place.ancestors().take_while(|level| level.starts_with(&top));
@@ -57,15 +55,15 @@ fn limit(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 
-/// The group that this process belongs to, as `/proc/self/cgroup` names it: `4:cpu,memory:/path`,
-/// or `0::/path` in version 2.
+/// A cgroup of this process, from `/proc/self/cgroup`: `4:cpu,memory:/path` in v1, or `0::/path` in
+/// v2.
 struct Group<'a> {
     is_v2: bool,
     path: &'a str,
 }
 
 impl<'a> Group<'a> {
-    /// None if it is about something else than memory.
+    /// Returns `None` for a v1 hierarchy without the memory controller.
     fn parse(line: &'a str) -> Option<Self> {
         let mut fields = line.splitn(3, ':');
         let (_, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
@@ -75,9 +73,9 @@ impl<'a> Group<'a> {
     }
 }
 
-/// Where groups can be seen, as `/proc/self/mountinfo` tells.
+/// A mount, from `/proc/self/mountinfo`.
 struct Mount<'a> {
-    /// The group that is seen at the mount point.
+    /// The cgroup that appears at the mount point.
     root: PathBuf,
     point: PathBuf,
     kind: &'a str,
@@ -89,7 +87,7 @@ impl<'a> Mount<'a> {
         let (place, system) = line.split_once(" - ")?;
         let mut place = place.split(' ').skip(3);
         let mut system = system.split(' ');
-        // The system writes blanks in octal.
+        // The kernel escapes spaces in octal.
         let mut path = || Some(PathBuf::from(place.next()?.replace("\\040", " ")));
         Some(Self { root: path()?, point: path()?, kind: system.next()?, options: system.nth(1)? })
     }
@@ -112,7 +110,7 @@ mod tests {
     const V2: &str =
         "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate";
 
-    /// The limit that a machine with these files tells.
+    /// The limit detected on a system with these files.
     fn limit_with(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
         let root = tempfile::tempdir().unwrap();
         let system = [("proc/self/cgroup", groups), ("proc/self/mountinfo", mounts)];
@@ -152,7 +150,7 @@ mod tests {
         let mounts = "812 811 0:30 /docker/abc /sys/fs/cgroup/memory ro - cgroup cgroup rw,memory";
         let files = [("sys/fs/cgroup/memory/memory.limit_in_bytes", limit.as_str())];
         assert_eq!(limit_with("4:memory:/docker/abc", mounts, &files), Some(300 * MIB));
-        // Its group lies elsewhere than what is mounted.
+        // The cgroup is outside the mounted subtree.
         assert_eq!(limit_with("4:memory:/elsewhere", mounts, &files), Some(300 * MIB));
         assert_eq!(
             limit_with("0::/", V2, &[("sys/fs/cgroup/memory.max", limit.as_str())]),

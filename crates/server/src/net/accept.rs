@@ -1,7 +1,6 @@
-//! Taking connections in: a bounded number of them, and only those that begin as HTTP/2
-//! connections or the port's plain streams do, soon. Whoever connects and says nothing, or
-//! something else, costs a socket for a few seconds and nothing more. What is said to those who
-//! find no room is in `accept/refusals.rs`.
+//! Accepts a bounded number of connections, and only those that promptly send the HTTP/2 preface or
+//! the port's raw TCP preface. A client that sends nothing, or another protocol, costs only a
+//! socket for a few seconds. `accept/refusals.rs` handles connections over the limit.
 
 mod refusals;
 
@@ -30,36 +29,36 @@ use crate::net::socket::Socket;
 
 pub(crate) use refusals::Refusals;
 
-/// What an HTTP/2 client sends first (RFC 9113, section 3.4).
+/// The HTTP/2 client preface (RFC 9113, section 3.4).
 const PREFACE: &Preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// How long it may take to send it.
+/// The time that a client has to send its preface.
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
-/// What somebody gets who speaks HTTP/1 to a gRPC port: an answer that a browser or `curl` shows.
+/// The response to HTTP/1 on a gRPC port, readable in a browser or `curl`.
 const WRONG_PROTOCOL: &[u8] =
     b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
       this port speaks gRPC; use kvctl, or the HTTP port for /readyz\n";
 
-/// A connection on its way to a shard thread.
+/// A connection that is being handed to a shard thread.
 pub(crate) struct Accepted {
     stream: std::net::TcpStream,
     permit: OwnedSemaphorePermit,
-    /// What it has begun with.
+    /// The preface that the client sent.
     preface: &'static Preface,
-    /// The start of a stall of the accepting thread that it may have waited through.
+    /// The start of a stall of the listener thread that may have delayed this connection.
     delayed_since: Option<Instant>,
     handed_over: Instant,
 }
 
-/// How many connections are let in at a time.
+/// Limits on concurrent connections.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) connections: usize,
     pub(crate) descriptors: Bound,
 }
 
-/// Accepts connections and hands them to the shard threads in turn, within the limits; further
-/// ones are refused. As many may be about to greet: one more ends the oldest of them, so that
-/// those who say nothing cannot keep others out.
+/// Accepts connections and distributes them round-robin to the shard threads, rejecting those over
+/// the limits. The same limit applies separately to connections that have yet to send a preface.
+/// There, a new one evicts the oldest, so that idle connections cannot lock others out.
 pub(crate) async fn accept(
     listener: TcpListener,
     plain: &'static Preface,
@@ -71,7 +70,8 @@ pub(crate) async fn accept(
     let permits = Arc::new(Semaphore::new(limits.connections));
     let mut arriving: VecDeque<JoinHandle<()>> = VecDeque::new();
     let threads: Arc<[_]> = threads.into();
-    // A client opens one of each kind. With one turn for both, the busy ones would meet.
+    // A client opens one connection of each kind. With a shared counter, all the busy ones would
+    // land on the same threads.
     let turns = Arc::new([AtomicUsize::new(0), AtomicUsize::new(0)]);
     let mut delayed_since = None;
     loop {
@@ -85,7 +85,7 @@ pub(crate) async fn accept(
                     && let Some(oldest) = arriving.pop_front()
                 {
                     oldest.abort();
-                    // Its descriptor is free when it has ended.
+                    // Wait for the task to end, which frees its descriptor.
                     let _ = oldest.await;
                 }
                 let stream = match limits.descriptors.fit(stream) {
@@ -113,13 +113,13 @@ pub(crate) async fn accept(
                     let handed_over = Instant::now();
                     let delayed_since = delayed_since.or(stalls.moment().stalled_since);
                     let accepted = Accepted { stream, permit, preface, delayed_since, handed_over };
-                    // The thread has gone when the node is stopping.
+                    // Sending fails only when the node is stopping.
                     let _ = thread.send(accepted).await;
                 }));
             }
             Err(error) => {
                 refusals.cannot_accept(&error);
-                // Out of memory or of descriptors, most likely: some will be free before long.
+                // Most likely out of memory or descriptors, which should be temporary.
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
         }
@@ -145,7 +145,7 @@ async fn next_connection(
     .await
 }
 
-/// Takes the preface from the stream; none when something else comes.
+/// Reads the preface. Returns `None` if the client sends other data.
 async fn greet(
     mut stream: TcpStream,
     plain: &'static Preface,
@@ -157,7 +157,7 @@ async fn greet(
         seen += more;
         let fits = |preface: &&Preface| more > 0 && preface.starts_with(&first[..seen]);
         let Some(preface) = [PREFACE, plain].into_iter().find(fits) else {
-            // Best effort, for people: a program that speaks something else will not read it.
+            // Best effort, for people: a program that uses another protocol will not read it.
             let _ = stream.try_write(WRONG_PROTOCOL);
             return None;
         };
@@ -168,17 +168,17 @@ async fn greet(
     }
 }
 
-/// A connection at its shard thread. While it lives it counts against the limit.
+/// A connection on its shard thread. It counts against the limit until it is dropped.
 pub(crate) struct Connection {
     stream: Socket,
     caller: Option<SocketAddr>,
-    /// What is left of the preface, which was taken from the stream and is read first.
+    /// The rest of the already consumed preface, which is replayed before the stream is read.
     preface: &'static [u8],
     backlog: SharedBacklog,
     _permit: OwnedSemaphorePermit,
 }
 
-/// What a gRPC call knows of its connection.
+/// Connection details available to a gRPC call.
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionInfo {
     pub(crate) caller: Option<SocketAddr>,
@@ -191,7 +191,7 @@ impl ConnectionInfo {
     }
 }
 
-/// The connections that speak HTTP/2. Each of the others is served by a task of its own.
+/// Yields the HTTP/2 connections, and spawns a task for each raw TCP connection.
 pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
     connections: mpsc::Receiver<Accepted>,
     stalls: Arc<StallWatch>,
@@ -216,7 +216,7 @@ pub(crate) fn for_grpc<F: Future<Output = ()> + Send + 'static>(
 }
 
 impl Accepted {
-    /// What may have piled up on the way to the shard thread that `stalls` watches.
+    /// The input that may have accumulated on the way to the shard thread that `stalls` watches.
     fn backlog(&self, stalls: &Arc<StallWatch>) -> Backlog {
         let queued_since = Some(self.handed_over).filter(|since| since.elapsed() >= STALL);
         Backlog::new(Arc::clone(stalls), self.delayed_since.or(queued_since))

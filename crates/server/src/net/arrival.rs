@@ -1,9 +1,9 @@
 //! The earliest time at which a request may have arrived.
 //!
-//! A stock gRPC client sends a timeout, not a point in time. If the node counted it from when it
-//! reads the request, a write that sat in a socket during a pause would start after its client had
-//! given up, and overwrite newer writes. So whatever piled up during a stall counts from the start
-//! of that stall.
+//! A stock gRPC client sends a timeout, not a deadline. If the node counted it from when it reads
+//! the request, a write that sat in a socket during a pause would start after its client had given
+//! up, and overwrite newer writes. Input that accumulated during a stall therefore counts from the
+//! start of that stall.
 //!
 //! The kernel's receive timestamps cannot narrow this down: TCP merges queued segments and keeps
 //! the newest time, so a late ping or cancellation would make an old request look new. The kernel
@@ -12,8 +12,8 @@
 //! | part | job |
 //! |---|---|
 //! | `stalls` | notices that a thread did not run |
-//! | `backlog` | tracks how long one connection still delivers what piled up |
-//! | `messages` | applies that to the messages of a session or lane |
+//! | `backlog` | tracks how long one connection still delivers input from a stall |
+//! | `messages` | applies that to the messages of a session or peer connection |
 
 mod backlog;
 mod messages;

@@ -1,5 +1,5 @@
-//! An outbox: what waits to leave on one stream. The stream *is* the outbox: when the transport
-//! polls it, everything queued leaves as one message, so the cost per frame falls as load rises.
+//! The send queue of one stream. When the transport polls the stream, all queued frames are sent as
+//! one message, so the cost per frame falls as load rises.
 
 use std::collections::vec_deque::{Drain, VecDeque};
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use futures_core::Stream;
 use tonic::Status;
 
-/// The most bytes of frames that leave as one message.
+/// The maximum total size of the frames in one message.
 pub(crate) const MESSAGE_BYTES: usize = 256 << 10;
 
 /// A bounded queue of frames with the weights they were pushed with.
@@ -25,27 +25,27 @@ struct State<F> {
     frames: VecDeque<Queued<F>>,
     bytes: usize,
     waker: Option<Waker>,
-    /// Closed outboxes take only what may wait: there is no connection, and no attempt to make one
-    /// that is still young.
+    /// A closed outbox has no connection and no recent connection attempt. It only accepts frames
+    /// for which `may_wait` is true.
     open: bool,
-    /// Whether the other side has agreed to listen. Nothing leaves before, so that what it refuses
-    /// is known to be unsent.
+    /// Whether the peer has accepted the stream. Frames are held until then, so that after a
+    /// rejection they are known to be unsent.
     accepted: bool,
-    /// Which stream may take frames; earlier ones end.
+    /// The number of the current stream. Earlier streams end.
     stream: u64,
-    /// How often it was closed.
+    /// Number of times that the outbox has been closed.
     closings: u64,
 }
 
 #[derive(Debug)]
 struct Queued<F> {
     weight: usize,
-    /// How often the outbox had been closed by then.
+    /// The outbox's `closings` when this frame was queued.
     closings: u64,
     frame: F,
 }
 
-/// The frames of one message, as they leave an outbox.
+/// The frames of one outgoing message.
 pub(crate) struct Leaving<'a, F>(Drain<'a, Queued<F>>);
 
 impl<F> Iterator for Leaving<'_, F> {
@@ -63,7 +63,7 @@ impl<F> Iterator for Leaving<'_, F> {
 impl<F> ExactSizeIterator for Leaving<'_, F> {}
 
 impl<F> State<F> {
-    /// Takes up to a message's worth.
+    /// Takes frames up to the size of one message.
     fn take(&mut self) -> Leaving<'_, F> {
         let (mut count, mut bytes) = (0, 0);
         for Queued { weight, .. } in &self.frames {
@@ -82,8 +82,8 @@ impl<F> Outbox<F> {
         Self::with_waiting(limit_bytes, |_| false)
     }
 
-    /// One in which what `may_wait` is held while there is no connection: for the next attempt, and
-    /// the one after.
+    /// Creates an outbox that keeps `may_wait` frames while disconnected, for up to two connection
+    /// attempts.
     pub(crate) fn with_waiting(limit_bytes: usize, may_wait: fn(&F) -> bool) -> Arc<Self> {
         let state = State {
             frames: VecDeque::new(),
@@ -101,7 +101,8 @@ impl<F> Outbox<F> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a frame; says whether there was room. One always fits into an empty outbox.
+    /// Queues a frame, and returns whether it was accepted. An empty outbox accepts a frame of any
+    /// size.
     pub(crate) fn push(&self, weight: usize, frame: F) -> bool {
         let mut state = self.state();
         let has_room = state.bytes == 0 || state.bytes + weight <= self.limit_bytes;
@@ -117,7 +118,7 @@ impl<F> Outbox<F> {
         true
     }
 
-    /// Takes what is queued, or remembers whom to wake.
+    /// Takes the queued frames, or registers the waker if there are none.
     pub(crate) fn poll_take(&self, cx: &mut Context<'_>) -> Poll<Vec<F>> {
         let mut state = self.state();
         if state.frames.is_empty() {
@@ -127,7 +128,7 @@ impl<F> Outbox<F> {
         Poll::Ready(state.take().collect())
     }
 
-    /// Has the stream look around though nothing was pushed.
+    /// Wakes the stream without pushing a frame.
     pub(crate) fn wake(&self) {
         let waker = self.state().waker.take();
         if let Some(waker) = waker {
@@ -139,8 +140,8 @@ impl<F> Outbox<F> {
         self.state().bytes
     }
 
-    /// The connection is gone, or was refused: what was queued is handed back, apart from what may
-    /// wait and did not wait for an earlier one.
+    /// Closes the outbox after a lost or rejected connection, and returns the unsent frames.
+    /// `may_wait` frames stay queued unless they have already survived one closing.
     pub(crate) fn close(&self) -> Vec<F> {
         let mut guard = self.state();
         let state = &mut *guard;
@@ -161,8 +162,8 @@ impl<F> Outbox<F> {
         self.state().open = true;
     }
 
-    /// The stream of a new connection, which waits until it is accepted; streams of earlier ones
-    /// end.
+    /// Creates the stream for a new connection, and ends earlier streams. It yields nothing until
+    /// `accept` is called.
     pub(crate) fn stream<M, W>(self: &Arc<Self>, wrap: W) -> OutboxStream<F, W>
     where
         W: Fn(Leaving<'_, F>) -> M,
@@ -173,15 +174,15 @@ impl<F> Outbox<F> {
         OutboxStream { outbox: Arc::clone(self), number: state.stream, has_greeted: false, wrap }
     }
 
-    /// The other side listens: what is queued may leave.
+    /// Starts sending, once the peer has accepted the stream.
     pub(crate) fn accept(&self) {
         self.state().accepted = true;
         self.wake();
     }
 }
 
-/// The messages that leave an outbox. The first leaves as soon as the other side listens, if only
-/// to say so: it learns how quick the way is.
+/// The messages of an outbox. The first is sent as soon as the peer accepts, even if it is empty,
+/// so that the peer can calibrate the transit time.
 pub(crate) struct OutboxStream<F, W> {
     outbox: Arc<Outbox<F>>,
     number: u64,
@@ -207,7 +208,7 @@ impl<F, M, W: Fn(Leaving<'_, F>) -> M + Unpin> Stream for OutboxStream<F, W> {
     }
 }
 
-/// What a service hands the transport: its errors are statuses.
+/// A streaming response of a gRPC service.
 pub(crate) type ResponseStream<M> = Pin<Box<dyn Stream<Item = Result<M, Status>> + Send>>;
 
 #[cfg(test)]
@@ -222,7 +223,7 @@ mod tests {
         }
     }
 
-    /// Pushes each, and gives those that were refused.
+    /// Pushes the frames, and returns those that were rejected.
     fn push<const N: usize>(outbox: &Outbox<char>, frames: [(usize, char); N]) -> Vec<char> {
         let refused = frames.into_iter().filter(|(weight, frame)| !outbox.push(*weight, *frame));
         refused.map(|(_, frame)| frame).collect()
@@ -234,7 +235,7 @@ mod tests {
         assert!(push(&outbox, [(10, 'a'), (10, 'b'), (MESSAGE_BYTES, 'c')]).is_empty());
         let take = || outbox.state().take().collect::<Vec<_>>();
         assert_eq!(take(), ['a', 'b']);
-        assert_eq!(take(), ['c'], "a frame larger than a message leaves alone");
+        assert_eq!(take(), ['c'], "a frame larger than a message is sent alone");
         assert_eq!(outbox.bytes(), 0);
     }
 
@@ -243,7 +244,7 @@ mod tests {
         let outbox = Outbox::new(100);
         assert_eq!(push(&outbox, [(60, 'a'), (60, 'b'), (40, 'c')]), ['b']);
         assert_eq!(outbox.close(), ['a', 'c']);
-        assert_eq!(push(&outbox, [(1, 'd')]), ['d'], "a closed outbox takes nothing");
+        assert_eq!(push(&outbox, [(1, 'd')]), ['d'], "a closed outbox rejects frames");
         outbox.open();
         assert!(
             push(&outbox, [(1000, 'e')]).is_empty(),
@@ -270,7 +271,11 @@ mod tests {
         assert_eq!(*counter.0.lock().unwrap(), 1);
         let mut second = outbox.stream(|frames| frames.collect::<Vec<_>>());
         assert_eq!(Pin::new(&mut first).poll_next(&mut cx), Poll::Ready(None));
-        assert_eq!(Pin::new(&mut second).poll_next(&mut cx), Poll::Pending, "nobody listens yet");
+        assert_eq!(
+            Pin::new(&mut second).poll_next(&mut cx),
+            Poll::Pending,
+            "the peer has not accepted yet"
+        );
         outbox.accept();
         assert_eq!(*counter.0.lock().unwrap(), 2);
         assert_eq!(Pin::new(&mut second).poll_next(&mut cx), Poll::Ready(Some(vec!['a', 'b'])));
@@ -284,11 +289,11 @@ mod tests {
         assert_eq!(
             push(&outbox, [(10, 'C'), (10, 'd'), (90, 'E')]),
             ['d', 'E'],
-            "what waits counts against the limit"
+            "held frames count against the limit"
         );
         outbox.open();
         assert!(push(&outbox, [(10, 'F')]).is_empty());
-        assert_eq!(outbox.close(), ['A'], "it has waited for an attempt before this one");
+        assert_eq!(outbox.close(), ['A'], "this frame has already survived one attempt");
         assert_eq!(outbox.bytes(), 20);
         assert_eq!(outbox.close(), ['C', 'F']);
         assert_eq!(outbox.bytes(), 0);

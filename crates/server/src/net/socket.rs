@@ -1,4 +1,4 @@
-//! The byte stream of an accepted connection, whatever wraps its TCP socket.
+//! The byte stream of an accepted connection, independent of any layers around the TCP socket.
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;

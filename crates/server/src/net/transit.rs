@@ -1,48 +1,48 @@
-//! How long messages were on their way. A request says how long it is waited for, and since when;
-//! what held it up since - a process that stood still, a cut, a full socket - must not prolong
-//! that.
+//! Estimates how long messages were in transit. A request carries its timeout and the time at which
+//! that started. Later delays (a paused process, a network partition, a full socket) must not
+//! extend it.
 //!
-//! Clocks of two machines have nothing in common. But each sender counts from the moment at which
-//! it asked for the connection, which was accepted here a little later, and most messages take next
-//! to no time. So by how much a message took longer than the quickest, it was held up.
+//! The clocks of two machines are unrelated. However, each sender counts from when it requested the
+//! connection, which was accepted here shortly afterwards, and most messages have negligible
+//! latency. A message's delay is therefore its transit time in excess of the fastest message's.
 //!
-//! Late messages prove nothing of the clocks: where only those come that were held up, the next one
-//! is no quicker for it. But a machine whose clock stood still with it, such as a virtual one that
-//! was paused, seems to send nothing but late ones. So where nothing comes in time any more the
-//! connection has to end, and the next one begins anew.
+//! Late messages never move this baseline, so a series of delayed messages does not make the next
+//! one look timely. As a result, a machine whose clock stopped, such as a paused VM, appears to
+//! send only late messages. If no request arrives in time any more, the connection must be closed
+//! so that the next one recalibrates.
 
 use std::time::Duration;
 
 use crate::net::arrival::STALL;
 
-/// Two clocks drift apart by no more than one part in so many: NTP slews each by half of that at
-/// most.
+/// Two clocks drift apart by at most one part in this many, since NTP slews each by at most half of
+/// that.
 const DRIFT: u32 = 1000;
-/// For so long nothing may come in time.
+/// The connection is closed if all requests are late for this long.
 const LATE_FOR: Duration = Duration::from_secs(5);
 
-/// What is known of the messages of one connection.
+/// The transit time estimate of one connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Transit {
-    /// When the sender began to count, in nanoseconds of this node's time, as the quickest message
-    /// made it look, which came at that time. Never too early, but for drift.
+    /// The sender's time zero on this node's clock, in nanoseconds, as estimated from the fastest
+    /// message (received at `quickest_at`). Never too early, except for drift.
     began: i64,
     quickest_at: Duration,
-    /// The first and the last of those requests that came too late, if none has come in time since.
+    /// The arrival times of the first and last request in the current run of late requests.
     late: Option<(Duration, Duration)>,
-    /// Whether the opening of the connection, or any message, has arrived without a stall of this
-    /// node. Until then even the quickest may have been held up.
+    /// Whether the connection or any message has arrived while this node was not stalled. Until
+    /// then, even the fastest message may have been delayed.
     is_calibrated: bool,
 }
 
 impl Transit {
-    /// The connection that the sender had asked for is accepted.
+    /// Starts the estimate for a newly accepted connection.
     pub(crate) fn accepted(now: Duration, is_delayed: bool) -> Self {
         Self { began: nanos(now), quickest_at: now, late: None, is_calibrated: !is_delayed }
     }
 
-    /// The moment that a message names, by this node's time; `told_ms` is it by the sender's. The
-    /// message is read now, and has not arrived before `arrived`.
+    /// Converts the sender's timestamp `sender_ms` to this node's clock. The message is read at
+    /// `now`, and arrived no earlier than `arrived`.
     pub(crate) fn moment(&mut self, told_ms: i64, arrived: Duration, now: Duration) -> Duration {
         self.is_calibrated |= now.saturating_sub(arrived) < STALL;
         let began = nanos(now).saturating_sub(told_ms.saturating_mul(1_000_000).clamp(-MOST, MOST));
@@ -55,20 +55,20 @@ impl Transit {
         if self.is_calibrated { moment } else { moment.min(arrived) }
     }
 
-    /// Notes until when somebody waits for a request that has come.
+    /// Records whether a request with the deadline `until` arrived in time.
     pub(crate) fn note(&mut self, until: Duration, now: Duration) {
         self.late =
             if until > now { None } else { Some((self.late.map_or(now, |(first, _)| first), now)) };
     }
 
-    /// Whether the connection has to end, so that the next one shows what the sender's clock has
-    /// come to.
+    /// Whether the connection must be closed, so that the next one recalibrates the sender's clock.
     pub(crate) fn is_always_late(&self) -> bool {
         self.late.is_some_and(|(first, last)| last.saturating_sub(first) >= LATE_FOR)
     }
 }
 
-/// The longest time that is told apart, in nanoseconds: 36 years. Some of them can be added up.
+/// Times saturate at this many nanoseconds (36 years), so that several can be added without
+/// overflow.
 const MOST: i64 = i64::MAX / 8;
 
 fn nanos(duration: Duration) -> i64 {
@@ -83,12 +83,13 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// The sender asked for the connection when this node's time was 5000 ms.
+    /// The sender requested the connection at 5000 ms on this node's clock.
     fn opened() -> Transit {
         Transit::accepted(ms(5_003), false)
     }
 
-    /// How long a message seems to be held up that leaves so long after that, and takes so long.
+    /// The estimated delay of a message sent `left_ms` after that, with a transit time of
+    /// `takes_ms`.
     fn held_up(transit: &mut Transit, left_ms: u64, takes_ms: u64) -> u64 {
         let now = ms(5_000 + left_ms + takes_ms);
         (now - transit.moment(left_ms as i64, now, now)).as_millis() as u64
@@ -97,10 +98,10 @@ mod tests {
     #[test]
     fn what_was_held_up_left_earlier_than_it_arrived() {
         let mut transit = opened();
-        assert_eq!(held_up(&mut transit, 10, 1), 0, "the quickest so far");
+        assert_eq!(held_up(&mut transit, 10, 1), 0, "the fastest so far");
         assert_eq!(held_up(&mut transit, 20, 1), 0);
-        // This node stands still for eight seconds.
-        assert_eq!(held_up(&mut transit, 30, 8_001), 7_991, "but for a thousandth of the silence");
+        // This node stalls for eight seconds.
+        assert_eq!(held_up(&mut transit, 30, 8_001), 7_991, "minus 0.1% of the gap, for drift");
         assert_eq!(held_up(&mut transit, 8_020, 11), 1);
     }
 
@@ -136,7 +137,7 @@ mod tests {
                 let mut transit = opened();
                 let mut elapsed = ms(0);
                 for message in 0..200 {
-                    // Some come close behind each other.
+                    // Some messages come in bursts.
                     elapsed += if message % 4 == 0 { ms(silence * 1000) } else { ms(20) };
                     let now = ms(5_003) + elapsed;
                     let held_up =
@@ -160,7 +161,7 @@ mod tests {
             transit.is_always_late()
         };
         assert!(!is_always_late(100, 1));
-        // Held up for once: by a pause, or by a burst.
+        // A one-off delay, from a pause or a burst.
         assert!(!is_always_late(200, 60_000));
         assert!(!is_always_late(60_300, 1));
         // A virtual machine was paused for a minute, and its clock with it.

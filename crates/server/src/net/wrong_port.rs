@@ -1,5 +1,5 @@
-//! What a client is told that has taken the peer port or the HTTP port for the one it wants: which
-//! this is, and which serves clients. Their ports lie side by side, so that happens.
+//! The error for a client that connects to the peer or HTTP port by mistake, which is easy because
+//! the ports are adjacent. It names that port and the client address.
 
 use axum::Router;
 use axum::body::Body;
@@ -8,11 +8,11 @@ use axum::http::{HeaderMap, Response, StatusCode};
 use tonic::Status;
 use tonic::metadata::MetadataValue;
 
-/// With this header the text of a status is ours, and not that of some other server that does not
-/// know the call.
+/// Marks the status as Kvorum's own, as opposed to one from another server that does not implement
+/// the call.
 const HEADER: &str = "kvorum-wrong-port";
 
-/// Where clients should have gone.
+/// The node's name and its client address.
 #[derive(Clone, Debug)]
 pub(crate) struct WrongPort {
     pub(crate) node: String,
@@ -20,7 +20,7 @@ pub(crate) struct WrongPort {
 }
 
 impl WrongPort {
-    /// Answers every gRPC call that the router does not know, on the port that is called so.
+    /// Responds to every gRPC call that the router does not handle. `port` is the port's name.
     pub(crate) fn explain(self, router: Router, port: &'static str) -> Router {
         router.fallback(move |headers: HeaderMap| {
             let speaks_grpc = headers

@@ -1,5 +1,5 @@
-//! The cluster's key: 32 bytes that all members share, read from a file. What it seals is
-//! `peer/seal.rs`.
+//! Reads the cluster key: 32 bytes that all members share. `peer/seal.rs` uses it to authenticate
+//! peer traffic.
 
 use std::fmt;
 use std::io::Read;
@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use kvorum_textfile::{Encoding, TextFile};
 
-/// In hexadecimal digits.
+/// The key length in hexadecimal digits.
 const DIGITS: usize = 64;
 
 /// A key that every member of a cluster must have.
@@ -16,56 +16,56 @@ const DIGITS: usize = 64;
 pub struct ClusterKey(pub(crate) [u8; 32]);
 
 impl fmt::Debug for ClusterKey {
-    /// Without the key.
+    /// Omits the key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ClusterKey(secret)")
     }
 }
 
-/// Why a cluster key file is none. What it holds is never told.
+/// Why a cluster key file is invalid. Errors never include the file's content.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClusterKeyError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error(
-        "cannot read the cluster key {path} (--cluster-key-file): {source}; `openssl rand -hex 32` \
-         makes a key"
+        "cannot read the cluster key {path} (--cluster-key-file): {source}; generate a key with \
+         `openssl rand -hex 32`"
     )]
     Read {
         /// The file.
         path: PathBuf,
-        /// Why. It stands in the message.
+        /// The cause, which the message includes.
         source: std::io::Error,
     },
-    /// It has too few digits, or too many.
+    /// The file has too few or too many digits.
     #[error(
-        "the cluster key {path} has {found}: it must be {DIGITS} hexadecimal digits in one line, \
-         as `openssl rand -hex 32` makes them"
+        "the cluster key {path} has {found}: it must be {DIGITS} hexadecimal digits on one line; \
+         generate a key with `openssl rand -hex 32`"
     )]
     Length {
         /// The file.
         path: PathBuf,
-        /// What it has.
+        /// A description of the length that was found.
         found: String,
     },
-    /// It has something else.
+    /// The file has a character that is not a hexadecimal digit.
     #[error(
-        "the cluster key {path} has something at place {place} that is no hexadecimal digit: it \
-         must be {DIGITS} of them in one line, as `openssl rand -hex 32` makes them"
+        "the cluster key {path} has an invalid character at position {place}: it must be {DIGITS} \
+         hexadecimal digits on one line; generate a key with `openssl rand -hex 32`"
     )]
     Digit {
         /// The file.
         path: PathBuf,
-        /// Where, from 1.
+        /// The position of the character, counting from 1.
         place: usize,
     },
 }
 
 impl ClusterKey {
-    /// Reads a key, and a warning if others may read it too.
+    /// Reads a key. Also returns a warning if users other than the owner can access the file.
     ///
     /// # Errors
-    /// When it cannot be read, or is no key.
+    /// The file cannot be read or does not contain a valid key.
     pub fn read(path: &Path) -> Result<(Self, Option<String>), ClusterKeyError> {
         let unreadable = |source| ClusterKeyError::Read { path: path.to_owned(), source };
         let mode = std::fs::metadata(path).map_err(unreadable)?.permissions().mode();
@@ -74,14 +74,14 @@ impl ClusterKey {
             other => unreadable(std::io::Error::other(other)),
         })?;
         let mut text = Vec::new();
-        // A file that is no key may be of any size.
+        // Limit the read: the wrong file could be of any size.
         file.take(4 * DIGITS as u64).read_to_end(&mut text).map_err(unreadable)?;
         let key = Self::parse(path, &text)?;
         let warning = (mode & 0o077 != 0).then(|| {
             let (path, mode) = (path.display(), mode & 0o777);
             format!(
-                "others than its owner may read the cluster key {path} (mode {mode:03o}): chmod \
-                 600 {path}"
+                "the cluster key {path} is accessible to other users (mode {mode:03o}): chmod 600 \
+                 {path}"
             )
         });
         Ok((key, warning))
@@ -97,7 +97,7 @@ impl ClusterKey {
             DIGITS => None,
             0 => Some("no digits".to_owned()),
             few if few < DIGITS => Some(format!("only {few} digits")),
-            _ => Some("more digits".to_owned()),
+            _ => Some("too many digits".to_owned()),
         };
         if let Some(found) = found {
             return Err(ClusterKeyError::Length { path: path(), found });
@@ -132,7 +132,7 @@ mod tests {
         for end in ["", "\n", "\r\n", "\r", " \n\n"] {
             assert_eq!(read(format!("{digits}{end}").as_bytes()), Ok(key));
         }
-        // As a redirected PowerShell writes it, and as an editor does.
+        // As saved by PowerShell redirection (UTF-16) and by editors that add a byte order mark.
         let utf16: Vec<u8> =
             format!("\u{feff}{digits}\r\n").encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(read(&utf16), Ok(key));
@@ -145,11 +145,14 @@ mod tests {
             (vec![], "FILE has no digits"),
             (b"\n".to_vec(), "FILE has no digits"),
             (b"abc123\n".to_vec(), "FILE has only 6 digits"),
-            (vec![b'a'; 65], "FILE has more digits"),
-            (vec![b'a'; 100_000], "FILE has more digits"),
-            ([&[b'a'; 63][..], b"x"].concat(), "FILE has something at place 64"),
-            ([&[b'a'; 32][..], b"\n", &[b'a'; 32]].concat(), "FILE has something at place 33"),
-            (vec![0xff; 32], "FILE has something at place 1"),
+            (vec![b'a'; 65], "FILE has too many digits"),
+            (vec![b'a'; 100_000], "FILE has too many digits"),
+            ([&[b'a'; 63][..], b"x"].concat(), "FILE has an invalid character at position 64"),
+            (
+                [&[b'a'; 32][..], b"\n", &[b'a'; 32]].concat(),
+                "FILE has an invalid character at position 33",
+            ),
+            (vec![0xff; 32], "FILE has an invalid character at position 1"),
         ] {
             let error = read(&text).unwrap_err();
             assert!(error.contains(told) && error.contains("64"), "{error}");

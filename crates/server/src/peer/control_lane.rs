@@ -1,6 +1,5 @@
-//! The control lanes: one connection to each address that the control part speaks to. What leaves
-//! is sealed; that a lane is up, broken, or refused is told to the control part, or to the
-//! operator.
+//! Control connections: one to each address that the control plane sends to. Outgoing frames are
+//! authenticated. Connection state changes go to the control plane, and rejections are logged.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -22,18 +21,18 @@ use crate::peer::seal::Seal;
 use crate::peer::seeds::{Met, Seeds};
 use crate::peer::traffic::Traffic;
 
-/// What may wait for one address on its control lane, in bytes.
+/// The send queue limit per address, in bytes.
 const CONTROL_LIMIT: usize = 4 << 20;
-/// A control connection that has had nothing to say for so long is closed.
+/// A control connection that has been unused for this long is closed.
 const IDLE: Duration = Duration::from_secs(60);
-/// A peer that refuses this node is tried again and again; that it does is said this often.
+/// The minimum interval between logged errors about a peer that keeps rejecting this node.
 const REFUSAL_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The control lanes, by address: a seed's id is not known before it answers.
+/// The control connections, keyed by address because a seed's ID is unknown until it responds.
 pub(crate) struct Lanes {
     me: NodeId,
     watch: SeedWatch,
-    /// To the loop: what becomes of lanes.
+    /// Reports connection state changes to the control loop.
     own: mpsc::Sender<ControlInput>,
     seal: Seal,
     protocols: RangeInclusive<u32>,
@@ -41,10 +40,10 @@ pub(crate) struct Lanes {
     lanes: BTreeMap<Address, ControlLane>,
 }
 
-/// What lanes tell of the seeds, from whichever task they run on.
+/// Collects the outcomes of connections to seeds, from any task.
 #[derive(Clone)]
 pub(crate) struct SeedWatch {
-    /// This process, as its own peer port says it.
+    /// The ID of this process, as its own peer port reports it.
     pub(crate) process: ActorId,
     pub(crate) clock: Clock,
     pub(crate) seeds: Arc<Mutex<Seeds>>,
@@ -58,7 +57,7 @@ impl SeedWatch {
         }
     }
 
-    /// Whom the answer to a control stream comes from.
+    /// Identifies the responder from a control stream's response headers.
     fn answered(&self, metadata: &MetadataMap) -> Met {
         let text =
             |key| metadata.get(key).and_then(|value| value.to_str().ok()).unwrap_or_default();
@@ -103,7 +102,7 @@ impl Lanes {
         let weight = prost::Message::encoded_len(&sealed);
         self.traffic.sent.count(&frame, weight);
         if let Some(lane) = self.lanes.get(to) {
-            // What finds no room, or no connection, is lost: gossip says it again.
+            // Drop the message if the queue is full or disconnected: gossip retransmits.
             lane.outbox.push(weight, sealed);
         }
         self.lanes.retain(|address, lane| address == to || !lane.task.is_finished());
@@ -135,8 +134,9 @@ impl Drop for ControlLane {
     }
 }
 
-/// Keeps a control lane connected for as long as there is something to say to the address. Unlike a
-/// data lane it holds what waits while it connects: the first word to a seed should not be lost.
+/// Keeps a control connection open while there are messages for the address. Unlike a data
+/// connection, it queues messages while connecting, so that the first message to a seed is not
+/// lost.
 async fn keep_connected(
     address: Address,
     metadata: MetadataMap,
@@ -174,8 +174,7 @@ async fn keep_connected(
                                 Err(status) => break Err(status),
                             }
                         };
-                        // Who refuses what it hears is not pressed, and nor is who cannot
-                        // understand it.
+                        // Keep backing off if the peer rejects our messages or is not a node.
                         if is_node && !is_refusal(&ended) {
                             backoff.reset();
                         }
@@ -186,7 +185,7 @@ async fn keep_connected(
                         Err(status)
                     }
                 };
-                tracing::debug!(peer = %address, ?ended, "the control lane ended");
+                tracing::debug!(peer = %address, ?ended, "the control connection ended");
                 if let Err(status) = &ended
                     && is_refusal(&ended)
                     && refusal_told.is_none_or(|told| told.elapsed() > REFUSAL_INTERVAL)
@@ -194,7 +193,7 @@ async fn keep_connected(
                     refusal_told = Some(Instant::now());
                     tracing::error!(
                         peer = %address,
-                        "the peer does not listen to this node: {}",
+                        "the peer rejects this node's messages: {}",
                         status.message()
                     );
                 }
@@ -218,14 +217,14 @@ fn is_refusal(ended: &Result<(), tonic::Status>) -> bool {
     matches!(ended, Err(status) if status.code() == tonic::Code::FailedPrecondition)
 }
 
-/// Who answered a control stream with this status, which never came to be.
+/// Identifies the responder from the status with which it rejected a control stream.
 fn refused(status: &tonic::Status) -> Met {
     match status.code() {
         tonic::Code::FailedPrecondition => Met::Node,
         tonic::Code::Unavailable => Met::Nobody(describe(status)),
         code if status.message().is_empty() => {
-            Met::Stranger(format!("it answers `{}`", code.description()))
+            Met::Stranger(format!("it responds with `{}`", code.description()))
         }
-        _ => Met::Stranger(format!("it answers `{}`", status.message())),
+        _ => Met::Stranger(format!("it responds with `{}`", status.message())),
     }
 }

@@ -1,6 +1,7 @@
-//! An outbound lane: the connection that carries one outbox to one peer. Each lane is a connection
-//! of its own, so that none holds up another: a plain stream, or gRPC where the other side speaks
-//! only that. Answers come on the peer's own lanes, so the only thing a lane hears is its end.
+//! Outbound data connections. Each [`Lane`] to a peer has its own outbox and connection, which
+//! avoids head-of-line blocking between them. It uses raw TCP, or gRPC if the peer supports only
+//! that. Responses arrive on the peer's own outbound connections, so these only ever receive the
+//! end of the stream.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -22,29 +23,29 @@ use crate::host::clock::Clock;
 use crate::net::outbox::Outbox;
 use crate::peer::seal::Seal;
 
-/// What may wait for a peer, in bytes, on the lane of reads and writes and on the one of scans.
+/// Send queue limits per peer, in bytes: for reads and writes, and for bulk traffic.
 const REQUESTS_LIMIT: usize = 16 << 20;
 const BULK_LIMIT: usize = 16 << 20;
-/// A node that does not accept a connection for so long is not there.
+/// A peer that does not accept a connection within this time counts as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 const LAST_BACKOFF: Duration = Duration::from_secs(1);
-/// How long to wait before asking again who is there but has not heard of this node yet.
+/// The maximum retry delay for a peer that is up but does not know this node yet.
 const STRANGERS_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Frames and messages up to this size pass between nodes.
+/// The maximum size of a frame or message between nodes.
 pub(crate) const MAX_MESSAGE: usize = 8 << 20;
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 
-/// By which a caller tells the versions of the protocol that it speaks.
+/// Headers with the range of protocol versions that the caller supports.
 pub(crate) const NEWEST: &str = "kvorum-protocol";
 pub(crate) const OLDEST: &str = "kvorum-protocol-least";
 
 /// Names the process that accepts a control stream, so that a node can recognise itself.
 pub(crate) const PROCESS: &str = "kvorum-process";
 
-/// What every call on the peer port carries.
+/// The metadata of every call on the peer port.
 pub(crate) fn peer_metadata(
     protocols: &RangeInclusive<u32>,
     seal: &Seal,
@@ -57,7 +58,7 @@ pub(crate) fn peer_metadata(
     metadata.insert(OLDEST, MetadataValue::from(*protocols.start()));
     metadata.insert("kvorum-shard", MetadataValue::from(u32::from(shard.0)));
     let mut hexadecimal = |key, id: String| {
-        metadata.insert(key, id.parse().expect("hexadecimal digits are metadata"));
+        metadata.insert(key, id.parse().expect("hexadecimal digits are valid metadata"));
     };
     hexadecimal("kvorum-node", node.to_string());
     if let Some(cluster) = cluster {
@@ -89,7 +90,7 @@ pub(crate) async fn connect(address: &str) -> Result<PeerClient<Channel>, String
         .max_decoding_message_size(MAX_MESSAGE))
 }
 
-/// An error with its causes: a transport error alone says only that there was one.
+/// Formats an error with its causes, since a transport error alone gives no detail.
 pub(crate) fn describe(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
     let mut said: Vec<String> = causes.map(ToString::to_string).collect();
@@ -114,14 +115,14 @@ impl Backoff {
         self.0 = self.0.min(delay);
     }
 
-    /// Waits until the next attempt may begin; the last began then.
+    /// Waits until the next attempt is due. `began` is the start of the previous one.
     pub(crate) async fn wait(&mut self, began: Instant) {
         tokio::time::sleep(self.next(began.elapsed())).await;
     }
 
-    /// How long to wait after an attempt that took so long. Where nobody is, it takes long by
-    /// itself; but who comes back there must hear of this node within a second, for it may be about
-    /// to found a cluster.
+    /// The delay after an attempt that lasted `took`, which counts towards it. Attempts on a dead
+    /// address are slow, but a node that returns there must hear from this one within a second, or
+    /// it may bootstrap a new cluster.
     fn next(&mut self, took: Duration) -> Duration {
         let wait = self.0.saturating_sub(took);
         self.0 = (self.0 * 2).min(LAST_BACKOFF);
@@ -129,7 +130,7 @@ impl Backoff {
     }
 }
 
-/// What waits to leave, and when nobody waits for it any more.
+/// A queued frame and its deadline.
 #[derive(Debug)]
 pub(crate) struct Outgoing {
     pub(crate) until: Duration,
@@ -141,19 +142,21 @@ impl Outgoing {
         codec::data::is_request(&self.frame)
     }
 
-    /// The frame as it leaves now; none if that is too late.
+    /// Sets the frame's remaining timeout for sending now. Returns `None` if the deadline has
+    /// passed.
     fn leave(self, now: Duration) -> Option<v1::Frame> {
         let left = self.until.checked_sub(now).filter(|left| !left.is_zero())?;
-        // Rounded up, for 0 is nothing; what is longer than a number can say is for ever.
+        // Round up, since 0 would mean expired. A timeout that overflows `u32` is sent as
+        // unlimited.
         let timeout_ms = u32::try_from(left.as_nanos().div_ceil(1_000_000)).ok();
         Some(v1::Frame { timeout_ms, ..self.frame })
     }
 }
 
-/// Called when a lane's connection breaks or cannot be made, with the frames that were not sent.
+/// Called with the unsent frames when a connection breaks or cannot be established.
 pub(crate) type OnLost = fn(NodeId, Lane, Vec<Outgoing>);
 
-/// The lanes of one shard thread to one peer. Dropping them ends their connections.
+/// The connections from one shard thread to one peer. Dropping this closes them.
 pub(crate) struct PeerLanes {
     address: Address,
     requests: (Arc<Outbox<Outgoing>>, JoinHandle<()>),
@@ -169,8 +172,8 @@ impl PeerLanes {
         on_lost: OnLost,
     ) -> Self {
         let start = |lane, limit| {
-            // Answers wait for a connection: who asked is there. What is asked is better asked
-            // elsewhere.
+            // Responses wait for a connection, since the requester is evidently up. Requests are
+            // better sent to another replica.
             let outbox = Outbox::with_waiting(limit, |it: &Outgoing| !it.is_request());
             let (address, metadata) = (Arc::clone(&address), metadata.clone());
             let task = tokio::spawn(keep_connected(
@@ -205,7 +208,7 @@ impl Drop for PeerLanes {
     }
 }
 
-/// Keeps one lane connected for as long as its peer is a member.
+/// Keeps one connection open for as long as its peer is a member.
 async fn keep_connected(
     node: NodeId,
     lane: Lane,
@@ -223,7 +226,7 @@ async fn keep_connected(
             Ok(socket) => {
                 outbox.open();
                 let ended = carry(socket, &address, &metadata, &outbox, clock, &mut backoff).await;
-                tracing::debug!(peer = %address, ?lane, ?ended, "the lane ended");
+                tracing::debug!(peer = %address, ?lane, ?ended, "the data connection ended");
                 if matches!(&ended, Err(status) if status.code() == tonic::Code::Unavailable) {
                     backoff.at_most(STRANGERS_BACKOFF);
                 }
@@ -234,7 +237,7 @@ async fn keep_connected(
                     told = true;
                     tracing::error!(
                         peer = %address,
-                        "the peer refuses this node: {}",
+                        "the peer rejects this node: {}",
                         status.message()
                     );
                 }
@@ -250,7 +253,7 @@ async fn keep_connected(
     }
 }
 
-/// Lets the outbox stream out until the connection ends.
+/// Streams the outbox until the connection ends.
 async fn carry(
     socket: TcpStream,
     address: &str,
@@ -273,14 +276,15 @@ async fn carry(
         let mut request = Request::new(messages(outbox, clock));
         *request.metadata_mut() = metadata.clone();
         let mut nothing = client.lane(request).await?.into_inner();
-        tracing::info!(peer = %address, "the peer takes no plain streams; a lane goes by gRPC");
+        tracing::info!(peer = %address,
+            "the peer does not support raw TCP streams; falling back to gRPC");
         accepted();
         while nothing.message().await?.is_some() {}
     }
     Ok(())
 }
 
-/// What leaves on a lane that is asked for now.
+/// The outgoing messages of a connection that is being requested now.
 fn messages(
     outbox: &Arc<Outbox<Outgoing>>,
     clock: Clock,
@@ -303,7 +307,7 @@ mod tests {
     use super::*;
     use crate::net::outbox::ResponseStream;
 
-    /// A peer that speaks only gRPC, and ends a lane by naming its first operation.
+    /// A gRPC-only peer that ends each stream with an error containing its first operation ID.
     struct OnlyGrpc;
 
     type Opened = Result<Response<ResponseStream<v1::Nothing>>, Status>;
@@ -314,7 +318,7 @@ mod tests {
         type LaneStream = ResponseStream<v1::Nothing>;
 
         async fn control(&self, _: Request<Streaming<v1::ControlFrames>>) -> Opened {
-            Err(Status::unimplemented("only lanes"))
+            Err(Status::unimplemented("only data connections are supported"))
         }
 
         async fn lane(&self, request: Request<Streaming<v1::Frames>>) -> Opened {

@@ -1,23 +1,22 @@
-//! Which versions of the peer protocol two nodes have in common. Nodes can be exchanged one by one
-//! for a newer version of the program, for each speaks what the cluster uses, and the cluster uses
-//! a newer one only when all its members speak it.
+//! Checks peer protocol compatibility. Rolling upgrades work because every node uses the cluster's
+//! protocol version, and the cluster adopts a newer one only when all members support it.
 
 use std::ops::RangeInclusive;
 
-/// What this node speaks.
+/// This node's peer protocol versions.
 #[derive(Debug)]
 pub(crate) struct Protocols {
-    /// The versions that it knows.
+    /// The supported versions.
     pub(crate) known: RangeInclusive<u32>,
-    /// What its cluster uses, once it belongs to one.
+    /// The version that the cluster uses, once this node has joined one.
     pub(crate) in_use: Option<u32>,
 }
 
 impl Protocols {
-    /// Whether a peer that speaks these versions can be understood.
+    /// Checks whether a peer that supports these versions is compatible.
     ///
     /// # Errors
-    /// If not; for the peer's operator.
+    /// The peer is incompatible. The message is meant for the peer's operator.
     pub(crate) fn check(&self, theirs: &RangeInclusive<u64>) -> Result<(), String> {
         let (oldest, newest) = (u64::from(*self.known.start()), u64::from(*self.known.end()));
         let needed = self.in_use.map_or(oldest..=newest, |it| it.into()..=it.into());
@@ -49,7 +48,7 @@ mod tests {
         let check = |in_use, theirs| Protocols { known: 7..=8, in_use }.check(&theirs);
         assert_eq!(check(Some(7), 7..=7), Ok(()));
         assert_eq!(check(Some(7), 7..=9), Ok(()));
-        assert_eq!(check(None, 8..=9), Ok(()), "before there is a cluster, any will do");
+        assert_eq!(check(None, 8..=9), Ok(()), "without a cluster, any common version is accepted");
         assert!(check(Some(8), 7..=7).unwrap_err().contains("newer kvnode there"));
         assert!(check(None, 6..=6).unwrap_err().contains("peer protocol 7, the caller only 6"));
         assert!(check(Some(7), 8..=9).unwrap_err().contains("newer kvnode here"));

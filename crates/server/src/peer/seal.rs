@@ -1,8 +1,7 @@
-//! The seal of a cluster with a key: only who has the key can say something on a control lane, or
-//! open a lane of data. It does not hide what is said, nor does it tell an old frame that is sent
-//! again.
+//! Authenticates peers with a MAC derived from the cluster key. Only holders of the key can send
+//! control messages or open a data connection. There is no encryption and no replay protection.
 //!
-//! Without a key nothing is sealed, and nothing sealed is taken.
+//! Without a key, no MAC is sent and any message that has one is rejected.
 
 use std::fmt::Write;
 
@@ -15,7 +14,7 @@ use crate::peer::cluster_key::ClusterKey;
 
 const SEAL_BYTES: usize = 16;
 
-/// Seals what leaves, and opens what comes.
+/// Adds MACs to outgoing messages and verifies incoming ones.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Seal {
     keys: Option<Keys>,
@@ -33,29 +32,29 @@ impl std::fmt::Debug for Keys {
     }
 }
 
-/// Why something is not listened to.
+/// Why a message or connection is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Refusal {
-    /// There is no seal.
+    /// The MAC is missing.
     #[error(
         "this cluster has a key, and the sender has none: start it with the --cluster-key-file of \
          its members"
     )]
     Unsealed,
-    /// The seal was made with another key, or the frame was changed.
+    /// The MAC was made with another key, or the frame was modified.
     #[error(
-        "the sender has another cluster key: its --cluster-key-file must hold the same key as that \
-         of the members"
+        "the sender has another cluster key: its --cluster-key-file must hold the same key as the \
+         members use"
     )]
     OtherKey,
-    /// There is a seal, and no key here.
+    /// The message has a MAC, but this node has no key.
     #[error(
         "the sender has a cluster key, and the receiver has none: start all members with the same \
          --cluster-key-file"
     )]
     NoKeyHere,
-    /// It is no frame.
-    #[error("it cannot be understood")]
+    /// The frame or MAC cannot be decoded.
+    #[error("it is malformed")]
     Malformed,
 }
 
@@ -63,7 +62,7 @@ impl Refusal {
     pub(crate) const ALL: [Self; 4] =
         [Self::Unsealed, Self::OtherKey, Self::NoKeyHere, Self::Malformed];
 
-    /// In the words of metrics.
+    /// The metric label value.
     pub(crate) fn reason(self) -> &'static str {
         match self {
             Self::Unsealed => "unsealed",
@@ -95,7 +94,7 @@ impl Seal {
         v1::ControlFrame::decode_limited(sealed.frame).map_err(|_| Refusal::Malformed)
     }
 
-    /// What the metadata of a lane carries, if there is a key.
+    /// The MAC for a data connection's metadata, if there is a key.
     pub(crate) fn of_lane(
         &self,
         cluster: Option<ClusterId>,
@@ -134,7 +133,7 @@ impl Seal {
             None => Err(Refusal::NoKeyHere),
             Some(_) if seal.is_empty() => Err(Refusal::Unsealed),
             Some(keys) => {
-                // All bytes are compared, so that the time taken does not tell how many were right.
+                // Compare in constant time.
                 let ours = mac(key(keys), bytes);
                 let differ = ours.iter().zip(seal).fold(0, |differ, (a, b)| differ | (a ^ b));
                 if differ == 0 && seal.len() == SEAL_BYTES {
@@ -201,7 +200,7 @@ mod tests {
         }
         for len in 1..SEAL_BYTES {
             let cut = v1::SealedFrame { seal: sealed.seal.slice(..len), ..sealed.clone() };
-            assert_eq!(with(1).open(cut), Err(Refusal::OtherKey), "a seal of {len} bytes");
+            assert_eq!(with(1).open(cut), Err(Refusal::OtherKey), "a MAC of {len} bytes");
         }
         let longer = v1::SealedFrame { seal: [&sealed.seal[..], &[0]].concat().into(), ..sealed };
         assert_eq!(with(1).open(longer), Err(Refusal::OtherKey));

@@ -1,43 +1,41 @@
-//! What is wrong with the seeds, for the operator: one that nobody answers at, that is no node's
-//! peer port, or that is this node itself. It owns which warning is due; what the lanes meet is
-//! reported to it. A seed that was reached once is a member like any other, and gossip tells how
-//! that one is.
+//! Diagnoses seeds that are unreachable, are not a node's peer port, or are this node itself.
+//! Control connections report their outcomes here, and this module decides when to warn. Once a
+//! seed has been reached, gossip tracks it like any other member.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kvorum_node::Address;
 
-/// Nodes that are started together need not all be there at once.
+/// The delay before the first warning, since nodes that start together may not all be up yet.
 const GRACE: Duration = Duration::from_secs(3);
-/// How long after the first warning a standing trouble is told again; then twice as long each
-/// time, up to the last.
+/// The interval before a warning is repeated. It doubles each time, up to the maximum.
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
 const LAST_PAUSE: Duration = Duration::from_secs(3600);
 
-/// What a lane to a seed has met.
+/// The outcome of connecting to a seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Met {
-    /// A node that listens to this one, or that says itself why it does not.
+    /// A node, which either accepted the connection or gave its reason for rejecting it.
     Node,
-    /// This process answered: the seed is its own address.
+    /// This process: the seed is its own address.
     Itself,
-    /// Nobody, for this reason.
+    /// No connection, with the reason.
     Nobody(String),
-    /// Something else than a node's peer port, which said this.
+    /// A server that is not a node's peer port, with its response.
     Stranger(String),
 }
 
-/// Something to be told.
+/// A message to log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Word {
-    /// Nothing is wrong.
+    /// Informational.
     Note(String),
-    /// The operator should do something.
+    /// Needs the operator's attention.
     Warning(String),
 }
 
-/// The seeds that were not reached yet.
+/// The seeds that have not been reached yet.
 #[derive(Debug)]
 pub(crate) struct Seeds {
     waiting: BTreeMap<Address, Trouble>,
@@ -46,12 +44,12 @@ pub(crate) struct Seeds {
 #[derive(Debug, Default)]
 struct Trouble {
     since: Option<Duration>,
-    /// When it is told next, once it was told, and how long after that.
+    /// After the first warning: when the next one is due, and the interval that follows it.
     next: Option<(Duration, Duration)>,
 }
 
 impl Seeds {
-    /// The seeds of a node that others know by `own`.
+    /// `own` is this node's advertised peer address.
     pub(crate) fn new(seeds: impl IntoIterator<Item = Address>, own: &str) -> (Self, Option<Word>) {
         let (mine, waiting): (Vec<Address>, Vec<Address>) =
             seeds.into_iter().partition(|seed| **seed == *own);
@@ -60,7 +58,7 @@ impl Seeds {
         (Self { waiting }, word)
     }
 
-    /// What a lane has met at an address; gives what is to be said about it now.
+    /// Records the outcome of a connection attempt, and returns a message if one is due.
     pub(crate) fn met(&mut self, address: &Address, met: Met, now: Duration) -> Option<Word> {
         let trouble = self.waiting.get_mut(address)?;
         let what = match met {
@@ -73,12 +71,12 @@ impl Seeds {
                 return Some(itself(address));
             }
             Met::Nobody(why) => format!(
-                "the seed {address} cannot be reached: {why}; is the node there running, and is \
-                 this its --peer-advertise address? it is tried again"
+                "the seed {address} cannot be reached: {why}; check that the node is running and \
+                 that this is its --peer-advertise address; retrying"
             ),
             Met::Stranger(why) => format!(
-                "the seed {address} is not the peer port of a node: {why}; name the port of its \
-                 --peer-listen, not that of --listen or --http-listen"
+                "the seed {address} is not the peer port of a node: {why}; use its --peer-listen \
+                 port, not its --listen or --http-listen port"
             ),
         };
         let since = *trouble.since.get_or_insert(now);
@@ -91,13 +89,12 @@ impl Seeds {
     }
 }
 
-/// All nodes may have one list of seeds, so it may name the node that reads it.
+/// Not a warning: all nodes may share one seed list.
 fn itself(address: &str) -> Word {
     Word::Note(format!("the seed {address} is this node itself"))
 }
 
 impl Word {
-    /// Writes it into the log.
     pub(crate) fn log(&self) {
         match self {
             Self::Note(note) => tracing::info!("{note}"),
@@ -131,7 +128,7 @@ mod tests {
         assert_eq!(
             seeds.met(&"b:1".into(), refused(), seconds(20_000)),
             None,
-            "each has a time of its own"
+            "each seed has its own timer"
         );
         let Some(Word::Warning(told)) = seeds.met(&"b:1".into(), refused(), seconds(20_003)) else {
             panic!()
@@ -172,7 +169,7 @@ mod tests {
     fn a_node_among_its_own_seeds_is_no_trouble() {
         let own = ["me:1", "a:1"].map(Address::from);
         assert!(matches!(Seeds::new(own, "me:1").1, Some(Word::Note(_))));
-        // Under another name it is found out by asking.
+        // Under an alias, the node recognises itself when it connects.
         let mut two = seeds(&["alias:1", "a:1"]);
         assert!(matches!(two.met(&"alias:1".into(), Met::Itself, seconds(0)), Some(Word::Note(_))));
     }

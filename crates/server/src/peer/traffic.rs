@@ -1,4 +1,4 @@
-//! What passes on the control lanes, counted, and what is refused there, told now and then.
+//! Counts control connection traffic, and logs rate-limited warnings about rejected messages.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -9,10 +9,10 @@ use kvorum_wire::v1;
 
 use crate::peer::seal::Refusal;
 
-/// How often it is said that messages are refused.
+/// The minimum interval between warnings.
 const TOLD_EVERY: Duration = Duration::from_secs(10);
 
-/// The figures of all control lanes.
+/// Counters for all control connections.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
     pub(crate) sent: Gossip,
@@ -21,7 +21,7 @@ pub(crate) struct Traffic {
     told: Mutex<Option<Instant>>,
 }
 
-/// Messages of gossip in one direction, and their size.
+/// The number and size of gossip messages in one direction.
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
     messages: AtomicU64,
@@ -47,14 +47,14 @@ impl Gossip {
 }
 
 impl Traffic {
-    /// How much was refused, by reason.
+    /// Rejection counts by reason.
     pub(crate) fn refused(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let counts = self.refused.iter().map(|count| count.load(Ordering::Relaxed));
         Refusal::ALL.iter().map(|refusal| refusal.reason()).zip(counts)
     }
 
-    /// Counts a refusal, and tells the operator unless one was told a moment ago. Where it came
-    /// from is what the refused says itself.
+    /// Counts a rejection and logs it, subject to the rate limit. `address` and `cluster` are the
+    /// sender's unverified claims.
     pub(crate) fn refuse(&self, refusal: Refusal, what: &str, address: &str, cluster: Option<u64>) {
         let place = Refusal::ALL.iter().position(|it| *it == refusal);
         let count =
@@ -70,13 +70,13 @@ impl Traffic {
                 cluster,
                 reason = refusal.reason(),
                 count,
-                "{what} is refused: {refusal}"
+                "{what} is rejected: {refusal}"
             );
         }
     }
 }
 
-/// What can be told of a frame that was refused: where its sender says it is, and its cluster.
+/// The sender address and cluster that a rejected frame claims.
 pub(crate) fn told_of(sealed: &v1::SealedFrame) -> (String, Option<u64>) {
     v1::ControlFrame::decode_limited(sealed.frame.clone())
         .map(|frame| (frame.reply_to, frame.cluster))

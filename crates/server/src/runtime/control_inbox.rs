@@ -1,6 +1,6 @@
-//! The inputs of the control thread. Each kind of source has a queue of its own, so that none can
-//! crowd out another, and nothing is dropped: shard reports are merged, and all other senders wait
-//! for room, in order of arrival.
+//! The inputs of the control thread. Each kind of source has its own queue, so that none can crowd
+//! out another. No input is dropped: shard reports are merged, and all other senders wait for
+//! capacity in FIFO order.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::runtime::control_loop::ControlEvent;
 
-/// The length of each queue. Short, because a new entry waits behind all of a flood's.
+/// The length of each queue. Short, because during a flood a new entry waits behind a full queue.
 const QUEUE: usize = 64;
 /// Reports are collected at most this often, which bounds their share of the control thread.
 const REPORT_INTERVAL: Duration = Duration::from_millis(10);

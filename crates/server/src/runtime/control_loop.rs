@@ -1,5 +1,5 @@
-//! The control thread's loop: the whole shell of a node's control part. Gossip, layout and the
-//! clock's ceiling live on a runtime of their own, so that a busy shard never makes a node look
+//! The control thread's event loop: the I/O layer of the control plane. Gossip, the layout and the
+//! clock high-water mark run on their own runtime, so that a busy shard never makes a node look
 //! dead.
 
 mod log;
@@ -32,7 +32,7 @@ use log::log;
 pub(crate) use messages::{ControlEvent, RepairChange, RepairStatus, Snapshot};
 
 const STORE_SIZE_INTERVAL: Duration = Duration::from_secs(2);
-/// Saving is tried many times a second; that it fails is said this often.
+/// The minimum interval between logged save failures. Saves are retried many times per second.
 const SAVE_FAILURE_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) struct ControlLoop {
@@ -42,10 +42,10 @@ pub(crate) struct ControlLoop {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
     pub(crate) inbox: ControlInbox,
-    /// To itself: completed saves.
+    /// Sends completed saves back to this loop.
     pub(crate) own: mpsc::Sender<ControlInput>,
     pub(crate) snapshot: watch::Sender<Snapshot>,
-    /// The number of the last event of a member.
+    /// The number of the latest membership event.
     pub(crate) last_event: watch::Sender<u64>,
     pub(crate) seal: Seal,
     pub(crate) protocols: RangeInclusive<u32>,
@@ -55,19 +55,20 @@ pub(crate) struct ControlLoop {
     pub(crate) changes: Tickets,
     pub(crate) dropped_data: DroppedData,
     pub(crate) judged_clock: Arc<JudgedClock>,
-    /// How often operators had everything compared, and the bytes a second that they want.
+    /// The number of repair runs that operators have started, and the repair rate limit in bytes
+    /// per second.
     pub(crate) repair: (u64, Option<u64>),
     pub(crate) transfer: TransferLimit,
-    /// The reason that was last logged for why this node does not join.
+    /// The last logged reason why this node has not joined.
     pub(crate) admission_logged: Option<String>,
     pub(crate) verifier: Verifier,
     pub(crate) load: LoadMeter,
-    /// When it was last said that saving fails.
+    /// When a save failure was last logged.
     pub(crate) save_failure_told: Option<Instant>,
 }
 
 impl ControlLoop {
-    /// Runs until it is aborted, when the node has stopped.
+    /// Runs until the task is aborted, after the node has stopped.
     pub(crate) async fn run(mut self, mut control: Control, first: Vec<ControlEffect>) {
         let (own, seal, traffic) = (self.own.clone(), self.seal.clone(), Arc::clone(&self.traffic));
         let (seeds, protocols) = (self.seeds.clone(), self.protocols.clone());
@@ -183,7 +184,7 @@ impl ControlLoop {
                         saves.save_ceiling(ceiling).map(|()| ControlInput::CeilingSaved(ceiling))
                     });
                 }
-                // The identity is another's by now.
+                // This node has already taken over another identity.
                 ControlEffect::SaveIdentity { .. } if *self.took_over.borrow() => {}
                 ControlEffect::SaveIdentity { boot, in_doubt, directory } => {
                     let saves = self.saves.clone();
@@ -226,7 +227,7 @@ impl ControlLoop {
         }
     }
 
-    /// Each shard gets its part of the pace.
+    /// Applies an operator's repair settings, dividing the rate among the shards.
     fn change_repair(&mut self, begin: bool, bytes_per_second: Option<u64>) {
         self.repair.0 += u64::from(begin);
         let run = self.repair.0;
@@ -245,7 +246,7 @@ impl ControlLoop {
         self.post(|| Input::TransferRate(part));
     }
 
-    /// The part of one shard.
+    /// One shard's share of a rate.
     fn part(&self, rate: u64) -> u64 {
         (rate / self.mailboxes.len().max(1) as u64).max(1)
     }
@@ -256,7 +257,8 @@ impl ControlLoop {
         }
     }
 
-    /// Writes where waiting for a disk disturbs no gossip. `version` is that of a state.
+    /// Writes on a blocking thread, so that disk I/O does not delay gossip. `version` is set when
+    /// saving the cluster state.
     fn save(
         &self,
         version: Option<u64>,
@@ -269,7 +271,7 @@ impl ControlLoop {
                 error: error.to_string(),
             };
             let input = write().unwrap_or_else(failed);
-            // The loop has gone when the node has stopped.
+            // Sending fails only when the node has stopped.
             let _ = own.blocking_send(input);
         });
     }
@@ -282,21 +284,22 @@ impl ControlLoop {
         });
     }
 
-    /// Keeps the id of the member whose place is taken; the process then starts anew as that one.
+    /// Saves the ID of the member that this node replaces. The node then restarts with that
+    /// identity.
     fn take_over(&self, id: NodeId, boot: u64) {
         match self.saves.change_identity(|identity| identity.take_over(id, boot)) {
             Ok(()) => {
                 tracing::warn!(
                     %id,
-                    "a member of this name is down and its data directory is lost, or not here: \
-                     this node takes its place, in doubt, and starts anew"
+                    "a member with this name is down, and its data directory is lost or not here: \
+                     this node takes its place and restarts as a recovering node"
                 );
                 self.took_over.send_replace(true);
             }
             Err(error) => {
                 tracing::error!(
-                    "cannot take the place of member {id}: {error}; mend the cause and restart \
-                     this node"
+                    "cannot take the place of member {id}: {error}; fix the cause and restart this \
+                     node"
                 );
             }
         }

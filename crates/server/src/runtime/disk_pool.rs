@@ -1,6 +1,5 @@
-//! Reads that may wait for a disk, on threads that may wait. The queue is bounded by the operations
-//! that shards admit, each of which has at most a few reads under way. What nobody waits for any
-//! more is not read.
+//! A thread pool for reads that may block on disk I/O. Shard admission bounds the queue, since each
+//! operation has at most a few reads in flight. Reads whose deadline has passed are skipped.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -12,13 +11,13 @@ use crate::engine::Engine;
 use crate::host::clock::Clock;
 use crate::runtime::mailbox::{Mail, Mailbox};
 
-/// A read, and whose it is.
+/// A read on behalf of an operation.
 pub(crate) struct Job {
     pub(crate) op: Op,
     pub(crate) read: Read,
-    /// When nobody waits for it any more.
+    /// The deadline.
     pub(crate) until: Duration,
-    /// Where the result goes.
+    /// Receives the result.
     pub(crate) to: Arc<Mailbox>,
 }
 
@@ -39,7 +38,7 @@ impl Queue {
     }
 }
 
-/// The threads. They end when the pool is dropped.
+/// The reader threads, which exit when the pool is dropped.
 pub(crate) struct DiskPool {
     queue: Arc<Queue>,
 }
@@ -135,7 +134,7 @@ mod tests {
                 let to = Arc::new(Mailbox::default());
                 pool.submit(Job { op: Op::from_bits(7), read, until, to: Arc::clone(&to) });
                 let mail = runtime.block_on(to.take());
-                let [Mail::Input(input)] = &mail[..] else { panic!("one answer is expected") };
+                let [Mail::Input(input)] = &mail[..] else { panic!("expected exactly one result") };
                 match input {
                     Input::Loaded { result, .. } => {
                         assert_eq!(result.is_ok(), is_read, "{result:?}");

@@ -11,10 +11,10 @@ use tokio::sync::mpsc;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk_space::{Reading, Room};
 
-/// How often the disk is read. What may be written in that time is part of the reserve.
+/// The polling interval. The disk reserve includes the data that can be written in this time.
 const EVERY: Duration = Duration::from_millis(250);
 
-/// Looks at the disk for as long as the node runs, and tells of it whenever that has changed.
+/// Polls the disk while the node runs, and reports when free space becomes low or recovers.
 pub(crate) async fn watch(
     room: Arc<Room>,
     directory: PathBuf,
@@ -26,7 +26,7 @@ pub(crate) async fn watch(
     loop {
         ticks.tick().await;
         let place = directory.clone();
-        // A disk that hangs must not hang gossip.
+        // A hung disk must not block gossip.
         let Ok(Ok(reading)) = tokio::task::spawn_blocking(move || Reading::of(&place)).await else {
             continue;
         };
@@ -41,13 +41,14 @@ pub(crate) async fn watch(
         let (place, free, reserved) = (directory.display(), free >> 20, reserved >> 20);
         if is_low {
             tracing::error!(
-                "the disk of {place} is almost full: {free} MiB are free, and {reserved} are \
-                 needed to write what is in memory; this node takes no writes and serves reads; \
-                 make room, and it goes on by itself"
+                "the disk of {place} is almost full: {free} MiB are free, and {reserved} MiB are \
+                 needed to flush data from memory; this node rejects writes but still serves \
+                 reads; free up space, and it resumes automatically"
             );
         } else {
             tracing::info!(
-                "the disk of {place} has room again, {free} MiB: this node takes writes"
+                "the disk of {place} has enough free space again, {free} MiB: this node accepts \
+                 writes"
             );
         }
         if control.send(ControlInput::DiskLow(is_low)).await.is_err() {

@@ -12,7 +12,7 @@ use crate::storage::data_dir::Run;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Writes the marker whenever the node finds that it duplicates another member than `saved`.
+/// Writes the marker whenever the node finds that it duplicates a member other than `saved`.
 pub(crate) async fn record(
     mut snapshots: watch::Receiver<Snapshot>,
     saves: Run,

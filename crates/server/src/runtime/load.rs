@@ -1,6 +1,5 @@
-//! How busy this node is: for those who decide whether there are enough nodes. Every few seconds
-//! each shard is sent a question, and what it answers says how long whatever came with it had to
-//! wait.
+//! Measures this node's load, for autoscaling. Every few seconds each shard is sent a probe through
+//! its mailbox, and the probe's delay gives the shard's queueing time.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,14 +12,14 @@ use crate::host::resident::resident_bytes;
 use crate::runtime::mailbox::{Mail, Mailbox};
 use crate::storage::disk_space::Room;
 
-/// One shard's answers.
+/// One shard's latest statistics.
 #[derive(Debug, Default)]
 pub(crate) struct Answers {
-    /// The requests that it has served since it was started.
+    /// Requests served since the shard started.
     served: AtomicU64,
-    /// How long the last question waited, in microseconds.
+    /// The queueing time of the last probe, in microseconds.
     queue_us: AtomicU64,
-    /// How long the parts of requests took there.
+    /// Latencies of the request phases on this shard.
     phases: Mutex<Phases>,
 }
 
@@ -30,7 +29,7 @@ impl Answers {
     }
 }
 
-/// A question on its way to a shard.
+/// A load probe, sent to a shard.
 #[derive(Debug)]
 pub(crate) struct Question {
     asked: Instant,
@@ -38,7 +37,7 @@ pub(crate) struct Question {
 }
 
 impl Question {
-    /// The shard has come to it.
+    /// Records the shard's statistics when it processes the probe.
     pub(crate) fn answer(self, served: u64, phases: &Phases) {
         *self.answers.phases() = *phases;
         let waited = u64::try_from(self.asked.elapsed().as_micros()).unwrap_or(u64::MAX);
@@ -47,24 +46,24 @@ impl Question {
     }
 }
 
-/// What all shards have answered.
+/// The statistics of all shards.
 pub(crate) type Shards = Arc<[Arc<Answers>]>;
 
 pub(crate) struct LoadMeter {
     room: Arc<Room>,
     memory: u64,
     shards: Shards,
-    /// When it was last measured, and what had been served by then.
+    /// The time of the last measurement, and the requests served by then.
     last: (Instant, u64),
 }
 
 impl LoadMeter {
-    /// `memory` is what the process may use.
+    /// `memory` is the process's memory budget.
     pub(crate) fn new(room: Arc<Room>, memory: u64, shards: Shards) -> Self {
         Self { room, memory, shards, last: (Instant::now(), 0) }
     }
 
-    /// What the shards have answered since the last time; and asks them once more.
+    /// Computes the load from the previous probes, and sends new ones.
     pub(crate) fn measure(&mut self, mailboxes: &[Arc<Mailbox>]) -> Load {
         let (now, (then, before)) = (Instant::now(), self.last);
         let of = |what: fn(&Answers) -> &AtomicU64| {

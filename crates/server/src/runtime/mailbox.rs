@@ -1,6 +1,5 @@
-//! How other threads reach a shard thread: the log thread, the disk pool, the control thread, other
-//! shard threads. Mail is posted in batches and read in batches; nobody but the shard thread runs
-//! shard code.
+//! A shard thread's inbox, used by the log thread, the disk pool, the control thread and other
+//! shard threads. Mail is posted and read in batches. Only the shard thread runs shard code.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -10,28 +9,27 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::runtime::load::Question;
 
-/// What was read from disks may wait here in this many bytes before those who read more wait in
-/// turn.
+/// Disk threads block once this many bytes of read results are waiting in the mailbox.
 const HEAVY_BYTES: usize = 8 << 20;
-/// How long they wait: a shard that has stopped takes no more mail.
+/// The maximum time that they block, since a stopped shard no longer takes mail.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What arrives for a shard.
+/// A message to a shard thread.
 #[derive(Debug)]
 pub(crate) enum Mail {
-    /// For the shard.
+    /// An input for the shard.
     Input(Input),
-    /// Everything up to there is durable, since that moment.
+    /// The log is durable up to this sequence number, as of this instant.
     Durable(LogSeq, Instant),
-    /// For the shard, from a client of another thread, who waits until then.
+    /// A request from a client on another thread, and its deadline.
     Request(ClientRef, Request, Duration),
-    /// For a client of this thread, from another thread's shard.
+    /// A response from another thread's shard, for a client on this thread.
     Reply(ClientRef, Response),
     /// A request to be traced, and its deadline.
     Trace(Request, Duration, oneshot::Sender<Traced>),
-    /// How long does mail wait here, and how much was served?
+    /// A load probe.
     Question(Question),
-    /// Finish what is under way and take no more requests.
+    /// Finish in-flight requests and accept no new ones.
     Drain,
 }
 
@@ -52,7 +50,7 @@ pub(crate) struct Mailbox {
 #[derive(Debug, Default)]
 struct State {
     mail: Vec<Mail>,
-    /// The weight of what [`Mailbox::post_heavy`] has posted.
+    /// The total size of the mail queued by [`Mailbox::post_heavy`].
     heavy_bytes: usize,
 }
 
@@ -65,8 +63,8 @@ impl Mailbox {
         self.post_into(self.state(), mail);
     }
 
-    /// Posts what holds much memory, from a thread that may wait: a shard that falls behind is not
-    /// buried.
+    /// Posts a large message from a thread that may block. Applies backpressure if the shard falls
+    /// behind.
     pub(crate) fn post_heavy(&self, mail: Mail, bytes: usize) {
         let is_full = |state: &mut State| state.heavy_bytes > HEAVY_BYTES;
         let room = self.taken.wait_timeout_while(self.state(), PATIENCE, is_full);

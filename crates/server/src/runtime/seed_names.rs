@@ -1,4 +1,4 @@
-//! Resolves seed host names for the control part. One name may stand for many nodes, as that of a
+//! Resolves seed host names for the control plane. One name may resolve to many nodes, as a
 //! Kubernetes headless Service does, and its addresses change while they start.
 
 use std::net::SocketAddr;
@@ -20,8 +20,8 @@ pub(crate) fn is_name(seed: &str) -> bool {
     seed.parse::<SocketAddr>().is_err()
 }
 
-/// Reports the addresses of a seed until the node stops. A failed lookup reports nothing: the
-/// connection to the seed fails too, and that is logged.
+/// Reports the addresses of a seed until the node stops. A failed lookup is ignored: the connection
+/// to the seed fails too, and that is logged.
 pub(crate) async fn resolve(
     seed: Address,
     control: mpsc::Sender<ControlEvent>,
@@ -42,7 +42,7 @@ pub(crate) async fn resolve(
     }
 }
 
-/// A node that is ready and reaches all members does not need the name server.
+/// A node that is ready and reaches all members needs no DNS lookups.
 fn needs_seeds(snapshots: &watch::Receiver<Snapshot>) -> bool {
     let snapshot = snapshots.borrow();
     !snapshot.ready || snapshot.view.members.values().any(|member| !member.is_usable())

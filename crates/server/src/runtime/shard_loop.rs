@@ -1,11 +1,12 @@
-//! A shard thread's loop: the whole shell of a shard. It hands inputs to the shard and performs its
-//! effects; what it performs at once (a memory hit, a batch that is durable on return) becomes the
-//! next input of the same turn. What leaves gathers in outboxes until their streams have a turn,
-//! and what is to be stored a little longer (`next_batch.rs`).
+//! A shard thread's event loop: the I/O layer of a shard. It delivers inputs to the shard and
+//! executes its effects. An effect that completes immediately (a cache hit, or a batch that is
+//! durable on return) becomes the next input of the same turn. Outgoing messages collect in
+//! outboxes until their streams are polled, and appends are batched for slightly longer
+//! (`next_batch.rs`).
 //!
-//! A shard thread is one current-thread runtime on which the shard, its sessions and its peer
-//! connections live, so the loop is reached through [`with`], thread-locally: no lock, task or hop
-//! lies between a socket and the shard.
+//! The shard, its sessions and its peer connections share one current-thread runtime, and reach the
+//! loop through the thread-local [`with`]. There is no lock, task or thread hop between a socket
+//! and the shard.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -44,14 +45,14 @@ thread_local! {
     static CURRENT: RefCell<Option<ShardLoop>> = const { RefCell::new(None) };
 }
 
-/// What every shard thread shares.
+/// State shared by all shard threads.
 #[derive(Clone)]
 pub(crate) struct Shared {
     pub(crate) me: NodeId,
     pub(crate) clock: Clock,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) disks: Arc<DiskPool>,
-    /// Of every shard, by its number.
+    /// The mailbox of each shard, by index.
     pub(crate) mailboxes: Arc<[Arc<Mailbox>]>,
     pub(crate) reports: Arc<ReportSlots>,
     pub(crate) seal: Seal,
@@ -65,12 +66,12 @@ pub(crate) struct ShardLoop {
     inputs: VecDeque<Input>,
     effects: Vec<Effect>,
     next_batch: NextBatch,
-    /// What leaves for other threads when the turn ends.
+    /// Mail for other threads, posted at the end of the turn.
     mail: BTreeMap<ShardIndex, Vec<Mail>>,
     pub(crate) sessions: Sessions,
     peers: Peers,
     draining: bool,
-    /// When the timer task wakes next, and how it is told to wake earlier.
+    /// When the timer task wakes next. `rearm` notifies it of an earlier time.
     armed: Option<Duration>,
     rearm: Arc<Notify>,
 }
@@ -78,15 +79,15 @@ pub(crate) struct ShardLoop {
 /// Runs `f` with this thread's loop.
 ///
 /// # Panics
-/// On a thread that is no shard thread: connections live on shard threads only.
+/// If this is not a shard thread. Connections only live on shard threads.
 pub(crate) fn with<T>(f: impl FnOnce(&mut ShardLoop) -> T) -> T {
     CURRENT.with_borrow_mut(|current| {
         f(current.as_mut().expect("connections live on shard threads only"))
     })
 }
 
-/// Makes this thread a shard thread: spawns the tasks that read its mail, have its records stored,
-/// and keep its timers.
+/// Makes this thread a shard thread, and spawns the tasks that read its mail, submit its batches
+/// and run its timers.
 pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
     let (rearm, changed) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let mailbox = Arc::clone(&shared.mailboxes[usize::from(index.0)]);
@@ -130,14 +131,14 @@ pub(crate) fn install(index: ShardIndex, shard: Shard, shared: Shared) {
     });
 }
 
-/// Hands the engine each batch when it is due.
+/// Submits each batch to the engine when it is due.
 async fn submit_batches(changed: Arc<Notify>) {
     loop {
         match with(|this| this.next_batch.wait(Instant::now())) {
             None => changed.notified().await,
             Some(Duration::ZERO) => {
-                // Copies for peers have the longer way, and leave first. What has come meanwhile
-                // shares the sync.
+                // Let writes to peers go out first, since they take longer. Appends that arrive
+                // meanwhile share the sync.
                 tokio::task::yield_now().await;
                 with(ShardLoop::submit);
             }
@@ -146,7 +147,7 @@ async fn submit_batches(changed: Arc<Notify>) {
     }
 }
 
-/// Takes the loop off its thread, so that what it shares is let go.
+/// Removes the loop from this thread, releasing its shared state.
 pub(crate) fn uninstall() {
     CURRENT.set(None);
 }
@@ -156,7 +157,7 @@ impl ShardLoop {
         self.draining
     }
 
-    /// The largest key and value together.
+    /// The maximum entry size: key plus value.
     pub(crate) fn pair_bytes(&self) -> usize {
         let layout = self.shard.view().layout.as_ref();
         layout.map_or(DEFAULT_PAIR_BYTES, |layout| layout.pair_bytes()) as usize
@@ -215,20 +216,20 @@ impl ShardLoop {
         self.end_turn();
     }
 
-    /// A whole turn.
+    /// Runs one complete turn.
     fn run(&mut self) {
         self.work(self.shared.clock.now());
         self.end_turn();
     }
 
-    /// Hands the shard what has come, until nothing is left to do at once. Who has many inputs
-    /// calls this after each: the next one finds the same memory free, and in the cache.
+    /// Delivers queued inputs to the shard until none is left. With many inputs, call this after
+    /// each one, so that the next reuses memory that is still in the CPU cache.
     fn work(&mut self, now: Now) {
         while let Some(input) = self.inputs.pop_front() {
             self.shard.handle(now, input, &mut self.effects);
             self.perform();
         }
-        // Back to its start: a ring that goes round and round is never in the processor's cache.
+        // Reset the ring buffer to its start. Cycling through all of it would miss the CPU cache.
         self.inputs.clear();
     }
 
@@ -281,7 +282,7 @@ impl ShardLoop {
         self.shared.disks.submit(Job { op, read, until, to });
     }
 
-    /// Hands the engine what is to be stored.
+    /// Submits the pending batch to the engine.
     pub(crate) fn submit(&mut self) {
         let Some((batch, waited)) = self.next_batch.take() else { return };
         self.shard.phases().add(RequestPhase::LogBatch, waited);
@@ -297,7 +298,7 @@ impl ShardLoop {
         self.inputs.push_back(Input::Durable(seq));
     }
 
-    /// Ends a turn: what it has for other threads leaves, in one post for each.
+    /// Ends a turn by posting its mail, in one batch per thread.
     pub(crate) fn end_turn(&mut self) {
         for (shard, mail) in std::mem::take(&mut self.mail) {
             self.shared.mailboxes[usize::from(shard.0)].post(mail);

@@ -12,8 +12,7 @@ pub(crate) struct Tickets {
 }
 
 impl Tickets {
-    /// Tickets are drawn from a random first one on, so that no two processes of a node have the
-    /// same.
+    /// `first` should be random, so that different processes of a node use different tickets.
     pub(crate) fn new(first: u64) -> Self {
         Self { next: first, waiting: BTreeMap::new() }
     }
@@ -27,7 +26,7 @@ impl Tickets {
 
     pub(crate) fn end(&mut self, ticket: u64, outcome: ChangeOutcome) {
         if let Some(reply) = self.waiting.remove(&ticket) {
-            // Who asked may have gone.
+            // The requester may have disconnected.
             let _ = reply.send(outcome);
         }
     }

@@ -6,7 +6,7 @@ use kvorum_node::{Layout, TransferRate};
 
 #[derive(Debug)]
 pub(crate) struct TransferLimit {
-    /// `None` uses the capacity that requests leave.
+    /// `None` uses the capacity that client requests leave free.
     pub(crate) bytes_per_second: Option<u64>,
     has_seen_layout: bool,
     of_cluster: Option<TransferRate>,

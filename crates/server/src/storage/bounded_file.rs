@@ -11,7 +11,8 @@ pub(crate) fn read(path: &Path, limit_bytes: u64) -> io::Result<Vec<u8>> {
     if file.metadata()?.len() > limit_bytes
         || file.take(limit_bytes + 1).read_to_end(&mut bytes)? as u64 > limit_bytes
     {
-        let message = format!("it is larger than {limit_bytes} bytes, so no node wrote it");
+        let message =
+            format!("it is larger than {limit_bytes} bytes, which is more than a node ever writes");
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
     Ok(bytes)

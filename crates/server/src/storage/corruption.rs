@@ -1,8 +1,9 @@
-//! Damaged tables of the store. If other nodes hold the same data, this one goes on without the
-//! table: `identity.toml` says first that the node is in doubt and which table is damaged, then the
-//! run ends, and the next one sets the table aside and fetches what it may lack. Until then the
-//! table stays where it is, so that no older value shows. If nobody else holds the data, nothing is
-//! set aside.
+//! Handles corrupt tables. If other nodes have the same data, this node continues without the
+//! table:
+//!
+//! It first records in `identity.toml` that it is recovering and which table is corrupt. The run
+//! then ends, and the next one sets the table aside and resyncs. Until then the table stays in
+//! place, so that no older value becomes visible. If no other node has the data, the table is kept.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,13 +19,13 @@ use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::storage::data_loss;
 use crate::storage::store_failure::Pauses;
 
-/// How long to wait when the identity cannot be saved, or nobody else holds the data yet.
+/// The retry interval when the identity cannot be saved, or no other node has the data yet.
 const RETRY: Duration = Duration::from_secs(10);
 
-/// What one process has come upon, over all runs of its node.
+/// The corruption that this process has found, across all runs of its node.
 #[derive(Debug, Default)]
 pub(crate) struct Damages {
-    /// By the names of the tables, as long as the store has them.
+    /// Corrupt tables that are still in the store, by name.
     found: watch::Sender<BTreeMap<String, Found>>,
     count: AtomicU64,
     pauses: Mutex<Pauses>,
@@ -33,12 +34,12 @@ pub(crate) struct Damages {
 #[derive(Debug)]
 struct Found {
     what: String,
-    /// Whether others hold the same, as it was told last.
+    /// Whether other nodes had the data when this was last logged.
     told: Option<bool>,
 }
 
 impl Damages {
-    /// Notes a damage; the first of each table counts.
+    /// Records corruption. Only the first report for each table counts.
     pub(crate) fn note(&self, damage: &Damage) {
         let Some(table) = &damage.table else { return };
         self.found.send_if_modified(|found| {
@@ -52,12 +53,12 @@ impl Damages {
         });
     }
 
-    /// How many tables were found damaged.
+    /// Number of corrupt tables found.
     pub(crate) fn count(&self) -> u64 {
         self.count.load(Ordering::Relaxed)
     }
 
-    /// Completes when the run is to end, so that damaged tables are set aside.
+    /// Completes when the run should end, so that corrupt tables can be set aside.
     pub(crate) async fn to_set_aside(&self, data_dir: &DataDir) {
         let mut found = self.found.subscribe();
         loop {
@@ -68,11 +69,11 @@ impl Damages {
                     if heals {
                         break;
                     }
-                    // Others may hold it later.
+                    // Other nodes may get the data later.
                     let _ = tokio::time::timeout(RETRY, found.changed()).await;
                 }
                 Err(error) => {
-                    tracing::error!("a table is damaged, and that cannot be noted: {error}");
+                    tracing::error!("a table is corrupt, and that cannot be recorded: {error}");
                     tokio::time::sleep(RETRY).await;
                 }
             }
@@ -80,15 +81,16 @@ impl Damages {
         if self.count() > 1 {
             let pause = self.pauses.lock().unwrap_or_else(PoisonError::into_inner).next();
             tracing::warn!(
-                "tables are damaged again and again: going on without them in {pause:?}"
+                "tables are repeatedly found corrupt: continuing without them in {pause:?}"
             );
             tokio::time::sleep(pause).await;
         }
-        // With what was found meanwhile. If that fails, it is found again.
+        // Include tables found in the meantime. If that fails, they are detected again later.
         let _ = self.mark(data_dir);
     }
 
-    /// Whether the store, which could not be opened, can be without a table that is damaged.
+    /// After a failure to open the store: marks newly found corrupt tables to be set aside, and
+    /// returns whether opening should be retried.
     pub(crate) fn is_why_it_did_not_open(&self, data_dir: &DataDir) -> bool {
         let is_new = self.found.borrow().values().any(|found| found.told.is_none());
         let heals = is_new && self.mark(data_dir).unwrap_or(false);
@@ -98,12 +100,13 @@ impl Damages {
         heals
     }
 
-    /// The store was opened without these.
+    /// Records that the store was opened without these tables.
     pub(crate) fn are_set_aside(&self, tables: &[String]) {
         self.found.send_modify(|found| found.retain(|table, _| !tables.contains(table)));
     }
 
-    /// Whether there are damaged tables to be set aside. If so, the identity says which.
+    /// Records the corrupt tables in the identity if they can be set aside, and returns whether it
+    /// did.
     fn mark(&self, data_dir: &DataDir) -> Result<bool, DataDirError> {
         let tables: Vec<String> = self.found.borrow().keys().cloned().collect();
         if tables.is_empty() {
@@ -120,14 +123,14 @@ impl Damages {
         Ok(heals)
     }
 
-    /// Tells of each damage once, and what comes of it.
+    /// Logs each corrupt table once, with the consequence.
     fn tell(&self, heals: bool) {
         let comes_of_it = if heals {
-            "the table is set aside, and what it held is fetched from the other replicas; look \
-             after the disk if this happens again"
+            "the table is set aside, and its data is resynced from the other replicas; check the \
+             disk if this happens again"
         } else {
-            "no other node holds this data, so the table stays, and what is damaged cannot be \
-             read; stop the node and restore its data directory from a copy; without one, `kvctl \
+            "no other node holds this data, so the table is kept and its corrupt part cannot be \
+             read; stop the node and restore its data directory from a backup; without one, `kvctl \
              get` still reads all other keys"
         };
         self.found.send_if_modified(|found| {
@@ -140,7 +143,7 @@ impl Damages {
     }
 }
 
-/// Whether each partition of a node has another replica that lacks nothing.
+/// Whether each of this node's partitions has another complete replica.
 fn others_hold_the_same(layout: &Layout, me: NodeId) -> bool {
     let Some(index) = layout.index_of(me) else { return false };
     let mut rows = layout.table().rows();
@@ -166,7 +169,7 @@ mod tests {
     use super::*;
     use crate::codec::cluster::tests::cluster;
 
-    /// The directory of node 1, whose partitions have so many replicas.
+    /// The data directory of node 1, in a cluster with this replication factor.
     fn data_dir(place: &tempfile::TempDir, replicas: u8) -> DataDir {
         let data_dir = DataDir::open(place.path()).unwrap();
         let identity = DataDir::new_identity(NodeId(1), "lsm".to_owned());
@@ -178,7 +181,7 @@ mod tests {
     }
 
     fn damage(table: &str) -> Damage {
-        Damage { table: Some(table.to_owned()), what: format!("{table} is damaged at byte 7") }
+        Damage { table: Some(table.to_owned()), what: format!("{table} is corrupt at byte 7") }
     }
 
     #[tokio::test]
@@ -192,7 +195,7 @@ mod tests {
             damages.to_set_aside(&data_dir).await;
             assert!(begun.elapsed().as_secs() >= seconds);
             let identity = data_dir.identity().unwrap().unwrap();
-            assert_eq!(identity.in_doubt.as_deref(), Some("a table of its store was damaged"));
+            assert_eq!(identity.in_doubt.as_deref(), Some("a table of its store was corrupt"));
             assert_eq!(identity.damaged, std::slice::from_ref(&table));
             data_dir.change_identity(|identity| identity.damaged.clear()).unwrap();
             damages.are_set_aside(&[table]);
@@ -233,7 +236,7 @@ mod tests {
     fn a_store_that_does_not_open_for_the_same_damage_again_is_given_up() {
         let place = tempfile::tempdir().unwrap();
         let (data_dir, damages) = (data_dir(&place, 2), Damages::default());
-        assert!(!damages.is_why_it_did_not_open(&data_dir), "nothing is damaged");
+        assert!(!damages.is_why_it_did_not_open(&data_dir), "no table is corrupt");
         damages.note(&damage("000001.table"));
         assert!(damages.is_why_it_did_not_open(&data_dir));
         damages.note(&damage("000001.table"));

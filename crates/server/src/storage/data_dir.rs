@@ -1,20 +1,20 @@
-//! The data directory: its lock, the node's identity, and the small states that are replaced whole.
+//! The data directory: its lock, the node's identity, and small state files that are replaced
+//! atomically.
 //!
 //! ```text
 //! LOCK            held while a node runs on the directory
-//! identity.toml   who the node is, how often it has been started, and whether it may have lost
+//! identity.toml   the node's ID, its boot count, and whether it may have lost
 //!                 acknowledged writes
-//! cluster.state   what the cluster has agreed on, what this node has voted for since, where the
-//!                 other members were last reached
-//! clock.ceiling   a time that rises as long as the node lives; an older copy of the directory has
-//!                 a lower one
+//! cluster.state   the agreed cluster state, this node's votes since then, and the last known
+//!                 addresses of the other members
+//! clock.ceiling   the clock high-water mark, which rises while the node runs; an older copy of
+//!                 the directory has a lower one
 //! duplicate-of    only on a node that was started with a live member's name: that member's id
-//! lsm/, sled/     the store, by the engine it was made with
+//! lsm/, sled/     the store, named after its engine
 //! ```
 //!
-//! A file is replaced by writing a new one beside it, syncing it, renaming it, and syncing the
-//! directory: after a crash there is the old state or the new one. The binary ones carry a
-//! checksum.
+//! A file is replaced by writing a temporary file, syncing it, renaming it and syncing the
+//! directory, so a crash leaves either the old or the new state. Binary files have a checksum.
 
 mod run;
 
@@ -41,10 +41,10 @@ const MAX_FILE_BYTES: u64 = 64 << 20;
 const IDENTITY: &str = "identity.toml";
 const STATE: &str = "cluster.state";
 const DUPLICATE_OF: &str = "duplicate-of";
-/// What a start leaves behind that got no further: the identity comes first of all that tells of a
-/// node. Where there is more without it, that is somebody else's, or a node that has lost it.
+/// Files that an interrupted first start can leave behind. The identity is written before any other
+/// node state, so other files without it are foreign or belong to a node that lost its identity.
 const BEFORE_IDENTITY: [&str; 2] = ["LOCK", "identity.toml.new"];
-/// What file systems and their tools put into the root of a volume by themselves.
+/// Entries that file systems and their tools create in the root of a volume.
 const OF_VOLUMES: [&str; 9] = [
     "lost+found",
     ".snapshot",
@@ -57,50 +57,49 @@ const OF_VOLUMES: [&str; 9] = [
     "quota.group",
 ];
 
-/// 2: the cluster's state is voted on. 1: its founder decided alone.
+/// In format 2 the cluster state is agreed by vote. In format 1 the bootstrap node decided alone.
 const FORMAT: u32 = 2;
 const OLDEST_FORMAT: u32 = 1;
 const CHECKSUM: usize = 16;
 
-/// Why a directory cannot be used. Each message says what to do.
+/// Why a data directory cannot be used. Each message suggests a remedy.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DataDirError {
-    /// It cannot be created, read or written.
-    /// The cause follows as its source.
-    #[error("cannot {what} {path} (check the path, its permissions and the free space)")]
+    /// The directory cannot be created, read or written. The cause is the error's source.
+    #[error("cannot {what} {path} (check the path, its permissions and free disk space)")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: &'static str,
         /// The file or directory on which it failed.
         path: PathBuf,
-        /// Why it failed.
+        /// The cause.
         source: io::Error,
     },
-    /// A running node holds it.
+    /// A running node holds the directory's lock.
     #[error(
         "the data directory {0} is in use by another kvnode; stop that one, or choose another \
          --data-dir"
     )]
     Locked(PathBuf),
-    /// It holds something else: this, for example.
+    /// The directory holds unrelated files. The path is one of them.
     #[error(
-        "the directory {} is not empty and holds no Kvorum data, but `{}`; choose another \
-         --data-dir, or a new directory in it",
+        "the directory {} is not empty and holds no Kvorum data (found `{}`); choose another \
+         --data-dir, or a new subdirectory",
         .0.parent().unwrap_or(.0).display(),
         .0.file_name().unwrap_or_default().display()
     )]
     Foreign(PathBuf),
-    /// It holds a node's data, but not who that node is.
+    /// The directory holds a node's data, but no identity file.
     #[error(
-        "{0} is missing, and without it nobody knows whose data this is; \
-        restore it from a copy, or start this node anew with an empty --data-dir"
+        "{0} is missing, so the node that owns this data is unknown; restore it from a backup, or \
+         restart this node with an empty --data-dir"
     )]
     NoIdentity(PathBuf),
-    /// A newer version made it.
+    /// The directory was written by a newer version.
     #[error(
-        "the data directory {path} has format {format}, this version knows {FORMAT}; use a newer \
-         kvnode"
+        "the data directory {path} has format {format}, but this version supports up to {FORMAT}; \
+         use a newer kvnode"
     )]
     Format {
         /// The directory.
@@ -108,68 +107,68 @@ pub enum DataDirError {
         /// Its format.
         format: u32,
     },
-    /// A file in it is damaged.
+    /// A file in the directory is corrupt.
     #[error(
-        "{path} is damaged: {why}; restore it from a copy, or start this node anew with an empty \
+        "{path} is corrupt: {why}; restore it from a backup, or restart this node with an empty \
          --data-dir"
     )]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the corruption.
         why: String,
     },
-    /// It was made for another engine.
+    /// The data was written with another engine.
     #[error(
-        "the data in {path} was written with --engine {made}; run it with that, or choose another \
+        "the data in {path} was written with --engine {made}; use that engine, or choose another \
          --data-dir"
     )]
     Engine {
         /// The directory.
         path: PathBuf,
-        /// The engine that made it.
+        /// The engine that wrote the data.
         made: String,
     },
 }
 
-/// Who a node is.
+/// A node's persistent identity, stored in `identity.toml`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {
     format: u32,
     node: String,
-    /// The engine its data was written with.
+    /// The engine that the data was written with.
     pub engine: String,
-    /// How often it has been started.
+    /// Number of times that the node has been started.
     pub boot: u64,
-    /// The id of its store, which the store's directory carries too.
+    /// The ID of the store, which is also recorded in the store's directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
-    /// Why it may have lost acknowledged writes, if it may.
+    /// If the node is recovering from possible data loss, the reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_doubt: Option<String>,
-    /// Tables of its store that are damaged, and are yet to be set aside.
+    /// Corrupt tables that have yet to be set aside.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged: Vec<String>,
-    /// The boot of the machine that the last process ran in.
+    /// The OS boot ID under which the last process ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
-    /// What that process could lose.
+    /// The kind of crash in which the last process could lose acknowledged writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lossy: Option<Lossy>,
-    /// It made everything durable before it ended.
+    /// Whether the last process made all writes durable before it exited.
     #[serde(default)]
     pub stopped_cleanly: bool,
-    /// What this directory is called, for those who count its votes.
+    /// The ID of this directory, to which the node's votes are tied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory: Option<String>,
-    /// In format 1, what the founder of a cluster had decided. It is of no use any more.
+    /// The bootstrap node's decisions in format 1. No longer used.
     #[serde(default, skip_serializing)]
     founding: Option<toml::Value>,
 }
 
 impl Identity {
-    /// Becomes another node, whose data is lost: one that was last seen in that boot.
+    /// Takes the identity of a node whose data is lost, and whose last known boot count is `boot`.
     pub fn take_over(&mut self, node: NodeId, boot: u64) {
         (self.node, self.boot) = (node.to_string(), boot);
         self.in_doubt = Some("it took the place of a node whose data directory is lost".to_owned());
@@ -181,7 +180,7 @@ impl Identity {
         NodeId(u64::from_str_radix(&self.node, 16).expect("checked when it was read"))
     }
 
-    /// What its directory is called; 0 before it was named.
+    /// The ID of the data directory, or 0 if it has none yet.
     #[must_use]
     pub fn directory(&self) -> DirectoryId {
         let digits = self.directory.as_deref().unwrap_or_default();
@@ -193,12 +192,11 @@ impl Identity {
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
-    /// Held for as long as this lives; the operating system lets go of it when the process ends,
-    /// however it ends.
+    /// The OS releases this lock when the file is dropped or the process exits, even in a crash.
     _lock: File,
-    /// Held while the identity is read and written again.
+    /// Held during a read-modify-write of the identity.
     changing_identity: Mutex<()>,
-    /// How many runs of the node have begun; held while one of them saves.
+    /// Number of runs that have started. Held while a run saves.
     runs: Mutex<u64>,
 }
 
@@ -206,7 +204,7 @@ impl DataDir {
     /// Opens or creates a directory and locks it.
     ///
     /// # Errors
-    /// When it cannot be used, see [`DataDirError`].
+    /// The directory cannot be used; see [`DataDirError`].
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let io = |what, path: &Path| {
             let path = path.to_owned();
@@ -235,7 +233,7 @@ impl DataDir {
         }
     }
 
-    /// Where it is.
+    /// The path of the directory.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
@@ -258,10 +256,10 @@ impl DataDir {
         replace_in(&self.path, name, bytes)
     }
 
-    /// The identity found in the directory; none in a new one.
+    /// Reads the identity. Returns `None` in a new directory.
     ///
     /// # Errors
-    /// When it is damaged or of another format.
+    /// The file is unreadable, corrupt or in an unsupported format.
     pub fn identity(&self) -> Result<Option<Identity>, DataDirError> {
         let name = "identity.toml";
         let Some(bytes) = self.read(name)? else { return Ok(None) };
@@ -297,16 +295,17 @@ impl DataDir {
         }
     }
 
-    /// Keeps an identity.
+    /// Saves an identity durably.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// The file cannot be written.
     pub fn save_identity(&self, identity: &Identity) -> Result<(), DataDirError> {
         let name = "identity.toml";
         let identity = Identity { format: FORMAT, ..identity.clone() };
         let text = toml::to_string(&identity).expect("an identity is a table of plain values");
-        let text =
-            format!("# Who this node is. Do not edit, and do not copy to another node.\n{text}");
+        let text = format!(
+            "# This node's identity. Do not edit, and do not copy to another node.\n{text}"
+        );
         self.replace(name, text.as_bytes()).map_err(|source| DataDirError::Io {
             what: "write",
             path: self.path.join(name),
@@ -317,20 +316,20 @@ impl DataDir {
     /// Changes the identity on disk.
     ///
     /// # Errors
-    /// When it cannot be read or written.
+    /// The file cannot be read or written.
     pub fn change_identity(&self, change: impl FnOnce(&mut Identity)) -> Result<(), DataDirError> {
         let _whole =
             self.changing_identity.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        let missing = || self.damaged("identity.toml", "it is gone");
+        let missing = || self.damaged("identity.toml", "it is missing");
         let mut identity = self.identity()?.ok_or_else(missing)?;
         change(&mut identity);
         self.save_identity(&identity)
     }
 
-    /// The saved state; the empty one in a new directory.
+    /// Reads the saved cluster state, which is empty in a new directory.
     ///
     /// # Errors
-    /// When it is damaged.
+    /// The file is unreadable or corrupt.
     pub fn state(&self) -> Result<SavedState, DataDirError> {
         let name = "cluster.state";
         let Some(content) = self.checked(name)? else { return Ok(SavedState::default()) };
@@ -344,18 +343,18 @@ impl DataDir {
         self.path.join(STATE).exists()
     }
 
-    /// Keeps a state.
+    /// Saves the cluster state durably.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// The file cannot be written.
     pub fn save_state(&self, state: &SavedState) -> io::Result<()> {
         self.replace("cluster.state", &sealed(&saved_state_to_wire(state).encode_to_vec()))
     }
 
-    /// The clock's ceiling; zero in a new directory.
+    /// Reads the clock high-water mark, which is zero in a new directory.
     ///
     /// # Errors
-    /// When it is damaged.
+    /// The file is unreadable or corrupt.
     pub fn ceiling(&self) -> Result<Timestamp, DataDirError> {
         let name = "clock.ceiling";
         let Some(content) = self.checked(name)? else { return Ok(Timestamp::MIN) };
@@ -364,10 +363,10 @@ impl DataDir {
         Ok(Timestamp::from_bits(u64::from_be_bytes(bits)))
     }
 
-    /// Keeps a ceiling.
+    /// Saves the clock high-water mark durably.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// The file cannot be written.
     pub fn save_ceiling(&self, ceiling: Timestamp) -> io::Result<()> {
         self.replace("clock.ceiling", &sealed(&ceiling.to_bits().to_be_bytes()))
     }
@@ -380,19 +379,19 @@ impl DataDir {
         Ok(Some(NodeId(id)))
     }
 
-    /// Reads a sealed file.
+    /// Reads a file and verifies its checksum.
     fn checked(&self, name: &str) -> Result<Option<Vec<u8>>, DataDirError> {
         let Some(mut bytes) = self.read(name)? else { return Ok(None) };
         let content = bytes.split_off(CHECKSUM.min(bytes.len()));
         if bytes != checksum(&content) {
-            return Err(self.damaged(name, "its checksum does not fit"));
+            return Err(self.damaged(name, "its checksum does not match"));
         }
         Ok(Some(content))
     }
 }
 
-/// Something in a directory that shows that it belongs to somebody else; none in one that is new,
-/// or a node's.
+/// An entry that shows that the directory is used by other software. Returns `None` for a new
+/// directory or a node's.
 fn foreign_entry(path: &Path) -> io::Result<Option<OsString>> {
     let mut names =
         fs::read_dir(path)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
@@ -400,7 +399,7 @@ fn foreign_entry(path: &Path) -> io::Result<Option<OsString>> {
         return Ok(None);
     }
     names.sort();
-    // Other stores have a file of that name too, and some of them write into it.
+    // Other databases also have a `LOCK` file, and some write to it. Ours is empty.
     let is_lock = |name: &OsString| {
         name == "LOCK" && fs::metadata(path.join(name)).is_ok_and(|lock| lock.len() > 0)
     };
@@ -410,7 +409,7 @@ fn foreign_entry(path: &Path) -> io::Result<Option<OsString>> {
     Ok(names.into_iter().find(|name| !is_known(name)))
 }
 
-/// Replaces a file of a directory; after a crash there is the old one or the new.
+/// Replaces a file atomically: a crash leaves either the old or the new content.
 pub(crate) fn replace_in(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let (path, beside) = (directory.join(name), directory.join(format!("{name}.new")));
     let mut file = create_private(&beside)?;
@@ -442,8 +441,8 @@ fn create_and_sync(
     Ok(())
 }
 
-/// Creates or empties a file that nobody but the node's own user may read: `cluster.state` holds
-/// the cluster's secret.
+/// Creates or truncates a file that only its owner can read, since `cluster.state` holds the
+/// cluster secret.
 fn create_private(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options.create(true).truncate(true).write(true);
@@ -451,7 +450,7 @@ fn create_private(path: &Path) -> io::Result<File> {
     {
         use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
         let file = options.mode(0o600).open(path)?;
-        // An older version may have left one behind that everybody may read.
+        // An older version may have left a world-readable file behind.
         file.set_permissions(fs::Permissions::from_mode(0o600))?;
         Ok(file)
     }

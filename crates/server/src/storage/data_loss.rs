@@ -1,17 +1,15 @@
-//! What a node's own directory and machine tell of acknowledged writes that may be lost, when a
-//! process starts. What its peers remember is compared by the control part.
+//! Detects possible loss of acknowledged writes at startup, from the data directory and the
+//! machine. The control plane separately checks what peers remember. Writes may be lost if:
 //!
-//! - The store is not the one that belongs to the identity: its directory was deleted, is new, or
-//!   was copied from elsewhere. A marker in it carries an id that stands in `identity.toml` too.
-//! - Engine `memory`: every process starts with nothing.
-//! - Less durable than `always`, and not stopped cleanly: what was acknowledged may not have
-//!   reached the disk. A process that was killed has lost nothing that it had handed to the
-//!   operating system, so that needs the machine to have gone down. Sled hands over what it has
-//!   only when it is flushed: with less than `always` it keeps acknowledged records in the process
-//!   for a while.
-//! - A table of the store is damaged, and is going to be set aside.
-//! - Less durable than `always`, and the store has failed: what it could not write or sync may have
-//!   been acknowledged before.
+//! - The store does not match the identity, because its directory was deleted, is new, or was
+//!   copied from elsewhere. A marker file in the store holds an ID that is also in `identity.toml`.
+//! - The engine is `memory`, so every process starts empty.
+//! - Durability is weaker than `always` and the node did not stop cleanly. A killed process loses
+//!   no data that it had passed to the OS, so this also requires a machine crash. sled is the
+//!   exception: it buffers acknowledged records in the process until it flushes.
+//! - A table is corrupt and is about to be set aside.
+//! - Durability is weaker than `always` and the store has failed, since writes that it could not
+//!   write or sync may already have been acknowledged.
 
 use std::fs;
 use std::path::Path;
@@ -19,35 +17,35 @@ use std::path::Path;
 use crate::engine::{Durability, EngineKind};
 use crate::storage::data_dir::{DataDirError, Identity, replace_in};
 
-/// The marker's name, in the directory of the store.
+/// The name of the marker file in the store's directory.
 const MARKER: &str = "STORE-ID";
-/// What the kernel calls this boot of the machine.
+/// The file with the kernel's boot ID.
 const MACHINE: &str = "/proc/sys/kernel/random/boot_id";
 
-/// Why a node without a part of its store is in doubt.
-const DAMAGED: &str = "a table of its store was damaged";
+/// The recovery reason after a table is set aside.
+const DAMAGED: &str = "a table of its store was corrupt";
 
-/// The circumstances of a start.
+/// The conditions under which a node starts.
 pub(crate) struct Circumstances<'a> {
     pub(crate) engine: EngineKind,
     pub(crate) durability: Durability,
-    /// Where the engine keeps its data.
+    /// The engine's directory.
     pub(crate) store: &'a Path,
-    /// A layout was adopted: the node may have held data.
+    /// Whether the node has adopted a layout, and so may have held data.
     pub(crate) has_layout: bool,
-    /// For a store that is new.
+    /// The ID to assign if the store is new.
     pub(crate) new_id: u64,
-    /// This boot of the machine, if it tells.
+    /// The OS boot ID, if available.
     pub(crate) machine: Option<String>,
 }
 
-/// This boot of the machine.
+/// The OS boot ID, if available.
 pub(crate) fn machine() -> Option<String> {
     fs::read_to_string(MACHINE).ok().map(|id| id.trim().to_owned())
 }
 
-/// Judges what an earlier process has left, and notes in the identity what the next one will want
-/// to know. The identity must be saved, and then [`mark_store`] called.
+/// Checks whether the previous process may have lost writes, and records in the identity the facts
+/// that the next start needs. Save the identity afterwards, then call [`mark_store`].
 pub(crate) fn judge(identity: &mut Identity, circumstances: &Circumstances<'_>) {
     let Circumstances { engine, durability, store, has_layout, new_id, machine } = circumstances;
     let why = cause(identity, circumstances);
@@ -67,33 +65,33 @@ pub(crate) fn judge(identity: &mut Identity, circumstances: &Circumstances<'_>) 
     identity.stopped_cleanly = false;
 }
 
-/// What an operator is told of it.
+/// The log message for a node that is recovering for this reason.
 pub(crate) fn account(why: &str) -> String {
     format!(
-        "in doubt: {why}; until this node has fetched a partition again from the others, it \
-         answers no reads of it, for it may have lost acknowledged writes"
+        "recovering: {why}; this node may have lost acknowledged writes, so it serves no reads of \
+         a partition until it has resynced it from the other replicas"
     )
 }
 
-/// What an unclean end may cost.
+/// The kind of unclean shutdown that can lose acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Lossy {
-    /// Acknowledged writes, if the machine goes down.
+    /// A machine crash.
     Machine,
-    /// Acknowledged writes, if the process does.
+    /// A process crash.
     Process,
-    /// Acknowledged writes, whatever comes: the store has failed.
+    /// Any shutdown, because the store has failed.
     Failed,
 }
 
-/// Notes that the store has failed, for the next start to judge.
+/// Records that the store has failed, for the next start to check.
 pub(crate) fn store_has_failed(identity: &mut Identity) {
-    // Where nothing can be lost, nothing was acknowledged before it was durable.
+    // If `lossy` is `None`, every acknowledged write was already durable.
     identity.lossy = identity.lossy.map(|_| Lossy::Failed);
 }
 
-/// Notes that tables are damaged: the node is in doubt, and the next start sets them aside.
+/// Records corrupt tables and marks the node as recovering. The next start sets them aside.
 pub(crate) fn tables_are_damaged(identity: &mut Identity, mut tables: Vec<String>) {
     identity.in_doubt.get_or_insert_with(|| DAMAGED.to_owned());
     tables.retain(|table| !identity.damaged.contains(table));
@@ -103,13 +101,13 @@ pub(crate) fn tables_are_damaged(identity: &mut Identity, mut tables: Vec<String
 fn cause(identity: &Identity, circumstances: &Circumstances<'_>) -> Option<String> {
     let Circumstances { engine, store, machine, .. } = circumstances;
     if *engine == EngineKind::Memory {
-        return Some("engine memory keeps nothing over a restart".to_owned());
+        return Some("engine memory loses all data on restart".to_owned());
     }
     match (&identity.store, marker(store)) {
         (Some(mine), Some(there)) if *mine == there => {}
         (Some(_), Some(_)) => return Some("its store is not the one that it wrote to".to_owned()),
         (Some(_), None) => return Some("its store is gone".to_owned()),
-        // A store of an earlier version has no marker yet.
+        // A store from an earlier version has no marker yet.
         (None, _) if store.is_dir() => {}
         (None, _) => return Some("its store is gone".to_owned()),
     }
@@ -130,7 +128,7 @@ fn cause(identity: &Identity, circumstances: &Circumstances<'_>) -> Option<Strin
 }
 
 fn may_lack_writes(event: &str) -> String {
-    format!("{event}, and with its engine and durability the last writes can be lost by that")
+    format!("{event}, which can lose the latest writes with its engine and durability")
 }
 
 fn marker(store: &Path) -> Option<String> {
@@ -138,10 +136,10 @@ fn marker(store: &Path) -> Option<String> {
     Some(str::from_utf8(&id).ok()?.trim().to_owned())
 }
 
-/// Puts the marker of the identity into the store's directory.
+/// Writes the identity's store ID to the marker file.
 ///
 /// # Errors
-/// When it cannot be written.
+/// The marker cannot be written.
 pub(crate) fn mark_store(identity: &Identity, store: &Path) -> Result<(), DataDirError> {
     let Some(id) = identity.store.as_ref().filter(|id| marker(store).as_ref() != Some(id)) else {
         return Ok(());
@@ -173,7 +171,7 @@ mod tests {
             Self { place: tempfile::tempdir().unwrap(), identity, engine, durability, machine }
         }
 
-        /// Starts once more; gives why it is in doubt.
+        /// Restarts the node, and returns the recovery reason if there is one.
         fn start(&mut self, has_layout: bool, new_id: u64) -> Option<String> {
             let store = self.place.path().join("lsm");
             let (engine, durability, machine) =
@@ -206,7 +204,11 @@ mod tests {
         let store = node.place.path().join("lsm");
         fs::remove_dir_all(&store).unwrap();
         assert_eq!(node.start(true, 2).as_deref(), Some("its store is gone"));
-        assert_eq!(node.start(true, 3).as_deref(), Some("its store is gone"), "the mark stays");
+        assert_eq!(
+            node.start(true, 3).as_deref(),
+            Some("its store is gone"),
+            "the reason persists"
+        );
         node.identity.in_doubt = None;
         assert_eq!(node.start(true, 4), None);
         fs::write(store.join(MARKER), "77").unwrap();
@@ -241,10 +243,14 @@ mod tests {
         ] {
             let mut node = Node::new(engine, durability);
             node.start(false, 1);
-            assert_eq!(node.start(true, 2), None, "{engine}: a process was killed");
+            assert_eq!(node.start(true, 2), None, "{engine}: only the process was killed");
             node.identity.stopped_cleanly = true;
             node.machine = Some("second".to_owned());
-            assert_eq!(node.start(true, 3), None, "{engine}: it was stopped before");
+            assert_eq!(
+                node.start(true, 3),
+                None,
+                "{engine}: the node was stopped cleanly before the reboot"
+            );
             node.machine = Some("third".to_owned());
             assert!(node.start(true, 4).unwrap().starts_with("its machine went down"));
         }
@@ -256,7 +262,7 @@ mod tests {
             let mut node = Node::new(EngineKind::Sled, durability);
             node.start(false, 1);
             node.identity.stopped_cleanly = true;
-            assert_eq!(node.start(true, 2), None, "{durability:?}: it was stopped");
+            assert_eq!(node.start(true, 2), None, "{durability:?}: the node was stopped cleanly");
             assert!(
                 node.start(true, 3).unwrap().starts_with("its process was not stopped"),
                 "{durability:?}"
@@ -290,6 +296,6 @@ mod tests {
     fn engine_memory_is_in_doubt_from_its_second_start_on() {
         let mut node = Node::new(EngineKind::Memory, Durability::Always);
         assert_eq!(node.start(false, 1), None);
-        assert!(node.start(true, 2).unwrap().contains("keeps nothing"));
+        assert!(node.start(true, 2).unwrap().contains("loses all data"));
     }
 }

@@ -1,41 +1,41 @@
-//! Whether the disk has room for what the store may have to write: it must not fill up, for a
-//! store whose write fails has failed. Below a reserve no more is taken in; what is in memory by
-//! then finds its place, and deletions can be compacted.
+//! Tracks whether the disk has enough free space. It must never fill up, because a failed write
+//! fails the store. Below a reserve the node rejects writes, which leaves space to flush memtables
+//! and to compact tombstones.
 //!
-//! What decides is [`Room::judge`], from a reading of the disk.
+//! [`Room::update`] makes that decision from a [`Reading`].
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::memory::Shares;
 
-/// The reserve in memtables: three that wait to be flushed, their logs, what two compactions write
-/// before they can delete what they have read, and what comes in until the disk is read again.
+/// The reserve, in memtables. It covers three that await a flush, their logs, the output of two
+/// compactions before their inputs are deleted, and writes that arrive before the next reading.
 const RESERVED_MEMTABLES: u64 = 32;
-/// A small disk keeps no more than this part of itself free: the rest is there to be used.
+/// Divisor that caps the reserve relative to the disk size, so that a small disk stays usable.
 const MOST_PART: u64 = 4;
-/// So many files must be free, too, where a file system counts them.
+/// Number of inodes that must also be free, if the file system limits them.
 const RESERVED_FILES: u64 = 256;
-/// There is room again when one part in so many is free beyond the reserve, so that it is not low
-/// again at once.
+/// Divisor for the hysteresis margin: this fraction of the reserve must additionally be free before
+/// writes resume.
 const MARGIN_PART: u64 = 4;
 
-/// What a file system says of itself.
+/// File system statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Reading {
     /// Bytes that this process may still write.
     pub(crate) free: u64,
     /// Used and free bytes together. As in `df`, blocks reserved for the superuser are neither.
     pub(crate) total: u64,
-    /// Files that can still be made; none where that is not limited.
+    /// Free inodes, or `None` if they are unlimited.
     pub(crate) free_files: Option<u64>,
 }
 
 impl Reading {
-    /// Reads the file system that a directory lies on.
+    /// Reads the statistics of the file system that holds a directory.
     ///
     /// # Errors
-    /// Of the system.
+    /// `statvfs` fails.
     pub(crate) fn of(directory: &Path) -> std::io::Result<Self> {
         Ok(Self::from_statvfs(&rustix::fs::statvfs(directory)?))
     }
@@ -49,7 +49,7 @@ impl Reading {
     }
 }
 
-/// Whether there is room, as it was last judged. Shared by those who tell of it.
+/// The latest disk space state, shared with the components that report it.
 #[derive(Debug)]
 pub(crate) struct Room {
     reserve: u64,
@@ -59,7 +59,7 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// The room that a store with this memory needs.
+    /// Computes the reserve for a store with this memory budget.
     pub(crate) fn for_store(memory: &Shares) -> Self {
         let reserve = RESERVED_MEMTABLES * memory.memtable_bytes();
         Self {
@@ -70,7 +70,7 @@ impl Room {
         }
     }
 
-    /// Judges a reading; says whether that has changed anything.
+    /// Applies a reading, and returns whether the low-space state has changed.
     pub(crate) fn judge(&self, reading: Reading) -> bool {
         self.free.store(reading.free, Ordering::Relaxed);
         self.total.store(reading.total, Ordering::Relaxed);
@@ -86,19 +86,19 @@ impl Room {
         self.reserve.min(total / MOST_PART)
     }
 
-    /// Whether nothing more is to be stored.
+    /// Whether writes must be rejected.
     pub(crate) fn is_low(&self) -> bool {
         self.is_low.load(Ordering::Relaxed)
     }
 
-    /// The bytes that are used, and all there are; none before the disk was read.
+    /// Used and total bytes, or `None` before the first reading.
     pub(crate) fn used(&self) -> Option<(u64, u64)> {
         let total = self.total.load(Ordering::Relaxed);
         let free = self.free.load(Ordering::Relaxed);
         (total > 0).then(|| (total.saturating_sub(free), total))
     }
 
-    /// Bytes that are free, and that must be; none before the disk was read.
+    /// Free and reserved bytes, or `None` before the first reading.
     pub(crate) fn free_and_reserved(&self) -> Option<(u64, u64)> {
         let total = self.total.load(Ordering::Relaxed);
         (total > 0).then(|| (self.free.load(Ordering::Relaxed), self.reserve_of(total)))

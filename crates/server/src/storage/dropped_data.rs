@@ -1,9 +1,8 @@
-//! The data of dropped keyspaces: it is taken out of the store once the catalog no longer has them,
-//! on a thread that may wait for a disk.
+//! Deletes the data of dropped keyspaces from the store, on a blocking thread.
 //!
-//! A number that the catalog has given away and no longer has belongs to a dropped keyspace, for
-//! ever. So there is nothing to remember: after a crash in between, the next start finds the same
-//! numbers and does it again, which is cheap where nothing is left.
+//! An ID that the catalog has allocated but no longer contains always belongs to a dropped
+//! keyspace. No state is therefore needed: after a crash, the next start finds the same IDs and
+//! repeats the deletion, which is cheap if no data is left.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,20 +13,19 @@ use tokio::task::JoinSet;
 
 use crate::engine::Engine;
 
-/// When it is done once more. Writes that were on their way when the keyspace was dropped - in a
-/// shard's log, or from a member that had not learned of it yet - have arrived by then. What a
-/// member that was away for longer still sends stays hidden, for its number is never used again,
-/// and goes at the next start.
+/// The delay before a second deletion pass. By then, writes that were in flight during the drop
+/// have arrived, whether from a shard's log or from a member that had not learned of it. Later
+/// writes from a member that was down for longer stay hidden, since IDs are never reused, and are
+/// deleted at the next start.
 const AGAIN: Duration = Duration::from_secs(10);
 
-/// See the module's documentation.
+/// Tracks dropped keyspaces and the tasks that delete their data.
 pub(crate) struct DroppedData {
     engine: Arc<dyn Engine>,
-    /// Of the catalog that was last looked at.
+    /// The version of the last catalog that was checked.
     version: u64,
     gone: BTreeSet<KeyspaceId>,
-    /// They end with this: what they have not done is done at the next start, and the store must be
-    /// let go.
+    /// Aborted on drop, which releases the store. The next start finishes their work.
     tasks: JoinSet<()>,
 }
 
@@ -36,7 +34,7 @@ impl DroppedData {
         Self { engine, version: 0, gone: BTreeSet::new(), tasks: JoinSet::new() }
     }
 
-    /// Looks for keyspaces that a catalog no longer has, and begins to remove their data.
+    /// Starts deleting the data of keyspaces that are no longer in the catalog.
     pub(crate) fn look(&mut self, catalog: &Catalog) {
         if catalog.version() == self.version {
             return;
@@ -56,7 +54,7 @@ async fn remove_twice(engine: Arc<dyn Engine>, dropped: Arc<[KeyspaceId]>, again
     for pause in [Duration::ZERO, again] {
         tokio::time::sleep(pause).await;
         let (engine, dropped) = (Arc::clone(&engine), Arc::clone(&dropped));
-        // It can fail only by a panic, which has been told.
+        // This fails only on a panic, which has already been reported.
         let _ = tokio::task::spawn_blocking(move || remove(&*engine, &dropped)).await;
     }
 }
@@ -111,7 +109,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(30), gone).await.expect("it is removed");
+        tokio::time::timeout(Duration::from_secs(30), gone).await.expect("the data is removed");
     }
 
     fn catalog() -> Catalog {
@@ -137,7 +135,7 @@ mod tests {
         let dropped = catalog().changed(&CatalogChange::Drop { name: "first".into() }).unwrap().0;
         before.look(&dropped);
         until_gone(&*engine, first).await;
-        // The process dies, and something is left.
+        // The process crashes and leaves data behind.
         store(&*engine, first);
         let mut after = DroppedData::new(Arc::clone(&engine));
         after.look(&dropped);

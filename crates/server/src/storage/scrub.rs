@@ -1,5 +1,5 @@
-//! Reads and checks the whole store, on a thread of its own and at a limited rate. One scrub runs
-//! at a time, and it ends when its progress has no receiver.
+//! Reads and verifies the whole store, on a dedicated thread and at a limited rate. Only one scrub
+//! runs at a time, and it is cancelled when its progress receiver is dropped.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,19 +11,19 @@ use tokio::sync::watch;
 use crate::engine::{Checked, Engine};
 use crate::storage::corruption::Damages;
 
-/// The most that is read, so that requests have the rest of the disk.
+/// The read rate limit, which leaves disk bandwidth for requests.
 const BYTES_PER_SECOND: f64 = 64e6;
 
-/// How far a check is.
+/// The progress of a scrub.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Progress {
     pub(crate) bytes: u64,
-    /// What there is to read, about.
+    /// An estimate of the total bytes to read.
     pub(crate) of_bytes: u64,
     pub(crate) outcome: Option<Result<Checked, StoreError>>,
 }
 
-/// Checks the store of one run of a node.
+/// Scrubs the store during one run of a node.
 pub(crate) struct Verifier {
     engine: Arc<dyn Engine>,
     damages: Arc<Damages>,
@@ -35,7 +35,7 @@ impl Verifier {
         Self { engine, damages, is_busy: Arc::default() }
     }
 
-    /// Begins a check; none if one is under way.
+    /// Starts a scrub. Returns `None` if one is already running.
     pub(crate) fn begin(&self) -> Option<watch::Receiver<Progress>> {
         if self.is_busy.swap(true, Ordering::AcqRel) {
             return None;
@@ -53,7 +53,7 @@ impl Verifier {
             is_busy.store(false, Ordering::Release);
             let damage = outcome.as_ref().map_or(Vec::new(), |checked| checked.damage.clone());
             progress.send_modify(|progress| progress.outcome = Some(outcome));
-            // The node may end its run over damage: who asked shall know first.
+            // Corruption may end this run of the node, so let the requester get the result first.
             while !damage.is_empty() && !progress.is_closed() {
                 std::thread::sleep(Duration::from_millis(10));
             }
@@ -105,7 +105,7 @@ mod tests {
         let row = |(n, value)| (key(n), Some(Record::lww(dot, Some(value), None)));
         let changes = (0..).zip(value.chunks(1 << 16)).map(row).collect();
         engine.submit(Batch { shard: ShardIndex(0), seq: LogSeq(1), changes });
-        // The store takes it up by itself.
+        // The store applies the batch in the background.
         while engine.size_bytes() < 4 << 20 {
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -116,7 +116,7 @@ mod tests {
     async fn there_is_one_check_at_a_time_and_it_ends_when_nobody_listens() {
         let directory = tempfile::tempdir().unwrap();
         let verifier = Verifier::new(engine(directory.path()), Arc::default());
-        let first = verifier.begin().expect("nobody checks yet");
+        let first = verifier.begin().expect("no scrub is running yet");
         assert!(verifier.begin().is_none());
         drop(first);
         let mut second = loop {

@@ -1,5 +1,5 @@
-//! A node that founded a cluster of its own while the one that it belongs to was out of reach. It
-//! comes back by itself if it has stored nothing.
+//! Handles split brain: a node bootstrapped its own cluster while its real cluster was unreachable.
+//! It rejoins automatically if it has stored no data.
 
 use std::sync::Arc;
 
@@ -11,8 +11,8 @@ use tokio::sync::watch;
 use crate::engine::Engine;
 use crate::storage::data_dir::Run;
 
-/// Forgets the node's own cluster and starts it anew, or says what to do. The node takes no writes
-/// any more.
+/// Discards the node's own cluster and restarts the node if its store is empty. Otherwise logs
+/// instructions for the operator. The node already rejects writes.
 pub(crate) fn come_back(
     cluster: ClusterId,
     engine: Arc<dyn Engine>,
@@ -23,16 +23,16 @@ pub(crate) fn come_back(
     tokio::task::spawn_blocking(move || {
         let is_empty = engine.scan(&everything, 1).is_ok_and(|page| page.rows.is_empty());
         if is_empty && saves.save_state(&SavedState::default()).is_ok() {
-            tracing::warn!(%cluster, "this node belongs to another cluster, and joins that one");
+            tracing::warn!(%cluster, "this node belongs to another cluster, and is rejoining it");
             starts_anew.send_replace(true);
             return;
         }
         tracing::error!(
             %cluster,
-            "this node founded a cluster of its own while the one that it belongs to was out of \
-             reach, and has stored data that the other one does not have. It takes no more \
-             writes. Copy its data with `kvctl export`, stop it, remove its data directory, start \
-             it again with --seeds, and import the copy"
+            "split brain: this node bootstrapped its own cluster while the cluster that it belongs \
+             to was unreachable, and has stored data that the other cluster does not have. It now \
+             rejects writes. Copy its data with `kvctl export`, stop it, remove its data \
+             directory, start it again with --seeds, and import the copy"
         );
     });
 }

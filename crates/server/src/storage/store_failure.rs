@@ -1,8 +1,7 @@
-//! A store that has failed, and whether it helps to open it again. After a write or a sync has
-//! failed nobody knows what is on the disk, so the store takes nothing more; but what it has
-//! acknowledged is found again when it is opened. If the system had run out of something that
-//! comes back, such as room, the node does that itself instead of waiting for somebody to restart
-//! it.
+//! Tracks store failures, and whether reopening the store can help. After a failed write or sync
+//! the state on disk is unknown, so the store rejects further writes. Reopening it recovers the
+//! acknowledged ones. If the cause is transient, such as a full disk, the node reopens the store
+//! automatically instead of waiting for a restart.
 
 use std::io;
 use std::sync::Mutex;
@@ -14,11 +13,9 @@ use tokio::sync::watch;
 
 use crate::storage::disk_space::Room;
 
-/// What the system runs out of for a while: room, somebody's share of it, descriptors of the
-/// process or of the machine.
+/// Transient errors: out of disk space, over quota, or out of process or system file descriptors.
 const PASSING: [Errno; 4] = [Errno::NOSPC, Errno::DQUOT, Errno::MFILE, Errno::NFILE];
-/// How long a store that has failed stays closed at least. Twice as long each time, up to the
-/// last.
+/// The initial delay before a failed store is reopened. It doubles each time, up to the maximum.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LAST_PAUSE: Duration = Duration::from_secs(60);
 
@@ -31,9 +28,9 @@ pub(crate) struct StoreFailure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Well,
-    /// For a reason that passes.
+    /// Failed for a transient reason.
     Passing,
-    /// Somebody must look after it.
+    /// Failed, and needs an operator.
     Lasting,
 }
 
@@ -44,7 +41,7 @@ impl Default for StoreFailure {
 }
 
 impl StoreFailure {
-    /// Notes a failure; gives it back with what is done about it, or should be.
+    /// Records a failure, and returns the error with a remedy appended.
     pub(crate) fn note(&self, error: &StoreError) -> StoreError {
         let passes = passes(error);
         self.state.send_if_modified(|state| {
@@ -55,11 +52,11 @@ impl StoreFailure {
             is_first
         });
         let advice = if passes {
-            "it is opened again when that has passed"
+            "the store is reopened automatically once that is resolved"
         } else if error.to_string().contains("is damaged at byte") {
-            "the log says what comes of the damage"
+            "see the log for how the corruption is handled"
         } else {
-            "mend the cause and restart the node"
+            "fix the cause and restart the node"
         };
         match error {
             StoreError::Io(why) => StoreError::Io(format!("{why}; {advice}")),
@@ -74,14 +71,14 @@ impl StoreFailure {
 
     /// Completes when the store has failed.
     pub(crate) async fn failed(&self) {
-        // The sender is here.
+        // Cannot fail: `self` owns the sender.
         let _ = self.state.subscribe().wait_for(|state| *state != State::Well).await;
     }
 
-    /// Completes when the store has failed and can be opened again.
+    /// Completes when the store has failed and can be reopened.
     pub(crate) async fn passed(&self, room: &Room, pauses: &Mutex<Pauses>) {
         let mut state = self.state.subscribe();
-        // The sender is here.
+        // Cannot fail: `self` owns the sender.
         let _ = state.wait_for(|state| *state == State::Passing).await;
         let pause = pauses.lock().unwrap_or_else(std::sync::PoisonError::into_inner).next();
         tokio::time::sleep(pause).await;
@@ -91,7 +88,7 @@ impl StoreFailure {
     }
 }
 
-/// How long a store that fails again and again stays closed.
+/// Exponential backoff for reopening a store that keeps failing.
 #[derive(Debug, Default)]
 pub(crate) struct Pauses(Option<Duration>);
 
@@ -103,7 +100,7 @@ impl Pauses {
     }
 }
 
-/// A store tells what went wrong in the system's own words.
+/// Whether an error is transient. Store errors include the OS error text, so match on that.
 fn passes(error: &StoreError) -> bool {
     let StoreError::Io(why) = error else { return false };
     PASSING.iter().any(|errno| why.contains(&io::Error::from(*errno).to_string()))
@@ -120,8 +117,8 @@ mod tests {
     #[test]
     fn what_comes_back_is_waited_for_and_the_rest_is_somebodys_work() {
         for (error, advice) in [
-            (io_error(Errno::NOSPC), "opened again"),
-            (io_error(Errno::MFILE), "opened again"),
+            (io_error(Errno::NOSPC), "reopened automatically"),
+            (io_error(Errno::MFILE), "reopened automatically"),
             (io_error(Errno::IO), "restart the node"),
             (StoreError::Corruption("bad block".to_owned()), "restart the node"),
         ] {
@@ -150,7 +147,7 @@ mod tests {
         let lasting = StoreFailure::default();
         lasting.note(&io_error(Errno::IO));
         let waited = tokio::time::timeout(brief, lasting.passed(&room, &pauses)).await;
-        assert!(waited.is_err(), "nobody knows when that is over");
+        assert!(waited.is_err(), "a permanent failure never clears");
     }
 
     #[test]

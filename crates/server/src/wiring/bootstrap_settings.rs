@@ -21,11 +21,11 @@ pub enum BootstrapSetting {
 }
 
 impl BootstrapSetting {
-    /// All of them.
+    /// All bootstrap settings.
     pub const ALL: &[Self] =
         &[Self::InitialNodes, Self::Partitions, Self::Replication, Self::MaxPair];
 
-    /// Its flag, without the dashes.
+    /// The setting's flag, without the dashes.
     #[must_use]
     pub fn key(self) -> &'static str {
         match self {

@@ -1,6 +1,6 @@
-//! What about this machine will hurt, told in one line each when a node starts: too little of
-//! something, a clock that nobody keeps right, a place for the data that does not keep it.
-//! [`Machine::complaints`] decides; the rest reads the machine.
+//! Startup checks of the machine. Logs one warning per problem: low resource limits, an
+//! unsynchronised clock, or a file system that is not durable. [`Machine::complaints`] decides; the
+//! rest gathers the facts.
 
 use std::fs;
 use std::path::Path;
@@ -12,46 +12,46 @@ use crate::host::descriptors;
 use crate::memory::{Shares, limit};
 use crate::storage::disk_space::{Reading, Room};
 
-/// Every line begins so.
+/// The prefix of every warning.
 const THIS_MACHINE: &str = "this machine";
-/// The disk is little when there is less than so many times the room that is kept free.
+/// Warn if the free space is less than this multiple of the reserve.
 const LITTLE: u64 = 4;
-/// How long a system may take to say whether its clock is right.
+/// The timeout for querying the clock's synchronisation status.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// How often it is looked whether the memory that may be used has changed.
+/// How often to check for a change in the memory limit.
 const MEMORY_EVERY: Duration = Duration::from_secs(5);
 
-/// What a node finds on its machine.
+/// The machine's resources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Machine {
-    /// How many files may be open.
+    /// The open-file limit.
     pub(crate) files: u64,
-    /// What `--memory` says, and what this process may use at all.
+    /// The `--memory` budget, and the memory available to this process.
     pub(crate) memory: (u64, u64),
-    /// Where the store is; none if it has no disk.
+    /// The store's file system, or `None` if it uses no disk.
     pub(crate) place: Option<Place>,
 }
 
-/// The file system that a store lies on.
+/// The file system that holds the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Place {
     pub(crate) path: String,
-    /// Bytes that are free, and that must be.
+    /// Free and reserved bytes.
     pub(crate) room: (u64, u64),
-    /// As the system calls it, such as `ext4`.
+    /// The file system type, such as `ext4`.
     pub(crate) kind: String,
-    /// How it is mounted.
+    /// The mount options.
     pub(crate) options: String,
 }
 
 impl Machine {
-    /// Looks at the machine that a node with this configuration runs on.
+    /// Inspects the machine for a node with this configuration.
     pub(crate) fn read(config: &Config) -> Self {
         let place = (config.engine != EngineKind::Memory).then(|| Place::read(config)).flatten();
         Self { files: descriptors::limit(), memory: (config.memory, limit::available()), place }
     }
 
-    /// What will hurt, and what to do about it.
+    /// One warning per problem, each with a remedy.
     pub(crate) fn complaints(&self) -> Vec<String> {
         let mut complaints = Vec::new();
         if self.files < descriptors::FEW {
@@ -67,13 +67,12 @@ impl Machine {
     }
 }
 
-/// Whether a node with this budget may be killed for what it uses: up to a quarter more, for a
-/// moment.
+/// Warns if the node risks an OOM kill: it can briefly exceed its budget by a quarter.
 fn too_much_memory((budget, available): (u64, u64)) -> Option<String> {
     (budget.saturating_add(budget / 4) > available).then(|| {
         format!(
-            "{} MiB of memory may be used here, and --memory is {} MiB, of which a node may take a \
-             quarter more: the system may kill it; give it less, or allow more",
+            "{} MiB of memory are available and --memory is {} MiB, which a node can exceed by a \
+             quarter: it may be OOM-killed; lower --memory, or raise the limit",
             available >> 20,
             budget >> 20
         )
@@ -100,23 +99,26 @@ impl Place {
         let mut complaints = Vec::new();
         if *free < reserved.saturating_mul(LITTLE) {
             complaints.push(format!(
-                "the disk of {path} has only {} MiB free, and below {} this node takes no writes; \
-                 make room there",
+                "the disk of {path} has only {} MiB free, and below {} MiB this node rejects \
+                 writes; free up space",
                 free >> 20,
                 reserved >> 20
             ));
         }
         let lost = match kind.as_str() {
-            "tmpfs" | "ramfs" => Some("is memory, which is lost when the machine goes down"),
-            "overlay" | "aufs" => Some("belongs to a container and goes with it; mount a volume"),
-            "nfs" | "nfs4" | "cifs" | "smb3" | "9p" | "virtiofs" => Some(
-                "is another machine's, which decides what is durable and when; use a disk of this \
-                 one",
-            ),
+            "tmpfs" | "ramfs" => {
+                Some("is memory-backed, so its data is lost when the machine goes down")
+            }
+            "overlay" | "aufs" => {
+                Some("belongs to a container and is deleted with it; mount a volume")
+            }
+            "nfs" | "nfs4" | "cifs" | "smb3" | "9p" | "virtiofs" => {
+                Some("is remote, so durability depends on another machine; use a local disk")
+            }
             _ if options.split(',').any(|option| matches!(option, "nobarrier" | "barrier=0")) => {
                 Some(
-                    "is mounted without barriers, so that a loss of power takes acknowledged \
-                     writes; mount it with them",
+                    "is mounted without barriers, so a power failure can lose acknowledged writes; \
+                     mount it with barriers",
                 )
             }
             _ => None,
@@ -126,8 +128,7 @@ impl Place {
     }
 }
 
-/// The kind and the options of the file system that a path lies on, as `/proc/self/mountinfo`
-/// tells.
+/// The type and options of the file system that holds a path, from `/proc/self/mountinfo`.
 fn mount_of(path: &Path, mounts: &str) -> Option<(String, String)> {
     let parse = |line: &str| {
         let (place, system) = line.split_once(" - ")?;
@@ -136,11 +137,11 @@ fn mount_of(path: &Path, mounts: &str) -> Option<(String, String)> {
         let (kind, options) = (system.next()?, system.nth(1)?);
         path.starts_with(&point).then(|| (point.len(), (kind.to_owned(), options.to_owned())))
     };
-    // The deepest, and of several at one place the last, which hides the others.
+    // Pick the deepest mount. Among mounts at the same point, the last one hides the others.
     mounts.lines().filter_map(parse).max_by_key(|(depth, _)| *depth).map(|(_, found)| found)
 }
 
-/// Tells the operator what will hurt, and goes on to look at what may change.
+/// Logs the startup warnings, then keeps watching the memory limit.
 pub(crate) async fn check(config: Config) {
     let machine = Machine::read(&config);
     for complaint in machine.complaints() {
@@ -164,7 +165,7 @@ pub(crate) async fn check(config: Config) {
     }
 }
 
-/// Whether the system says that its clock is synchronised; none where there is nobody to ask.
+/// Whether the system clock is synchronised, or `None` if `timedatectl` cannot tell.
 async fn is_clock_kept() -> Option<bool> {
     let mut ask = tokio::process::Command::new("timedatectl");
     ask.args(["show", "--property=NTPSynchronized", "--value"])
@@ -214,16 +215,20 @@ mod tests {
             (
                 Machine { memory: (64 * MIB, 80 * MIB - 1), ..machine() },
                 "--memory is 64 MiB",
-                "give it less",
+                "lower --memory",
             ),
-            (with(|place| place.room = (399 * MIB, 100 * MIB)), "only 399 MiB free", "make room"),
+            (
+                with(|place| place.room = (399 * MIB, 100 * MIB)),
+                "only 399 MiB free",
+                "free up space",
+            ),
             (kind("tmpfs"), "/data (tmpfs) is memory", "is lost"),
             (kind("overlay"), "belongs to a container", "mount a volume"),
-            (kind("nfs4"), "another machine's", "use a disk of this one"),
+            (kind("nfs4"), "is remote", "use a local disk"),
             (
                 with(|place| place.options = "rw,nobarrier".to_owned()),
                 "without barriers",
-                "mount it with them",
+                "mount it with barriers",
             ),
         ] {
             let complaints = machine.complaints();

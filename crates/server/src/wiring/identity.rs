@@ -1,5 +1,4 @@
-//! Which node this is: found in its data directory or drawn anew, and whether it may have lost what
-//! it acknowledged.
+//! Loads or creates the node's identity, and checks for possible data loss.
 
 use kvorum_node::control::Founding;
 use kvorum_node::{ClusterId, DirectoryId, NodeId};
@@ -19,8 +18,7 @@ fn no_randomness(error: getrandom::Error) -> ServerError {
     ServerError::System { what: "random numbers", why: error.to_string() }
 }
 
-/// Finds the node's identity or draws a new one, and counts this start before anything else is done
-/// with it.
+/// Loads or creates the identity, and durably increments its boot count before it is used.
 pub(crate) fn take(
     data_dir: &DataDir,
     config: &Config,
@@ -39,7 +37,7 @@ pub(crate) fn take(
         .into());
     }
     identity.boot += 1;
-    // Without the state, what was voted for is forgotten.
+    // Without the saved state, earlier votes are lost, so the directory needs a new ID.
     if identity.directory.is_none() || !data_dir.has_state() {
         identity.directory = Some(DirectoryId(random()?).to_string());
     }
@@ -60,7 +58,7 @@ pub(crate) fn take(
     Ok(identity)
 }
 
-/// What this node brings if it has to found a cluster.
+/// The cluster ID, secret and plan to use if this node bootstraps a cluster.
 pub(crate) fn founding(config: &Config) -> Result<Founding, ServerError> {
     let secret = random::secret().map_err(no_randomness)?;
     let plan = config.founding.clone();

@@ -1,4 +1,4 @@
-//! The three ports of a node: they are opened together, and found again when the node starts anew.
+//! Opens the node's three ports, and keeps their addresses stable across restarts within a process.
 
 use std::net::SocketAddr;
 
@@ -19,8 +19,8 @@ pub(crate) struct Port {
 }
 
 impl Ports {
-    /// Whoever knows a port that was free finds the node there, also when it has started anew: the
-    /// configuration names it from then on.
+    /// Writes the bound addresses back to `config`, so that a port chosen by the OS is reused when
+    /// the node restarts within this process.
     pub(crate) async fn open(config: &mut Config) -> Result<Self, ServerError> {
         let client = Port::open(&mut config.listen, "listen").await?;
         let peer = Port::open(&mut config.peer_listen, "peer-listen").await?;

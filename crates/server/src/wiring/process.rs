@@ -1,5 +1,5 @@
-//! The process that runs the node: which node it is, since when, and where it is reached; and what
-//! its control part and its shards start from, which follows from that.
+//! The identity, start time and addresses of the process that runs the node, and the control plane
+//! and shard configurations that derive from them.
 
 use std::time::Duration;
 
@@ -19,14 +19,14 @@ use crate::wiring::identity::{self, random};
 use crate::wiring::ports::{Port, Ports};
 use crate::wiring::server::ServerError;
 
-/// How long a read waits for the replicas it asked before it asks one more.
+/// How long a read waits before it sends a hedged request to one more replica.
 const HEDGE_AFTER: Duration = Duration::from_millis(50);
 
 pub(crate) struct Process {
     pub(crate) identity: Identity,
     pub(crate) actor: ActorId,
     pub(crate) clock: Clock,
-    /// The clock's ceiling, as the process before left it.
+    /// The clock high-water mark saved by the previous process.
     pub(crate) clock_floor: Timestamp,
     pub(crate) peer: String,
     pub(crate) client: String,
@@ -39,7 +39,8 @@ impl Process {
         data_dir: &DataDir,
         has_layout: bool,
     ) -> Result<Self, ServerError> {
-        // Before anything waits for the disk: of two that start together the first is the elder.
+        // Read the clock before any disk I/O, so that the first of two processes counts as the
+        // older.
         let clock = Clock::start();
         let address = |told: &Option<String>, port: &Port| {
             told.clone().unwrap_or_else(|| port.address.to_string())
@@ -82,8 +83,8 @@ impl Process {
                 weight: config.weight,
                 joins: tuning.joins,
                 actor: self.actor,
-                // A copy of a running node on a machine whose clock is behind is not the older of
-                // the two.
+                // A copy of a running node must not look older just because its machine's clock is
+                // behind.
                 since_ms: began_ms.max(self.clock_floor.millis()),
                 began_ms,
                 version: ClusterVersion::default(),

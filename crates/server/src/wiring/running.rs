@@ -1,5 +1,5 @@
-//! One run of a node: its store, the shard threads, the control task and the ports are started,
-//! serve until something ends the run, and are taken down again.
+//! One run of a node: starts the store, shard threads, control task and ports, serves until the run
+//! ends, and shuts them down.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -49,19 +49,19 @@ use crate::wiring::server::{Ready, ServerError};
 use crate::wiring::shard_thread::{Services, ShardThread};
 use crate::wiring::store::Store;
 
-/// When it is tried again to note that the store has failed.
+/// The retry interval for recording a store failure.
 const NOTED_AGAIN: Duration = Duration::from_secs(1);
 
 /// Why a run ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ended {
-    /// The node was told to stop.
+    /// The node was asked to stop.
     Stopped,
-    /// It has taken the place of another, and starts anew as that one.
+    /// The node has taken over another member's identity, and restarts with it.
     TookOver,
-    /// Its store had failed, and can be opened again.
+    /// The store has failed, and can be reopened.
     StoreFailed,
-    /// A table of its store is damaged, and is to be set aside.
+    /// A corrupt table has to be set aside.
     Damaged,
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Starts everything. The ports are open already, so that nobody is refused meanwhile.
+    /// Starts all components. The ports are already bound, so connections queue in the meantime.
     pub(crate) fn start(
         (config, tuning): (&Config, &Tuning),
         ports: Ports,
@@ -279,7 +279,7 @@ impl Running {
         self.tasks.push(tokio::spawn(check));
     }
 
-    /// Waits until something ends the run. `ready` is called once, when the node serves.
+    /// Waits until the run ends. Calls `ready` once, when the node starts serving.
     pub(crate) async fn serve(
         &mut self,
         ready: &mut dyn FnMut(&Ready),
@@ -305,9 +305,9 @@ impl Running {
         ends.await
     }
 
-    /// Finishes what is under way, and closes the store.
+    /// Shuts down gracefully: finishes in-flight requests and closes the store.
     pub(crate) async fn stop(self, ended: Ended) -> Result<(), ServerError> {
-        tracing::info!("stopping: finishing what is under way");
+        tracing::info!("stopping: finishing in-flight requests");
         let _ = self.stopping.send(true);
         self.listener.stop_accepting();
         for mailbox in self.mailboxes.iter() {
@@ -329,14 +329,14 @@ impl Running {
             tokio::task::spawn_blocking(move || engine.close()).await.map_err(|error| {
                 ServerError::System { what: "to close the store", why: error.to_string() }
             })?;
-        // A damaged table is known already, and closing may say so once more.
+        // Closing may report a corrupt table again, which is not a new failure.
         let has_failed = failure.has_failed() || ended != Ended::Damaged && closed.is_err();
         let noted = match has_failed {
             true => self.data_dir.change_identity(data_loss::store_has_failed),
             false => Ok(()),
         };
         if matches!(ended, Ended::StoreFailed | Ended::Damaged) {
-            return Ok(noted?); // Closing says once more that it has failed.
+            return Ok(noted?); // Ignore `closed`, which repeats the known failure.
         }
         closed?;
         noted?;
@@ -346,7 +346,8 @@ impl Running {
     }
 }
 
-/// Has the next process know that the store has failed, however this one ends.
+/// Persists a store failure as soon as it occurs, so that the next process sees it even after a
+/// crash.
 async fn note_failure(failure: &StoreFailure, saves: &Run) -> Infallible {
     failure.failed().await;
     loop {
@@ -354,15 +355,15 @@ async fn note_failure(failure: &StoreFailure, saves: &Run) -> Infallible {
         let note = move || saves.change_identity(data_loss::store_has_failed);
         match tokio::task::spawn_blocking(note).await {
             Ok(Ok(())) => break,
-            Ok(Err(error)) => tracing::debug!("the failure cannot be noted yet: {error}"),
-            Err(error) => tracing::error!("the failure could not be noted: {error}"),
+            Ok(Err(error)) => tracing::debug!("cannot record the store failure yet: {error}"),
+            Err(error) => tracing::error!("cannot record the store failure: {error}"),
         }
         tokio::time::sleep(NOTED_AGAIN).await;
     }
     std::future::pending().await
 }
 
-/// What bounds each shard.
+/// The limits of each shard.
 fn limits(config: &Config, tuning: &Tuning, memory: &Shares) -> Limits {
     let part = |rate: u64| (rate / config.shards.max(1) as u64).max(1);
     let (repair_rate, transfer_rate) =
@@ -370,7 +371,7 @@ fn limits(config: &Config, tuning: &Tuning, memory: &Shares) -> Limits {
     Limits { hints: hints(config), repair_rate, transfer_rate, ..memory.limits(config.shards) }
 }
 
-/// Starts the threads of all shards. What these hold ends with them.
+/// Starts the shard threads, which take ownership of the shared state.
 fn start_threads(
     config: &Config,
     process: &Process,
@@ -387,7 +388,7 @@ fn start_threads(
     (0..).map(ShardIndex).take(config.shards).map(start).collect()
 }
 
-/// The share of one shard in what is kept for absent nodes.
+/// One shard's share of the hint limits.
 fn hints(config: &Config) -> HintsConfig {
     let (parts, hints) = (config.shards.max(1) as u64, default_hints());
     HintsConfig {

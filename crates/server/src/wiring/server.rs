@@ -1,5 +1,5 @@
-//! A node's life: it is started, serves, and is started anew when it has taken another's place or
-//! its store can be opened again, until it is told to stop.
+//! A node's lifecycle. It serves until it is asked to stop, and restarts within the process after
+//! taking over another member's identity or to reopen its store.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -20,7 +20,7 @@ use crate::wiring::ports::Ports;
 use crate::wiring::running::{Ended, Running};
 use crate::wiring::shard_thread::runtime;
 
-/// Why a node cannot start, or stopped.
+/// Why a node could not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServerError {
@@ -30,7 +30,7 @@ pub enum ServerError {
     /// The cluster key cannot be used.
     #[error(transparent)]
     ClusterKey(#[from] ClusterKeyError),
-    /// Other nodes cannot be told so long an address.
+    /// The peer address is too long to advertise.
     #[error(
         "the address for other nodes, {address}, is longer than {MAX_ADDRESS_BYTES} bytes: set a \
          shorter --peer-advertise"
@@ -39,51 +39,50 @@ pub enum ServerError {
         /// The address.
         address: String,
     },
-    /// A port cannot be opened.
-    /// The cause follows as its source.
+    /// A port cannot be bound. The cause is the error's source.
     #[error(
-        "cannot listen on {address}; stop another process that does, or choose another --{flag}"
+        "cannot listen on {address}; stop the process that is using it, or choose another --{flag}"
     )]
     Listen {
         /// The address.
         address: SocketAddr,
         /// The flag that sets it.
         flag: &'static str,
-        /// What the system said.
+        /// The OS error.
         source: std::io::Error,
     },
     /// The store cannot be opened, or could not be closed.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The operating system refuses a thread, a runtime or randomness.
+    /// The OS could not provide a thread, a runtime or random numbers.
     #[error("the operating system refuses {what}: {why}")]
     System {
-        /// What the system was asked for.
+        /// The resource that was requested.
         what: &'static str,
-        /// What it said.
+        /// The OS error.
         why: String,
     },
 }
 
-/// A node that serves, and where.
+/// The identity and addresses of a node that has started serving.
 #[derive(Clone, Debug)]
 pub struct Ready {
     /// The node's name.
     pub name: String,
-    /// The node.
+    /// The node's ID.
     pub id: NodeId,
-    /// Where clients reach it.
+    /// The bound address for clients.
     pub client: SocketAddr,
-    /// Where peers reach it.
+    /// The bound address for peers.
     pub peer: SocketAddr,
-    /// Where it answers `/livez`, `/readyz` and `/metrics`.
+    /// The bound address for `/livez`, `/readyz` and `/metrics`.
     pub http: SocketAddr,
 }
 
-/// Runs a node until `stop` completes. `ready` is called once, when it serves.
+/// Runs a node until `stop` completes. Calls `ready` once, when the node starts serving.
 ///
 /// # Errors
-/// When it cannot start, or its store could not be closed.
+/// The node cannot start, or its store cannot be closed.
 pub fn run(
     config: Config,
     ready: impl FnOnce(&Ready),
@@ -92,10 +91,10 @@ pub fn run(
     run_tuned(config, &Tuning::default(), ready, stop)
 }
 
-/// The same, with settings that most programs leave as they are.
+/// Like [`run`], with non-default [`Tuning`].
 ///
 /// # Errors
-/// When it cannot start, or its store could not be closed.
+/// The node cannot start, or its store cannot be closed.
 pub fn run_tuned(
     config: Config,
     tuning: &Tuning,
@@ -105,11 +104,11 @@ pub fn run_tuned(
     run_checked(config, tuning, &[], ready, stop)
 }
 
-/// The same, and logs a warning for each of the `explicit` settings whose value in
+/// Like [`run_tuned`], and logs a warning for each of the `explicit` settings whose value in
 /// [`Config::founding`] differs from the cluster's.
 ///
 /// # Errors
-/// When it cannot start, or its store could not be closed.
+/// The node cannot start, or its store cannot be closed.
 pub fn run_checked(
     config: Config,
     tuning: &Tuning,
@@ -120,7 +119,7 @@ pub fn run_checked(
     let runtime = runtime("kvorum-control")?;
     runtime.block_on(async {
         let data_dir = Arc::new(DataDir::open(&config.data_dir)?);
-        // It ends with the runtime.
+        // The task ends with the runtime.
         tokio::spawn(checkup::check(config.clone()));
         tokio::pin!(stop);
         let (mut config, mut stop) = (config, Stop { asked: stop, is_asked: false });
@@ -140,23 +139,21 @@ pub fn run_checked(
             };
             match run.await {
                 Ok(Ended::Stopped) => return Ok(()),
-                Ok(Ended::TookOver) => tracing::info!("starting anew"),
+                Ok(Ended::TookOver) => tracing::info!("restarting the node"),
                 Ok(Ended::StoreFailed) => {
                     tracing::info!(
-                        "the store had failed for a reason that has passed: opening it again"
+                        "the cause of the store failure is resolved: reopening the store"
                     );
                     is_reopening = true;
                 }
                 Ok(Ended::Damaged) => {
-                    tracing::info!("opening the store again, without what is damaged");
+                    tracing::info!("reopening the store without the corrupt tables");
                     is_reopening = true;
                 }
                 Err(_) if !stop.is_asked && damages.is_why_it_did_not_open(&data_dir) => {}
                 Err(error) if is_reopening && !stop.is_asked => {
                     let pause = pauses.lock().unwrap_or_else(PoisonError::into_inner).next();
-                    tracing::error!(
-                        "cannot open the store again: {error}; trying once more in {pause:?}"
-                    );
+                    tracing::error!("cannot reopen the store: {error}; retrying in {pause:?}");
                     if tokio::time::timeout(pause, &mut stop).await.is_ok() {
                         return Err(error);
                     }
@@ -167,7 +164,7 @@ pub fn run_checked(
     })
 }
 
-/// The wish that the node stops. It can be waited for again after it has come.
+/// A fused stop signal: it can be awaited again after it has fired.
 struct Stop<'a, F> {
     asked: Pin<&'a mut F>,
     is_asked: bool,

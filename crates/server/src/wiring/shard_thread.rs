@@ -1,5 +1,4 @@
-//! A shard thread: a runtime of its own, on which its shard and the gRPC services of its
-//! connections live until the node stops.
+//! A shard thread: a dedicated runtime for one shard and the services of its connections.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -17,16 +16,16 @@ use crate::net::arrival::StallWatch;
 use crate::net::wrong_port::WrongPort;
 use crate::runtime::shard_loop::{self, ShardLoop, Shared};
 
-/// How long a stopping node lets requests finish, those of all its threads.
+/// How long a stopping node waits for in-flight requests, across all threads.
 const DRAIN_TIME: Duration = Duration::from_secs(5);
-/// Connections a shard thread has been handed and not yet taken up.
+/// The queue length for connections handed to a shard thread.
 const ACCEPT_QUEUE: usize = 64;
 
-/// So many tasks run before sockets are looked at again. A shard that is loaded always has some
-/// that are ready, and each may take a millisecond: what has come meanwhile, and is to be refused,
-/// must not wait for many of them.
+/// Poll sockets after this many tasks. A loaded shard always has ready tasks, each of which can
+/// take a millisecond, and new requests that must be rejected should not wait for many of them.
 const EVENT_INTERVAL: u32 = 8;
-/// So many run before one that another thread has woken: the log is idle until the shard has heard.
+/// Poll the global queue every two ticks, so that log completions arrive promptly: the log is idle
+/// until the shard has seen them.
 const MAIL_INTERVAL: u32 = 2;
 
 pub(crate) fn runtime(name: &str) -> Result<tokio::runtime::Runtime, ServerError> {
@@ -39,17 +38,17 @@ pub(crate) fn runtime(name: &str) -> Result<tokio::runtime::Runtime, ServerError
         .map_err(|error| ServerError::System { what: "a runtime", why: error.to_string() })
 }
 
-/// What the services of a shard thread need.
+/// The dependencies of a shard thread's services.
 #[derive(Clone)]
 pub(crate) struct Services {
     pub(crate) node: Arc<NodeHandle>,
     pub(crate) peers: Arc<PeerService>,
     pub(crate) wrong_port: WrongPort,
-    /// Where the threads meet when each has answered its clients.
+    /// Each thread waits here after it has responded to all its clients.
     pub(crate) all_drained: Arc<Barrier>,
 }
 
-/// One that runs, and the queues by which it is handed connections.
+/// A running shard thread, and its queues for new connections.
 pub(crate) struct ShardThread {
     pub(crate) thread: JoinHandle<()>,
     pub(crate) clients: mpsc::Sender<Accepted>,
@@ -72,10 +71,10 @@ impl ShardThread {
                 runtime.block_on(async {
                     shard_loop::install(index, shard, shared);
                     run_services(services, client_connections, peer_connections).await;
-                    // What nobody waits for is stored, too.
+                    // Also store appends that no request is waiting for.
                     shard_loop::with(ShardLoop::submit);
                 });
-                // Connections that are still open end here, and tell the loop.
+                // Drops the remaining connections, whose destructors still need the loop.
                 drop(runtime);
                 shard_loop::uninstall();
             })
@@ -86,7 +85,7 @@ impl ShardThread {
 
 type Connections = mpsc::Receiver<Accepted>;
 
-/// Serves the connections of one shard thread until the node stops and what was under way is done.
+/// Serves the connections of one shard thread until the node stops and has drained.
 async fn run_services(services: Services, clients: Connections, peers: Connections) {
     let Services { node, peers: peer_service, wrong_port, all_drained } = services;
     let stalls = StallWatch::start();
@@ -103,9 +102,9 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
     };
     let until = tokio::time::Instant::now() + DRAIN_TIME;
     if tokio::time::timeout_at(until, drained).await.is_err() {
-        tracing::warn!("some clients did not end their connections in time");
+        tracing::warn!("some clients did not close their connections in time");
     }
-    // Clients of the other threads need this one's shard, and the answers of peers that come here.
+    // Clients of other threads still need this shard, and the peer responses that arrive here.
     let _ = tokio::time::timeout_at(until, all_drained.wait()).await;
     peers_task.abort();
 }

@@ -1,5 +1,4 @@
-//! The store of one run of a node: it is opened, its log's reports go to the shards as mail, and it
-//! is closed.
+//! Opens the store for one run of a node, and forwards its completions to the shards.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -62,7 +61,7 @@ impl Store {
     }
 }
 
-/// Reports of the log thread, as mail to the shards.
+/// Forwards the engine's callbacks to the shards' mailboxes.
 struct PostCompletions {
     mailboxes: Arc<[Arc<Mailbox>]>,
     store_failure: Arc<StoreFailure>,

@@ -1,4 +1,4 @@
-//! Any bytes as the frames of a plain stream.
+//! Parses arbitrary bytes as the frames of a raw TCP stream.
 
 #![no_main]
 

@@ -8,7 +8,7 @@ fn decode<M: Limited>(message: &M) -> Result<M, Status> {
 }
 
 fn assert_refused<M: Limited>(result: Result<M, Status>, field: &str) {
-    let status = result.err().expect("it exceeds a limit");
+    let status = result.err().expect("the message exceeds a limit");
     assert_eq!(status.code(), Code::InvalidArgument, "{status}");
     assert!(status.message().contains(field), "{status}");
     assert_eq!(status.metadata().get(OUTCOME_HEADER).unwrap(), "rejected");

@@ -1,4 +1,4 @@
-//! The frames of a plain stream, to and from bytes. It knows no socket.
+//! Encodes and decodes the frames of a raw TCP stream, without I/O.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tonic::metadata::{AsciiMetadataKey, KeyAndValueRef, MetadataMap};
@@ -11,19 +11,19 @@ pub(super) const END: u8 = 3;
 
 /// Kind and length.
 const HEADER: usize = 5;
-/// The longest frame that is no message.
+/// The maximum length of a frame other than a message.
 const SHORT_BYTES: usize = 16 << 10;
 
-/// Appends a frame with what `content` appends.
+/// Appends a frame whose body is written by `content`.
 pub(super) fn put(buffer: &mut Vec<u8>, kind: u8, content: impl FnOnce(&mut Vec<u8>)) {
     buffer.extend_from_slice(&[kind, 0, 0, 0, 0]);
     let start = buffer.len();
     content(buffer);
-    let length = u32::try_from(buffer.len() - start).expect("no message has 4 GiB");
+    let length = u32::try_from(buffer.len() - start).expect("a frame is smaller than 4 GiB");
     buffer[start - 4..start].copy_from_slice(&length.to_be_bytes());
 }
 
-/// Takes the kind and the content of the first frame, if all of it is there.
+/// Removes the first frame from the buffer if it is complete, and returns its kind and body.
 pub(super) fn take(
     buffer: &mut BytesMut,
     limit_bytes: usize,
@@ -33,7 +33,7 @@ pub(super) fn take(
     let limit = if kind == MESSAGE { limit_bytes } else { SHORT_BYTES };
     if length > limit {
         return Err(Status::out_of_range(format!(
-            "a message has {length} bytes, and at most {limit} are taken; send less at a time"
+            "a message has {length} bytes, but the limit is {limit}; send less at a time"
         )));
     }
     if buffer.len() - HEADER < length {
@@ -43,7 +43,7 @@ pub(super) fn take(
     Ok(Some((kind, buffer.split_to(length).freeze())))
 }
 
-/// Binary metadata does not travel.
+/// Binary metadata is skipped.
 pub(super) fn put_metadata(buffer: &mut Vec<u8>, metadata: &MetadataMap) {
     for entry in metadata.iter() {
         if let KeyAndValueRef::Ascii(name, value) = entry {
@@ -72,5 +72,5 @@ pub(super) fn status(content: &[u8]) -> Status {
 }
 
 pub(super) fn malformed() -> Status {
-    Status::internal("the stream has a frame that cannot be understood")
+    Status::internal("the stream has a malformed frame")
 }

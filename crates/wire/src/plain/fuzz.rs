@@ -9,13 +9,13 @@ use crate::v1;
 
 const LIMIT: usize = 1 << 10;
 
-/// Parses the input as the frames of a plain stream.
+/// Parses the input as the frames of a raw TCP stream.
 ///
 /// # Panics
 /// If a property does not hold.
 pub fn frames(input: &[u8]) {
     let whole = parse(input, input.len().max(1));
-    assert_eq!(parse(input, 1 + input.len() % 7), whole, "how bytes arrive does not matter");
+    assert_eq!(parse(input, 1 + input.len() % 7), whole, "the result must not depend on chunking");
     let mut written = Vec::new();
     for (kind, content) in whole.0 {
         frame::put(&mut written, kind, |buffer| buffer.extend_from_slice(&content));
@@ -30,10 +30,10 @@ pub fn frames(input: &[u8]) {
             _ => drop(frame::status(&content)),
         }
     }
-    assert!(input.starts_with(&written), "frames are written as they were read");
+    assert!(input.starts_with(&written), "frames must re-encode to the same bytes");
 }
 
-/// The frames of input that arrives in pieces, and whether one was refused.
+/// Parses input that arrives in chunks. Returns the frames, and whether one was rejected.
 fn parse(input: &[u8], piece: usize) -> (Vec<(u8, Bytes)>, bool) {
     let (mut buffer, mut frames) = (BytesMut::new(), Vec::new());
     for piece in input.chunks(piece) {
@@ -49,7 +49,7 @@ fn parse(input: &[u8], piece: usize) -> (Vec<(u8, Bytes)>, bool) {
     (frames, false)
 }
 
-/// A message this short exceeds no limit, so the check may refuse only what does not decode.
+/// A message this short exceeds no limit, so the check may only reject input that does not decode.
 fn message<M: Limited>(content: &Bytes) {
     assert!(M::LIMITS.check(content).is_ok() || <M as Message>::decode(&content[..]).is_err());
 }

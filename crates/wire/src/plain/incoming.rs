@@ -1,4 +1,4 @@
-//! What comes on a plain stream, and when the other side has been silent for too long.
+//! The receiving side of a raw TCP stream, with its idle timeout.
 
 use core::future::poll_fn;
 use core::marker::PhantomData;
@@ -17,24 +17,25 @@ use tonic::{Code, Status};
 use super::{HEARTBEAT, Preface, Shared, broken, frame, heartbeats};
 use crate::limits::{Limited, Limits};
 
-/// When the buffer has less room than the first, it gets at least the second. It grows with the
-/// bytes that come, and not with the length that a frame claims.
+/// With less than `MIN_SPARE_BYTES` free, the buffer reserves at least `RESERVE_BYTES`. It grows
+/// with the bytes received, not with the length that a frame claims.
 const LEAST_ROOM: usize = 2 << 10;
 const ROOM: usize = 8 << 10;
-/// After so many bytes in a row the other tasks of the thread have a turn.
+/// Yield to other tasks after reading this many bytes in a row.
 const TURN_BYTES: usize = 256 << 10;
 
-/// The messages of the other side. They end without an error only if it said that it was done.
+/// The messages from the other side. The stream ends without an error only after an end frame with
+/// status OK.
 #[derive(Debug)]
 pub struct Incoming<M, S = TcpStream> {
     socket: Shared<S>,
     buffer: BytesMut,
     limit_bytes: usize,
     limits: Limits,
-    /// What was read since the last wait.
+    /// Bytes read since the last yield.
     turn_bytes: usize,
     ticks: Interval,
-    /// For how many ticks nothing has come, and for how many that may be.
+    /// Ticks since data was last received, and the limit on them.
     silence: u32,
     patience: u32,
     is_over: bool,
@@ -77,8 +78,8 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
         self.buffer.len()
     }
 
-    /// Takes the preface. Says no at the first byte that differs, or if the other side hangs up.
-    /// Silence says nothing of what it speaks, and is an error.
+    /// Consumes the preface. Returns `false` at the first byte that differs, or if the other side
+    /// closes. A timeout is an error, because it does not show which protocol the other side uses.
     pub(super) async fn begins_with(&mut self, preface: &Preface) -> Result<bool, Status> {
         while !self.buffer.starts_with(preface) {
             match poll_fn(|cx| self.poll_read(cx)).await {
@@ -91,7 +92,7 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
         Ok(true)
     }
 
-    /// The first frame.
+    /// Reads the metadata, which is the first frame.
     pub(super) async fn metadata(&mut self) -> Result<MetadataMap, Status> {
         match poll_fn(|cx| self.poll_frame(cx)).await? {
             (frame::METADATA, content) => frame::metadata(&content).ok_or_else(frame::malformed),
@@ -133,7 +134,7 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
             self.silence += 1;
         }
         let silence = HEARTBEAT * self.patience;
-        Poll::Ready(Err(Status::unknown(format!("nothing has come for {silence:?}"))))
+        Poll::Ready(Err(Status::unknown(format!("no data received for {silence:?}"))))
     }
 }
 

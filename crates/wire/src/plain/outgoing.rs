@@ -1,4 +1,4 @@
-//! What leaves on a plain stream: one message at a time, heartbeats, and the end.
+//! The sending side of a raw TCP stream: one message at a time, heartbeats, and the end frame.
 
 use core::future::poll_fn;
 use core::pin::Pin;
@@ -13,17 +13,17 @@ use tonic::metadata::MetadataMap;
 
 use super::{CALLER_PATIENCE, HEARTBEAT, Preface, SERVER_PATIENCE, Shared, frame, heartbeats};
 
-/// More room than this is given back after a message.
+/// The buffer shrinks to this capacity after each message.
 const KEPT_ROOM: usize = 32 << 10;
 
 #[derive(Debug)]
 pub(super) struct Outgoing<S> {
     socket: Shared<S>,
-    /// What is to leave, and how much of it has.
+    /// The bytes to send, of which `written` have been sent.
     buffer: Vec<u8>,
     written: usize,
     ticks: Interval,
-    /// For how many ticks the socket has taken nothing.
+    /// Ticks since the socket last accepted data.
     stalled: u32,
     has_ended: bool,
 }
@@ -43,7 +43,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
         self.has_ended = true;
     }
 
-    /// Sends all that `next` gives, and then the end.
+    /// Sends all messages from `next`, then the end frame.
     pub(super) fn poll_send<M: Message>(
         &mut self,
         cx: &mut Context<'_>,
@@ -71,14 +71,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
         poll_fn(|cx| self.poll_flush(cx)).await
     }
 
-    /// Waits a while for the other side to close. A socket that is closed while something comes is
-    /// reset, and what the other side has not read by then is lost.
+    /// Waits briefly for the other side to close. Closing a socket that still receives data resets
+    /// the connection, which discards data that the other side has not read.
     pub(super) async fn linger(mut self) {
         let closed = async {
             self.socket.shutdown().await?;
             tokio::io::copy(&mut self.socket, &mut tokio::io::sink()).await
         };
-        // However it ends, nothing more can be done for the other side.
+        // Ignore the outcome: there is nothing left to do either way.
         drop(tokio::time::timeout(HEARTBEAT * CALLER_PATIENCE, closed).await);
     }
 

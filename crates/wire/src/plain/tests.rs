@@ -19,7 +19,7 @@ async fn connection() -> (TcpStream, TcpStream) {
     (caller, listener.accept().await.unwrap().0)
 }
 
-/// A connection to a server with this handler, and the task of that.
+/// A connection to a server with this handler, and the server's task.
 async fn served<H, S>(handler: H) -> (TcpStream, JoinHandle<()>)
 where
     H: FnOnce(&MetadataMap, Incoming<Bytes>) -> Result<Response<S>, Status> + Send + 'static,
@@ -44,7 +44,7 @@ async fn open(socket: TcpStream) -> Result<Option<Call<Bytes>>, Status> {
     Ok(Call::open(socket, SESSION, &MetadataMap::new(), LIMIT).await?.map(Response::into_inner))
 }
 
-/// The preface, no metadata, and then this.
+/// The preface and empty metadata, followed by `rest`.
 fn after_opening(rest: &[u8]) -> Vec<u8> {
     [&SESSION[..], &[frame::METADATA, 0, 0, 0, 0], rest].concat()
 }
@@ -56,7 +56,7 @@ async fn metadata_messages_of_any_size_and_the_end_travel_both_ways() {
     let call = Call::<Bytes>::open(served(echo).await.0, SESSION, &metadata, LIMIT).await;
     let (answered, mut call, _) = call.unwrap().unwrap().into_parts();
     assert_eq!(answered.get("name").unwrap(), "a:b");
-    // More than the sockets hold, so neither side may wait for its writes before it reads.
+    // Exceeds the socket buffers, so each side must read while it writes.
     let sizes = [0, 1, 8191, 8192].into_iter().chain([LIMIT - 4; 40]);
     let sent: Vec<Bytes> = sizes.zip(0..).map(|(size, byte)| vec![byte; size].into()).collect();
     let mut requests = iter(sent.clone());
@@ -119,7 +119,7 @@ async fn who_answers_in_another_protocol_or_hangs_up_does_not_speak_it() {
     }
 }
 
-/// After an end in good order a client takes its open writes for not applied.
+/// This matters because, after a clean end, a client treats outstanding writes as not applied.
 #[tokio::test]
 async fn neither_a_closed_connection_nor_nonsense_is_an_end_in_good_order() {
     let ends: [&[u8]; 6] = [
@@ -150,13 +150,13 @@ async fn heartbeats_keep_an_idle_call_alive() {
 #[tokio::test]
 async fn a_silent_server_and_a_silent_caller_are_given_up() {
     let (caller, _paused) = connection().await;
-    assert!(open(caller).await.is_err(), "nobody knows what it speaks");
+    assert!(open(caller).await.is_err(), "the server's protocol is unknown");
 
     let (caller, mut server) = connection().await;
     server.write_all(&after_opening(b"")).await.unwrap();
     let mut call = open(caller).await.unwrap().unwrap();
     let silence = call.answer(&mut pending::<Bytes>()).await.unwrap_err();
-    assert!(silence.message().starts_with("nothing has come"), "{silence}");
+    assert!(silence.message().starts_with("no data received"), "{silence}");
 
     let (mut caller, task) = served(echo).await;
     caller.write_all(&after_opening(b"")).await.unwrap();

@@ -1,5 +1,5 @@
-//! Changes of the agreed state: submitting them to the voters, and waiting until they are visible.
-//! Their meaning is decided in `kvorum-node`.
+//! Changes to the agreed state: submits them to the voters and waits until they are visible.
+//! `kvorum-node` defines their semantics.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,11 +17,11 @@ use crate::runtime::control_loop::ControlEvent;
 
 const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the response to a change waits for all live members to have it, so that a new keyspace
-/// can be used through any node at once.
+/// is immediately usable through any node.
 const PROPAGATION_TIME: Duration = Duration::from_secs(2);
-/// The time for the control plane to respond after it has given up on the voters.
+/// Extra time for the control plane to respond after its own timeout for the voters.
 const GRACE: Duration = Duration::from_millis(250);
-/// How long saving a recovered state may take.
+/// The timeout for saving a recovered state.
 const SAVE_TIME: Duration = Duration::from_secs(5);
 
 impl Admin {
@@ -33,15 +33,18 @@ impl Admin {
     ) -> Result<Keyspace, AdminError> {
         let event = |timeout, reply| ControlEvent::ChangeCatalog { change, timeout, reply };
         let changed = self.authorize(Right::Manage)?.propose(event, timeout).await?;
-        changed.keyspace.ok_or_else(|| AdminError::Internal("the change was of nodes".to_owned()))
+        changed.keyspace.ok_or_else(|| {
+            AdminError::Internal("the keyspace change returned no keyspace".to_owned())
+        })
     }
 
     /// Keyspaces have the cluster's replication factor. Rejects a request for a different one.
     pub(crate) fn check_replication(&self, requested: &Replication) -> Result<(), AdminError> {
         match self.view().layout.as_deref() {
             Some(layout) if !keeps_as_many(layout, requested) => Err(AdminError::invalid(format!(
-                "the cluster keeps {} replicas, and no keyspace has a replication of its own; \
-                 leave --replication away, or change that of all with `kvctl layout replicate`",
+                "the cluster keeps {} replicas, and keyspaces cannot have their own replication \
+                 factor; omit --replication, or change it for the whole cluster with `kvctl layout \
+                 replicate`",
                 layout.replication()
             ))),
             _ => Ok(()),
@@ -52,7 +55,9 @@ impl Admin {
     pub(crate) async fn recover(&self, is_forced: bool) -> Result<ClusterStatus, AdminError> {
         let node = self.authorize(Right::Admin)?;
         let secret = random::secret().map_err(|error| {
-            AdminError::Internal(format!("the operating system refuses random numbers: {error}"))
+            AdminError::Internal(format!(
+                "cannot get random numbers from the operating system: {error}"
+            ))
         })?;
         let before = node.ask(ControlEvent::ClusterStatus).await?;
         let before = before.cluster.map_or(0, |cluster| cluster.version.number);
@@ -62,7 +67,8 @@ impl Admin {
         let mut snapshot = node.snapshot.clone();
         let saved = snapshot.wait_for(|it| it.view.catalog.version() > before);
         if tokio::time::timeout(SAVE_TIME, saved).await.is_err() {
-            let message = "the node has not saved it yet; see `kvctl cluster show`";
+            let message =
+                "the node has not saved the recovered state yet; see `kvctl cluster show`";
             return Err(AdminError::change(ChangeErrorKind::Indeterminate, message));
         }
         node.ask(ControlEvent::ClusterStatus).await
@@ -70,7 +76,7 @@ impl Admin {
 }
 
 impl NodeHandle {
-    /// Gets a change agreed, and waits briefly until all live members have it.
+    /// Proposes a change to the voters, and waits briefly until all live members have it.
     pub(super) async fn propose(
         &self,
         event: impl FnOnce(Duration, oneshot::Sender<ChangeOutcome>) -> ControlEvent,
@@ -79,7 +85,7 @@ impl NodeHandle {
         let timeout = timeout.min(MAX_TIMEOUT);
         let deadline = Instant::now() + timeout;
         let indeterminate = |why: &str| {
-            let message = format!("{why}, so that the change may or may not have been made");
+            let message = format!("{why}, so the change may or may not have been made");
             AdminError::change(ChangeErrorKind::Indeterminate, message)
         };
         let (reply, outcome) = oneshot::channel();
@@ -89,14 +95,13 @@ impl NodeHandle {
         let changed = match timeout_at(deadline + GRACE, outcome).await {
             Ok(Ok(outcome)) => outcome?,
             Ok(Err(_)) => return Err(indeterminate("this node is stopping")),
-            Err(_) => return Err(indeterminate("this node could not save it in time")),
+            Err(_) => return Err(indeterminate("this node could not save the new state in time")),
         };
         self.wait_until_known(changed.version, deadline).await;
         Ok(changed)
     }
 
-    /// Waits until this node, and every member that is up, has at least this version of the
-    /// catalog; not for long.
+    /// Waits briefly until this node and all live members have at least this catalog version.
     async fn wait_until_known(&self, version: u64, deadline: Instant) {
         let known = |view: &View| {
             let lagging = |state: State, has: u64| state == State::Up && has < version;
@@ -105,12 +110,12 @@ impl NodeHandle {
         };
         let mut snapshot = self.snapshot.clone();
         let until = deadline.min(Instant::now() + PROPAGATION_TIME);
-        // Whoever does not know it by then will learn it; the change is made all the same.
+        // The change is committed regardless, and lagging members will catch up.
         let _ = timeout_at(until, snapshot.wait_for(|snapshot| known(&snapshot.view))).await;
     }
 }
 
-/// Whether a layout keeps as many replicas in each data centre.
+/// Whether the layout has the requested replication factor in every data centre.
 fn keeps_as_many(layout: &Layout, wanted: &Replication) -> bool {
     let mut centres: BTreeSet<&str> = layout.members().iter().map(|member| &*member.dc).collect();
     if let Replication::Centres(factors) = wanted {

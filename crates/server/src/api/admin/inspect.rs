@@ -31,7 +31,11 @@ impl Admin {
         let explanation = match reply.await.map_err(|_| AdminError::stopping())?.reply.response {
             Response::Why(explanation) => explanation,
             Response::Failed(failure) => return Err(failure.into()),
-            _ => return Err(AdminError::Internal("the answer does not fit the call".to_owned())),
+            _ => {
+                return Err(AdminError::Internal(
+                    "the response does not match the request".to_owned(),
+                ));
+            }
         };
         let change = RepairChange::default();
         let repair = self.node.ask(|reply| ControlEvent::Repair { change, reply }).await?;

@@ -16,7 +16,7 @@ use crate::runtime::control_loop::ControlEvent;
 pub(crate) struct LayoutReport {
     pub(crate) layout: Arc<Layout>,
     pub(crate) members: Vec<MemberStatus>,
-    /// An estimate of the data that its moves will copy.
+    /// Estimated number of bytes that rebalancing will copy.
     pub(crate) bytes_to_move: u64,
     pub(crate) warnings: Vec<String>,
 }
@@ -68,7 +68,7 @@ impl NodeHandle {
     }
 }
 
-/// What one replica of a partition takes, about.
+/// The average size of one replica of a partition.
 fn partition_bytes(status: &Status) -> u64 {
     let holders = status.members.iter().filter(|member| member.partitions > 0 && member.bytes > 0);
     let sum = holders.fold((0, 0), |(bytes, partitions), member| {
@@ -77,12 +77,13 @@ fn partition_bytes(status: &Status) -> u64 {
     sum.0 / sum.1.max(1)
 }
 
-/// What is less safe than it should be.
+/// Warnings about reduced fault tolerance.
 fn warnings(layout: &Layout) -> Vec<String> {
     let mut warnings = Vec::new();
     for member in layout.members().iter().filter(|member| layout.is_removed(member.id)) {
         warnings.push(format!(
-            "{} is given up, and what it alone had acknowledged with it: others take its places",
+            "{} is removed: writes stored only on it are lost, and its replicas are rebuilt on \
+             other nodes",
             member.name
         ));
     }
@@ -91,13 +92,13 @@ fn warnings(layout: &Layout) -> Vec<String> {
     warnings
 }
 
-/// Where nodes and replication factors do not fit together.
+/// Warnings about mismatches between the nodes and the replication factors.
 fn shortfalls(layout: &Layout) -> Vec<String> {
     let mut warnings = Vec::new();
     let willing = layout.members().iter().filter(|member| member.weight > 0);
     for member in willing.clone().filter(|member| layout.replication().factor(&member.dc) == 0) {
         warnings.push(format!(
-            "{} is to hold nothing: its data centre {} has no replicas; see `kvctl layout \
+            "{} will store no data: its data centre {} has no replicas; see `kvctl layout \
              replicate`",
             member.name, member.dc
         ));
@@ -106,7 +107,9 @@ fn shortfalls(layout: &Layout) -> Vec<String> {
     if let Replication::Centres(factors) = layout.replication() {
         let empty = factors.iter().filter(|(dc, factor)| **factor > 0 && !centres.contains(&***dc));
         warnings.extend(empty.map(|(dc, _)| {
-            format!("data centre {dc} is to have replicas, and has no node that takes any")
+            format!(
+                "data centre {dc} is configured to have replicas, but has no node to store them"
+            )
         }));
     }
     let factor: usize = centres.iter().map(|dc| usize::from(layout.replication().factor(dc))).sum();
@@ -114,11 +117,11 @@ fn shortfalls(layout: &Layout) -> Vec<String> {
     let thinnest = rows.min().unwrap_or(0);
     if thinnest < factor {
         warnings.push(format!(
-            "partitions are to have {thinnest} replicas, fewer than the replication factor \
+            "some partitions will have a replica count of {thinnest}, below the replication factor \
              {factor}: there are too few nodes"
         ));
     } else if thinnest == 1 && willing.count() > 1 {
-        warnings.push("partitions are to have one replica: a lost disk loses data".to_owned());
+        warnings.push("partitions will have only one replica: losing a disk loses data".to_owned());
     }
     warnings
 }

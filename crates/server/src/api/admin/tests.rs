@@ -5,7 +5,7 @@ use kvorum_node::{CatalogChange, KeyspaceId, NodeId, Operation, Phase, Request};
 use super::watch_status::feed;
 use super::*;
 
-/// A control part that has so many events and keeps the last three.
+/// A mock control plane that has published `last` events and retains the latest three.
 struct Control {
     events: mpsc::Receiver<ControlEvent>,
     last: watch::Sender<u64>,
@@ -49,7 +49,7 @@ fn setup() -> (Arc<NodeHandle>, Control) {
 }
 
 impl Control {
-    /// Answers one question.
+    /// Responds to one request.
     async fn answer(&mut self) {
         let last = *self.last.borrow();
         match self.events.recv().await.unwrap() {
@@ -80,7 +80,7 @@ impl Control {
 
 async fn next(from: &mut mpsc::Receiver<Result<StatusUpdate, AdminError>>) -> StatusUpdate {
     let update = tokio::time::timeout(Duration::from_secs(5), from.recv()).await;
-    update.expect("it comes at once").expect("it is not over").unwrap()
+    update.expect("an update arrives promptly").expect("the stream is still open").unwrap()
 }
 
 #[tokio::test]
@@ -127,7 +127,7 @@ async fn who_reads_too_slowly_is_told_what_it_missed_and_sees_the_status_anew() 
     drop(told);
     tokio::time::timeout(Duration::from_secs(5), task)
         .await
-        .expect("it ends with its reader")
+        .expect("the task ends when the receiver is dropped")
         .unwrap();
 }
 

@@ -13,7 +13,8 @@ use crate::runtime::control_loop::ControlEvent;
 use crate::storage::scrub::Progress;
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the final report may take to reach the client. Corruption restarts the store after that.
+/// How long the final report may take to reach the client. If there is corruption, the store
+/// restarts afterwards.
 const FINAL_REPORT_TIME: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -28,12 +29,12 @@ pub(crate) struct VerifyProgress {
 type Report = Result<VerifyProgress, AdminError>;
 
 impl Admin {
-    /// Reads and checks everything that the node stores. Dropping the receiver cancels that.
+    /// Scrubs all data on this node. Dropping the receiver cancels the scrub.
     pub(crate) async fn verify(&self) -> Result<mpsc::Receiver<Report>, AdminError> {
         let node = self.authorize(Right::Admin)?;
         let progress = node.ask(ControlEvent::Verify).await?.ok_or_else(|| {
             let name = &node.name;
-            let message = format!("{name} is being checked already; wait until that is done");
+            let message = format!("{name} is already being checked; wait for that check to finish");
             Failure::new(FailureKind::Overloaded, message)
         })?;
         let (sender, reports) = mpsc::channel(1);
@@ -42,7 +43,7 @@ impl Admin {
     }
 }
 
-/// Reports until the scrub is done, the client leaves, or the node stops.
+/// Sends progress reports until the scrub finishes, the client disconnects or the node stops.
 async fn feed(
     node: Arc<NodeHandle>,
     mut progress: watch::Receiver<Progress>,
@@ -52,12 +53,12 @@ async fn feed(
     loop {
         let error = tokio::select! {
             () = node.until_stopped() => {
-                let message = "the node ended its run before all was checked";
+                let message = "the node stopped or restarted before the check finished";
                 Some(AdminError::change(ChangeErrorKind::Rejected, message))
             }
             () = out.closed() => return,
             done = progress.wait_for(|progress| progress.outcome.is_some()) => {
-                let message = "the check has failed: see the node's log";
+                let message = "the check failed: see the node's log";
                 done.is_err().then(|| AdminError::Internal(message.to_owned()))
             }
             _ = ticks.tick() => None,

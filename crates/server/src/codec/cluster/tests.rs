@@ -5,7 +5,7 @@ use prost::Message;
 
 use super::*;
 
-/// A cluster that keeps so many replicas, with two keyspaces.
+/// A cluster with this replication factor and two keyspaces.
 pub(crate) fn cluster(replicas: u8) -> Cluster {
     let founder = |id: u64| {
         let (dc, rack) = ("dc1".into(), "rack1".into());
@@ -74,7 +74,7 @@ fn what_a_founder_decided_alone_is_read_with_its_name() {
     assert_eq!((found.id, found.version.line, found.version.number), (ClusterId(7), 0, 2));
     assert_eq!(found.voters, [Voter { node: NodeId(2), directory: DirectoryId(0) }]);
     assert_eq!((&found.layout, &found.catalog), (&cluster.layout, &cluster.catalog));
-    // Before data was laid out, nobody held any.
+    // Without a layout, no node held data.
     wire.layout = None;
     assert_eq!(saved_state_from_wire(wire).unwrap().cluster, None);
 }

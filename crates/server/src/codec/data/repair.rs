@@ -1,4 +1,4 @@
-//! What replicas say to each other while they compare themselves.
+//! Converts anti-entropy messages to and from protobuf.
 
 use kvorum_merkle::{Answer, FAN_OUT, Mine, Part, Question};
 use kvorum_node::KeyspaceId;
@@ -7,7 +7,7 @@ use kvorum_wire::v1;
 
 use super::BadFrame;
 
-/// A level has so many bits.
+/// Index bits per tree level.
 const BITS: u32 = FAN_OUT.ilog2();
 
 pub(super) fn partition(number: u32) -> Result<PartitionId, BadFrame> {
@@ -15,13 +15,13 @@ pub(super) fn partition(number: u32) -> Result<PartitionId, BadFrame> {
     partition.map_err(|_| BadFrame(format!("there is no partition {number}")))
 }
 
-/// The highest bit tells the level, those below it the part.
+/// The position of the highest set bit encodes the level, and the lower bits are the index.
 pub(super) fn part_to_wire(part: Part) -> u32 {
     1 << (BITS * u32::from(part.level())) | part.index()
 }
 
 pub(super) fn part(number: u32) -> Result<Part, BadFrame> {
-    let bad = || BadFrame(format!("{number} is no part of a tree"));
+    let bad = || BadFrame(format!("{number} is not a valid Merkle tree node"));
     let top = number.checked_ilog2().filter(|top| top % BITS == 0).ok_or_else(bad)?;
     Part::new((top / BITS) as u8, number ^ 1 << top).ok_or_else(bad)
 }
@@ -43,7 +43,7 @@ pub(super) fn question_from_wire(
         None => {
             let (checks, rest) = question.checks.as_chunks();
             if !rest.is_empty() {
-                return Err(BadFrame("half a check".to_owned()));
+                return Err(BadFrame("its Merkle tree checksums are truncated".to_owned()));
             }
             Mine::Checks(checks.iter().map(|it| u16::from_be_bytes(*it)).collect())
         }
@@ -51,7 +51,7 @@ pub(super) fn question_from_wire(
     Ok(Question { tree: KeyspaceId(question.keyspace), part: part(question.part)?, mine })
 }
 
-/// The answers, and the checks that some of them carry.
+/// Packs the responses, and the checksums that some of them carry.
 pub(super) fn answers_to_wire(answers: &[Answer]) -> v1::CompareReply {
     let mut checks = Vec::new();
     let answer = |answer: &Answer| match answer {
@@ -71,7 +71,8 @@ pub(super) fn answers_to_wire(answers: &[Answer]) -> v1::CompareReply {
 pub(super) fn answers_from_wire(reply: &v1::CompareReply) -> Result<Vec<Answer>, BadFrame> {
     let mut checks = reply.checks.as_chunks().0;
     let answer = |answer: &u32| {
-        let bad = || BadFrame(format!("{answer} is no answer to a comparison"));
+        let bad =
+            || BadFrame(format!("{answer} is not a valid response to a Merkle tree comparison"));
         Ok(match (answer & 3, answer >> 2) {
             (0, 0) => Answer::Same,
             (1, 0) => Answer::Differs,

@@ -1,4 +1,4 @@
-//! What it costs two replicas to find out where they differ, in bytes on the wire.
+//! Measures the network bytes that two replicas need to find their differences.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use super::frame;
 
 const WALL: u64 = 1_700_000_000_000;
 
-/// Two nodes that hold the one partition.
+/// Two nodes that replicate a single partition.
 struct Pair {
     nodes: Vec<(Shard, BTreeMap<StoredKey, Record>)>,
     now: Duration,
     inputs: VecDeque<(usize, Input)>,
-    /// What was sent, and read from the stores.
+    /// Bytes sent, and bytes read from the stores.
     sent: usize,
     read: usize,
 }
@@ -66,7 +66,8 @@ fn view(me: usize, both: bool) -> Arc<View> {
 }
 
 impl Pair {
-    /// Both hold so many keys. The second was away, and of some of them it has an older version.
+    /// Both nodes hold `keys` keys. The second was down, and has older versions of `differences` of
+    /// them.
     fn new(keys: usize, differences: usize) -> Self {
         let node = |me: usize| {
             let config = ShardConfig {
@@ -172,7 +173,7 @@ impl Pair {
     }
 }
 
-/// Of a million keys in 256 partitions.
+/// Keys per partition, for a million keys in 256 partitions.
 const KEYS: usize = 1_000_000 / 256;
 
 #[test]
@@ -188,11 +189,14 @@ fn a_difference_among_a_million_keys_costs_at_most_600_bytes_besides_its_value()
     assert!(pair.sent <= 600 + 100, "{} bytes", pair.sent);
 }
 
-/// Prints what stands in `docs/benchmarks.md`.
+/// Prints the table for `docs/benchmarks.md`.
 #[test]
 #[ignore = "prints a table"]
 fn table() {
-    println!("| keys | differences | bytes for each, besides its value | read for each |");
+    println!(
+        "| keys | differences | bytes sent per difference, without its value | bytes read per \
+         difference |"
+    );
     println!("|---|---|---|---|");
     for keys in [10_000, 100_000, 1_000_000, 10_000_000] {
         for differences in [1, 100, 10_000] {

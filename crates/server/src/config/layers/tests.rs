@@ -14,7 +14,7 @@ fn chain(error: &(dyn Error + 'static)) -> String {
     errors.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
-/// What `kvnode run` gathers from a line, a variable, and a file that is named by `--config`.
+/// Loads settings as `kvnode run` does, from flags, an environment variable and a `--config` file.
 fn gather(line: &[&str], variable: Option<(&str, &str)>, file: Option<&str>) -> Result<Settings> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("node.toml");
@@ -34,7 +34,7 @@ fn gather(line: &[&str], variable: Option<(&str, &str)>, file: Option<&str>) -> 
     Settings::load(flags, named, variable)
 }
 
-/// The name that a file of these bytes gives.
+/// The `name` setting in a file with these bytes.
 fn name_in(saved: &[u8]) -> Result<String> {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("node.toml");
@@ -42,7 +42,7 @@ fn name_in(saved: &[u8]) -> Result<String> {
     Ok(source(&Settings::from_file(&path, "flag --config")?, "name").0)
 }
 
-/// The error of what is wrong in a file of this text, from the file's name on.
+/// The error for a file with this content, without the leading file name.
 fn complaint_about(file: &str) -> String {
     let error = gather(&[], None, Some(file)).and_then(|settings| config(&settings)).unwrap_err();
     let error = chain(&error);
@@ -67,7 +67,7 @@ fn a_flag_wins_over_a_variable_that_over_the_file_and_that_over_the_default() {
     let config = config(&settings).unwrap();
     assert_eq!((config.name.as_str(), config.weight, config.seeds.len()), ("flag", 3, 2));
     assert_eq!(config.listen.to_string(), "127.0.0.1:7400");
-    // A flag over a variable of the same setting, too.
+    // A flag also overrides the environment variable for the same setting.
     let both = gather(&["--dc", "flag"], Some(("KVORUM_DC", "variable")), None).unwrap();
     assert_eq!(source(&both, "dc"), ("flag".into(), Source::Flag));
 }
@@ -113,15 +113,15 @@ fn a_value_of_another_type_is_refused_with_its_line_and_what_is_allowed() {
         ),
         (
             "\nlisten = 7400",
-            ":2: listen: `7400` is not a text in quotes (HOST:PORT, such as 127.0.0.1:7400)",
+            ":2: listen: `7400` is not a quoted string (HOST:PORT, such as 127.0.0.1:7400)",
         ),
-        ("engine = true", ":1: engine: `true` is not a text in quotes (one of lsm, sled, memory)"),
+        ("engine = true", ":1: engine: `true` is not a quoted string (one of lsm, sled, memory)"),
         (
             "max-pair = 1.5",
-            ":1: max-pair: `1.5` is not a text in quotes or a number (a size from 1KiB to 1MiB)",
+            ":1: max-pair: `1.5` is not a quoted string or a number (a size from 1KiB to 1MiB)",
         ),
-        ("seeds = 'a:1'", ":1: seeds: `'a:1'` is not a list of texts in quotes"),
-        ("seeds = ['a:1', 2]", ":1: seeds: `['a:1', 2]` is not a list of texts in quotes"),
+        ("seeds = 'a:1'", ":1: seeds: `'a:1'` is not a list of quoted strings"),
+        ("seeds = ['a:1', 2]", ":1: seeds: `['a:1', 2]` is not a list of quoted strings"),
     ] {
         let error = complaint_about(file);
         assert!(error.starts_with(told), "{error}");
@@ -196,7 +196,7 @@ fn a_text_without_its_quotes_is_told_so() {
         ),
         (
             "seeds = [a:1, b:2]",
-            ":1: seeds: each text of a list needs quotes: seeds = [\"a:1\", \"b:2\"]",
+            ":1: seeds: each list element needs quotes: seeds = [\"a:1\", \"b:2\"]",
         ),
         ("name\u{a0}= 'n1'", ":1: there is a no-break space in this line"),
         ("name = 'n1", ":1: this is not TOML: "),

@@ -26,7 +26,7 @@ fn every_default_is_allowed_and_the_table_agrees_with_the_constants() {
     assert_eq!(
         (*PAIR_BYTES_RANGE.start(), *PAIR_BYTES_RANGE.end()),
         (1 << 10, 1 << 20),
-        "as max-pair says"
+        "the range in the help for max-pair"
     );
 }
 
@@ -78,7 +78,8 @@ fn a_wrong_seed_is_named_with_the_right_spelling() {
     );
     assert!(complaint("seeds", "http://db1:7401").ends_with("; write db1:7401"));
     assert!(
-        complaint("peer-advertise", "0.0.0.0:7401").contains("name one at which it is reached")
+        complaint("peer-advertise", "0.0.0.0:7401")
+            .contains("specify one at which the node is reachable")
     );
 }
 
@@ -109,7 +110,7 @@ fn the_ports_that_are_advised_are_the_defaults() {
 
 #[test]
 fn every_setting_is_parsed() {
-    // Something that none of them takes.
+    // A value that no setting accepts.
     for Setting { key, .. } in &SETTINGS {
         assert!(
             complaint(key, if matches!(*key, "data-dir" | "cluster-key-file") { "" } else { "=" })
@@ -134,11 +135,11 @@ fn listening_everywhere_needs_an_address_for_others() {
 
 #[test]
 fn a_name_without_an_address_is_told_as_such() {
-    // Too long for any name service to be asked.
+    // Too long to be sent to a DNS server.
     let host = "x".repeat(300);
     let unknown = complaint("listen", &format!("{host}:7400"));
     assert!(
-        unknown.starts_with(&format!("flag --listen: `{host}:7400` has no address here: ")),
+        unknown.starts_with(&format!("flag --listen: `{host}:7400` cannot be resolved: ")),
         "{unknown}"
     );
 }

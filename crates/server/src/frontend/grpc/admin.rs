@@ -1,4 +1,4 @@
-//! The `Admin`, `Cluster` and `Maintenance` services: protobuf around [`Admin`].
+//! The `Admin`, `Cluster` and `Maintenance` services: protobuf wrappers around [`Admin`].
 
 mod cluster;
 mod keyspaces;
@@ -32,7 +32,7 @@ impl AdminService {
     }
 }
 
-/// Where a key lives.
+/// The token, partition, replicas and fallbacks of a key.
 fn place(layout: &Layout, key: &[u8]) -> v1::KeyPlace {
     let names = |row: &[u16]| {
         row.iter().map(|index| layout.members()[usize::from(*index)].name.to_string()).collect()
@@ -164,7 +164,9 @@ impl v1::admin_server::Admin for AdminService {
         let admin = self.admin(&request);
         if let Some(known) = request.metadata().get(AFTER_EPOCH_HEADER) {
             let known = known.to_str().ok().and_then(|known| known.parse().ok());
-            let why = || format!("the header {AFTER_EPOCH_HEADER} is no number; name an epoch");
+            let why = || {
+                format!("the header {AFTER_EPOCH_HEADER} is not a number; specify a layout epoch")
+            };
             let known = known.ok_or_else(|| Status::invalid_argument(why()))?;
             admin.wait_for_layout_after(known).await;
         }

@@ -1,7 +1,6 @@
-//! Batch calls: many operations in one call, answered in one message. A client takes messages of
-//! 4 MiB unless it is told otherwise, and one answer too many would cost it all others; so
-//! operations are begun only as far as their answers have room, and the rest is refused one by
-//! one.
+//! Batch calls: many operations in one call, with one response message. Clients accept 4 MiB by
+//! default, and an oversized message would lose all its results. Operations are therefore started
+//! only while their results fit, and the rest are rejected individually.
 
 use std::collections::VecDeque;
 
@@ -19,18 +18,18 @@ use super::session::PART;
 use crate::api::Principal;
 use crate::api::data::{self, SESSION_BYTES, Unread};
 
-/// The most operations in one call.
+/// The maximum number of operations in one call.
 const MAX_BATCH: usize = 1000;
-/// What the answers may hold together. The rest of 4 MiB is room for refusals.
+/// The limit on the total size of the results. The rest of 4 MiB is reserved for rejections.
 const ANSWERS_BYTES: usize = (4 << 20) - (256 << 10);
-/// What the answer to a write holds at most: an error with its text.
+/// The maximum size of a write's result, which is an error with its message.
 const WRITTEN_BYTES: usize = (2 << 10) + 64;
 
-/// So few operations are begun without waiting for a turn.
+/// Batches of up to this many operations bypass the turnstile.
 const FEW: usize = 16;
 
-/// Lets one batch of a thread begin a part, then everybody else run, then the next batch. So a
-/// hundred batches hold others up no longer than one does.
+/// Lets one batch on a thread start a part, then yields to other tasks before the next batch. A
+/// hundred batches thus delay other requests no more than one does.
 #[derive(Debug, Default)]
 pub(crate) struct Turnstile(Mutex<()>);
 
@@ -41,8 +40,8 @@ impl Turnstile {
     }
 }
 
-/// Carries out the operations of a call; each has a result of its own, in order. What they weigh
-/// until their caller has read them comes with them.
+/// Executes a batch and returns one result per operation, in order. Also returns the guard that
+/// accounts for the results until the client has read them.
 pub(crate) async fn batch(
     operations: Vec<Operation>,
     time: CallTime,
@@ -60,12 +59,12 @@ pub(crate) async fn batch(
         Operation::Get(_) => pair_bytes,
         _ => WRITTEN_BYTES,
     };
-    // As many are under way as a session may have, for each may hold the largest pair.
+    // Limit concurrency as for a session, assuming that every operation has the maximum entry size.
     let at_once = (SESSION_BYTES / pair_bytes).max(1);
     let (mut answers, mut unread) = (Answers::default(), Unread::default());
     let mut begun = VecDeque::new();
     let mut waiting = operations.into_iter().peekable();
-    // How many more may be begun in this turn.
+    // Number of operations that may still start in this turn.
     let mut part = if count <= FEW { FEW } else { 0 };
     loop {
         while begun.len() < at_once
@@ -89,17 +88,18 @@ pub(crate) async fn batch(
     Ok((results.map(|(id, response)| v1::Response { id, ..response }).collect(), unread))
 }
 
-/// The answers to a call, and the room that they take.
+/// The results of a batch, and their size.
 #[derive(Default)]
 struct Answers {
     results: Vec<v1::Response>,
     bytes: usize,
-    /// What the answers to operations under way may take.
+    /// Bytes reserved for the results of in-flight operations.
     expected: usize,
 }
 
 impl Answers {
-    /// Whether an operation may begin whose answer may take so much. One always may.
+    /// Reserves `bytes` for a result, and returns whether the operation may start. The first one
+    /// always may.
     fn begin(&mut self, bytes: usize) -> bool {
         let begins =
             self.bytes + self.expected == 0 || self.bytes + self.expected + bytes <= ANSWERS_BYTES;
@@ -107,7 +107,7 @@ impl Answers {
         begins
     }
 
-    /// Adds an answer that was expected to take at most so much. A key with siblings may take more.
+    /// Adds a result and releases its reservation. A key with siblings may exceed the reservation.
     fn add(&mut self, expected: usize, response: v1::Response) {
         self.expected -= expected;
         let bytes = response.encoded_len();
@@ -122,7 +122,10 @@ impl Answers {
 }
 
 fn full() -> v1::Response {
-    refusal(Kind::Overloaded, "the answer to this batch is full; ask for this key in another one")
+    refusal(
+        Kind::Overloaded,
+        "the response to this batch is full; request this key in another batch",
+    )
 }
 
 fn refusal(kind: Kind, message: &str) -> v1::Response {
@@ -151,14 +154,14 @@ mod tests {
         assert_eq!((0..10).filter(|_| answers.begin(pair)).count(), 3);
         answers.add(pair, value(10));
         assert!(answers.begin(pair) && !answers.begin(pair));
-        assert!(Answers::default().begin(ANSWERS_BYTES + 1), "one always may");
+        assert!(Answers::default().begin(ANSWERS_BYTES + 1), "the first operation always starts");
     }
 
     #[test]
     fn the_answers_together_fit_into_what_a_client_takes() {
         let mut answers = Answers::default();
         for _ in 0..MAX_BATCH {
-            // More than was expected.
+            // Larger than its reservation.
             answers.expected += 10;
             answers.add(10, value(100_000));
         }

@@ -1,9 +1,8 @@
-//! How long the caller of a unary call waits for it, as gRPC says it: the header `grpc-timeout`, up
-//! to eight digits and a unit. It counts from when the header came; a large value may take a while
-//! to follow.
+//! The deadline of a unary call, from the `grpc-timeout` header (up to eight digits and a unit).
+//! The timeout counts from the arrival of the header, since a large value may arrive well after it.
 //!
-//! For a write, that is the earliest time at which the header may have arrived (`arrival.rs`). A
-//! read counts from when the header was read: a late one does no harm.
+//! For a write, that is the earliest time at which the header may have arrived (`arrival.rs`). For
+//! a read it is when the header was read, because a late read is harmless.
 
 use std::time::{Duration, Instant};
 
@@ -13,16 +12,16 @@ use tonic::{Request, Status};
 
 use crate::net::accept::ConnectionInfo;
 
-/// The time that a unary call has.
+/// The timing of a unary call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CallTime {
-    /// The earliest time at which its request may have been complete.
+    /// The earliest time at which the whole request may have arrived.
     arrived: Instant,
-    /// When it ends: so much before its caller gives up that the outcome still reaches it.
+    /// The deadline, slightly before the client's own so that the outcome still reaches it.
     pub(crate) ends: Option<Instant>,
 }
 
-/// What is noted with the header of a call.
+/// The timing recorded when a call's header is read.
 #[derive(Clone, Copy, Debug)]
 struct Header {
     read: Instant,
@@ -30,10 +29,10 @@ struct Header {
     timeout: Option<Duration>,
 }
 
-/// Notes when the header of a call has come.
+/// An interceptor that records when a call's header was read.
 ///
 /// # Errors
-/// None.
+/// Never fails.
 pub(crate) fn note(mut request: Request<()>) -> Result<Request<()>, Status> {
     let (read, timeout) = (Instant::now(), at_most(request.metadata()));
     let delayed_since = ConnectionInfo::of(&request).backlog.lock().delayed_since();
@@ -43,7 +42,7 @@ pub(crate) fn note(mut request: Request<()>) -> Result<Request<()>, Status> {
 
 impl Header {
     fn of<T>(request: &Request<T>) -> Self {
-        *request.extensions().get().expect("the service notes the header of each call")
+        *request.extensions().get().expect("the interceptor records the header of every call")
     }
 
     fn ends(self, start: Instant) -> Option<Instant> {
@@ -61,8 +60,8 @@ impl CallTime {
         Self { arrived: header.read, ends: header.ends(header.read) }
     }
 
-    /// After a stall this first lets the connection read its backlog. If the caller's cancellation
-    /// is in there, the transport drops the call while it waits here.
+    /// After a stall, first lets the connection read its backlog. If that contains the client's
+    /// cancellation, the transport drops the call while it waits here.
     pub(crate) async fn of_write<T>(request: &Request<T>) -> Self {
         let (header, backlog) = (Header::of(request), &ConnectionInfo::of(request).backlog);
         let now = Instant::now();
@@ -70,7 +69,8 @@ impl CallTime {
         if delayed_since.is_some() {
             loop {
                 let is_catching_up = backlog.lock().is_catching_up();
-                // Once more after the last read: the transport looks only when the call waits.
+                // Yield once more after the last read: the transport only checks for cancellation
+                // while the call is pending.
                 tokio::task::yield_now().await;
                 if !is_catching_up {
                     break;
@@ -81,8 +81,8 @@ impl CallTime {
         Self { arrived: delayed_since.unwrap_or(now), ends }
     }
 
-    /// From when the `timeout_ms` of an operation of this call counts. The default timeout is not
-    /// the caller's, so a stall does not use it up if the caller has named a deadline.
+    /// When an operation's `timeout_ms` starts. The client did not choose the default timeout, so a
+    /// stall does not consume it if the client has set a deadline.
     pub(crate) fn timeout_starts(self, operation: &Operation) -> Instant {
         let timeout_ms = match operation {
             Operation::Put(put) => put.timeout_ms,
@@ -92,7 +92,7 @@ impl CallTime {
         if timeout_ms == 0 && self.ends.is_some() { Instant::now() } else { self.arrived }
     }
 
-    /// What is left of a timeout.
+    /// The remainder of `timeout`, capped by the call's deadline.
     pub(crate) fn remaining(self, timeout: Duration) -> Duration {
         let left = timeout.saturating_sub(self.arrived.elapsed());
         self.ends.map_or(left, |ends| left.min(ends.saturating_duration_since(Instant::now())))

@@ -19,8 +19,8 @@ pub(crate) struct ClusterGuard(pub(crate) watch::Receiver<Snapshot>);
 impl ClusterGuard {
     /// Adds the cluster id to a gRPC response.
     pub(crate) fn stamp<B>(&self, mut response: http::Response<B>) -> http::Response<B> {
-        // A foreign node's rejection must reach the client as it is: it proves that the call was
-        // not executed.
+        // A rejection by a node of another cluster must reach the client unchanged: it proves that
+        // the call was not executed.
         if !response.headers().contains_key(WRONG_CLUSTER_HEADER) {
             let id = self.reported().try_into().expect(HEXADECIMAL);
             response.headers_mut().insert(CLUSTER_HEADER, id);
@@ -28,7 +28,7 @@ impl ClusterGuard {
         response
     }
 
-    /// Checks a plain stream before `open` accepts it, and adds the cluster id to the response.
+    /// Checks a raw TCP stream before `open` accepts it, and adds the cluster id to the response.
     pub(crate) fn open_plain<T>(
         &self,
         metadata: &MetadataMap,

@@ -15,7 +15,7 @@ use crate::codec::client::{
 };
 use crate::net::transit::Transit;
 
-/// The longest prefix or cursor of a scan, which is well above the longest key.
+/// The maximum length of a scan's prefix or cursor, well above the maximum key length.
 const MAX_SCAN_BOUND: usize = 4 << 10;
 
 /// A `timeout_ms` field, in which 0 means the default.
@@ -48,7 +48,7 @@ pub(super) fn timeout_start(
     }
 }
 
-/// Since when a client waits for an operation, by the time of its session, if it says so.
+/// When the client issued the operation, on its session clock, if the request includes that.
 pub(super) fn asked_ms(operation: &v1::request::Operation) -> Option<i64> {
     use v1::request::Operation as Wire;
     match operation {
@@ -131,7 +131,10 @@ pub(super) fn reply_to_wire(reply: Reply) -> v1::Response {
             })
         }
         Response::Why(_) => {
-            unreachable!("only the `Admin` service asks why, and is answered as the shard answers")
+            unreachable!(
+                "only the `Admin` service sends `why` requests, and it converts their responses \
+                 itself"
+            )
         }
         Response::Failed(failure) => Wire::Error(error_to_wire(failure)),
     };

@@ -1,6 +1,6 @@
-//! The gRPC health service: what balancers and orchestrators ask before they send anybody here.
-//! The node's overall status, of the service without a name, is that of `kvorum.v1.Kv`: it serves
-//! when the node is ready, as `/readyz` says.
+//! The gRPC health service, for load balancers and orchestrators. The overall status (the empty
+//! service name) equals that of `kvorum.v1.Kv`: both are `SERVING` when the node is ready, as for
+//! `/readyz`.
 
 use tokio::sync::watch;
 use tonic::server::NamedService as _;
@@ -10,16 +10,16 @@ use tonic_health::server::HealthReporter;
 use crate::frontend::grpc::kv::KvService;
 use crate::runtime::control_loop::Snapshot;
 
-/// The name of the service as a whole.
+/// The service name for the server as a whole.
 const OVERALL: &str = "";
 
-/// Tells that nothing is served yet. Without it a node would say that it serves until [`follow`]
-/// has looked.
+/// Sets the initial status to `NOT_SERVING`. Otherwise the node would report `SERVING` until
+/// [`follow`] first runs.
 pub(crate) async fn begin(health: &HealthReporter) {
     tell(health, false).await;
 }
 
-/// Tells what becomes of the node's readiness, until its thread stops.
+/// Publishes changes in the node's readiness until its thread stops.
 pub(crate) async fn follow(
     health: HealthReporter,
     mut snapshot: watch::Receiver<Snapshot>,
@@ -28,7 +28,7 @@ pub(crate) async fn follow(
     let mut told = false;
     loop {
         let ready = snapshot.borrow_and_update().ready && !*stopping.borrow_and_update();
-        // Who watches hears of every word, though it be the same.
+        // Publish only changes: watchers are notified of every update, even an identical one.
         if ready != told {
             tell(&health, ready).await;
             told = ready;

@@ -1,4 +1,4 @@
-//! The `Kv` service. Unary calls are batches of one through the same function as sessions.
+//! The `Kv` service. A unary call runs as a session of one request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +23,9 @@ use crate::net::accept::ConnectionInfo;
 use crate::net::arrival::Arrivals;
 use crate::net::outbox::ResponseStream;
 
-/// Streamed scans at a time on a shard thread: each holds a few pages that may not be read.
+/// The maximum number of streaming scans per shard thread. Each can buffer a few unread pages.
 const MAX_SCANS: usize = 32;
-/// A streamed scan whose pages nobody reads for so long ends.
+/// A streaming scan is aborted if the client reads no page for this long.
 const SCAN_PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct KvService {
@@ -40,14 +40,14 @@ impl KvService {
     }
 
     fn begin_scan(&self) -> Result<OwnedSemaphorePermit, Status> {
-        let busy = "this node streams as many scans as it can; read those that you have opened, or \
-                    try again later";
+        let busy = "too many streaming scans on this node; finish reading the open ones, or try again \
+             later";
         Arc::clone(&self.scans).try_acquire_owned().map_err(|_| Status::resource_exhausted(busy))
     }
 }
 
-/// One operation, answered as a session would, and no later than its caller waits for it. Its error
-/// is a status.
+/// Executes one operation as a session would, within the call's deadline. Errors become gRPC
+/// statuses.
 async fn call(
     operation: Operation,
     time: CallTime,
@@ -57,12 +57,12 @@ async fn call(
     match response.result {
         Some(Answer::Error(error)) => Err(status::of_error(error)),
         Some(result) => Ok((result, unread)),
-        None => Err(Status::internal("the answer is empty")),
+        None => Err(Status::internal("the response is empty")),
     }
 }
 
 fn unexpected() -> Status {
-    Status::internal("the answer does not fit the call")
+    Status::internal("the response does not match the request")
 }
 
 #[tonic::async_trait]
@@ -129,14 +129,14 @@ impl v1::kv_server::Kv for KvService {
     ) -> Result<Response<Self::ScanStream>, Status> {
         let permit = self.begin_scan()?;
         let (pages, stream) = tokio::sync::mpsc::channel(1);
-        // Behind the pages, so that a scan that was given up does not look complete.
+        // Follows the pages in the stream, so that an aborted scan does not look complete.
         let (given_up, end) = tokio::sync::mpsc::channel(1);
         let principal = principal(&request);
         let mut scan = request.into_inner();
         tokio::spawn(async move {
             let _permit = permit;
             loop {
-                // The caller's end is that of the whole stream.
+                // The client's deadline applies to the whole stream, not to each page.
                 let page =
                     match call(Operation::Scan(scan.clone()), CallTime::unlimited(), &principal)
                         .await
@@ -153,9 +153,10 @@ impl v1::kv_server::Kv for KvService {
                     };
                 let (found, next) = (page.rows.len() as u64, page.next.clone());
                 if pages.send_timeout(Ok(page), SCAN_PATIENCE).await.is_err() {
-                    // Or the caller has gone away.
-                    let _ = given_up
-                        .try_send(Err(Status::aborted("nobody has read this scan for a while")));
+                    // The send also fails if the client has disconnected.
+                    let _ = given_up.try_send(Err(Status::aborted(
+                        "the scan was aborted because the client stopped reading it",
+                    )));
                     return;
                 }
                 let limit_reached = scan.limit > 0 && found >= scan.limit;

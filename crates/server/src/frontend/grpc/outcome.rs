@@ -1,5 +1,5 @@
-//! Adds `kvorum-outcome: rejected` to refusals on the client port that lack it, including those
-//! that the gRPC library makes before a handler runs.
+//! Adds `kvorum-outcome: rejected` to rejections on the client port that do not have it, including
+//! those that the gRPC library generates before a handler runs.
 
 use bytes::Bytes;
 use http_body_util::BodyExt;

@@ -1,7 +1,9 @@
-//! A session: one client's requests, many to a message, on one stream. The response stream does
-//! both halves when it is polled: it hands the requests that have come to the shard, and hands out
-//! the replies that are due. So there is no task or channel per session, and a client that does not
-//! read its replies is not read from either: the transport stops polling, and memory stays bounded.
+//! A session: one client's requests, batched into messages on one stream.
+//!
+//! Polling the response stream drives both directions: it passes received requests to the shard and
+//! yields the replies that are ready. A session therefore needs no task or channel. If a client
+//! does not read its replies, the transport stops polling and its requests are not read either,
+//! which bounds memory use.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -21,24 +23,27 @@ use crate::net::arrival::Arrivals;
 use crate::net::outbox::Outbox;
 use crate::net::transit::Transit;
 
-/// So many requests of a session, or of a batch, are begun before others have their turn: answers
-/// that are due do not wait for the whole of a large message.
+/// Number of requests from a session or batch that are started before yielding, so that ready
+/// responses do not wait for all of a large message.
 pub(crate) const PART: usize = 128;
-/// For so many polls in a row it waits until answers have left.
+/// The maximum number of consecutive polls for which admitted requests wait for responses to be
+/// sent.
 const PUT_OFF: u8 = 2;
 
-/// When the next part of what was taken on is begun: answers leave first, for which others need a
-/// turn; but there may always be more of them.
+/// Decides when to start the next part of the admitted requests. Responses go first, and sending
+/// them requires yielding to other tasks. The wait is bounded, because there may always be more
+/// responses.
 #[derive(Debug, Default)]
 struct Turns {
-    /// Answers were handed out at the last poll.
+    /// The last poll yielded responses.
     has_answered: bool,
-    /// How many polls in a row what was taken on has waited for that.
+    /// Number of consecutive polls for which admitted requests have been deferred.
     put_off: u8,
 }
 
 impl Turns {
-    /// Whether it is begun at this poll, if something `waits` for that. To be asked at every poll.
+    /// Whether to start the next part in this poll. `waits` is whether there is one. Call on every
+    /// poll.
     fn begins(&mut self, waits: bool, answers_wait: bool) -> bool {
         let has_answered = std::mem::take(&mut self.has_answered);
         let is_put_off = waits && (has_answered || answers_wait) && self.put_off < PUT_OFF;
@@ -47,7 +52,7 @@ impl Turns {
     }
 }
 
-/// The header by which a session tells which process it is with, in decimal: see `Attempt` in
+/// The header that identifies the node's process to the client, in decimal; see `Attempt` in
 /// `kv.proto`.
 const PROCESS_HEADER: &str = "kvorum-process";
 
@@ -71,20 +76,20 @@ struct Admitted {
     timeout_start: Duration,
 }
 
-/// The answers to the requests that come by gRPC or by a plain stream.
+/// The response stream of a session over gRPC or raw TCP.
 pub(crate) struct SessionStream {
     session: Session,
     transit: Transit,
     admitted: VecDeque<Admitted>,
     incoming: Arrivals<v1::SessionRequest>,
     outbox: Arc<Outbox<v1::Response>>,
-    /// The weight of the message that the transport took last. It takes the next when that one is
-    /// on its way.
+    /// The weight of the last message given to the transport. The next poll means that it has been
+    /// sent.
     leaving: usize,
     turns: Turns,
     /// The client will send no more.
     ended: bool,
-    /// It has sent a message that is too long. With this the stream ends, once what came before is
+    /// The error for an oversized message. It ends the stream once all earlier requests have been
     /// answered.
     too_long: Option<Status>,
 }
@@ -95,7 +100,7 @@ impl SessionStream {
         incoming: Arrivals<v1::SessionRequest>,
         process: ActorId,
     ) -> Response<Self> {
-        // Bounded by the requests in flight rather than by bytes: a reply is never refused.
+        // Bounded by the requests in flight rather than by bytes, so a reply is never dropped.
         let outbox = Outbox::new(usize::MAX);
         let mut response = Response::new(Self {
             session: Session::open(principal, OutboxSink(Arc::clone(&outbox))),
@@ -112,14 +117,15 @@ impl SessionStream {
         response
     }
 
-    /// Hands over the requests that have come, a message at a time: what is refused is answered
-    /// before more is taken in.
+    /// Admits received requests one message at a time, so that rejections are sent before more is
+    /// read.
     ///
     /// # Errors
-    /// How the stream broke. Nobody waits for an answer then, so nothing more is begun.
+    /// The stream broke. The client then no longer waits for responses, so no more requests are
+    /// started.
     fn take_in(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
         self.ended |= self.transit.is_always_late();
-        // So who does not read answers is asked nothing more either.
+        // Backpressure: stop reading from a client that does not read its responses.
         while !self.ended && self.outbox.bytes() == 0 {
             match Pin::new(&mut self.incoming).poll_next(cx) {
                 Poll::Ready(Some(Ok((message, arrived)))) => self.admit(message.requests, arrived),
@@ -196,7 +202,7 @@ impl Stream for SessionStream {
             self.submit_part();
         }
         if !self.admitted.is_empty() {
-            // The rest comes after what others have to do.
+            // Let other tasks run before starting the rest.
             cx.waker().wake_by_ref();
         }
         let waiting = self.outbox.bytes();
@@ -221,16 +227,16 @@ mod tests {
         let mut turns = Turns::default();
         assert!((0..10).all(|_| turns.begins(true, false)));
         turns.has_answered = true;
-        assert!(!turns.begins(false, false), "there is nothing to begin");
-        assert!(turns.begins(true, false), "what was answered then has left");
+        assert!(!turns.begins(false, false), "there is nothing to start");
+        assert!(turns.begins(true, false), "the earlier responses have been sent");
     }
 
     #[test]
     fn answers_leave_first_and_others_have_a_turn_in_between() {
         let mut turns = Turns::default();
-        assert!(!turns.begins(true, true), "the answers are handed out");
+        assert!(!turns.begins(true, true), "the responses go to the transport");
         turns.has_answered = true;
-        assert!(!turns.begins(true, false), "they leave");
+        assert!(!turns.begins(true, false), "the transport sends them");
         assert!(turns.begins(true, false));
     }
 

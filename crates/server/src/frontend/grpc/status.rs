@@ -1,5 +1,5 @@
-//! Errors as gRPC statuses. The metadata `kvorum-outcome` says whether the request may have been
-//! applied.
+//! Converts errors to gRPC statuses. The metadata `kvorum-outcome` indicates whether the request
+//! may have been applied.
 
 use kvorum_node::Failure;
 use kvorum_node::control::{ChangeError, ChangeErrorKind};

@@ -1,4 +1,4 @@
-//! What the node counts, as Prometheus reads it. Figures are gathered when somebody asks.
+//! Prometheus metrics. Values are collected on each scrape.
 
 mod exposition;
 
@@ -31,15 +31,15 @@ use crate::storage::store_failure::StoreFailure;
 
 pub(crate) use exposition::Format;
 
-/// With more partitions than this no figure is told of each.
+/// Per-partition series are omitted above this number of partitions.
 const MOST_SERIES: usize = 1024;
 
-/// Everything there is to tell.
+/// The node's metric registry.
 pub(crate) struct Metrics {
     registry: Registry,
 }
 
-/// What tells of itself when it is asked.
+/// The components that metrics are read from.
 pub(crate) struct Sources {
     pub(crate) node: [(&'static str, String); 4],
     pub(crate) engine: Arc<dyn Engine>,
@@ -61,11 +61,11 @@ impl Metrics {
         Self { registry }
     }
 
-    /// All of it, as text.
+    /// Renders all metrics.
     pub(crate) fn text(&self, format: Format) -> String {
         let mut text = String::with_capacity(16 << 10);
         prometheus_client::encoding::text::encode(&mut text, &self.registry)
-            .expect("a string takes whatever is written to it");
+            .expect("writing to a string cannot fail");
         match format {
             Format::Prometheus => exposition::prometheus(&text),
             Format::OpenMetrics => text,
@@ -91,24 +91,24 @@ impl Sources {
             ),
             Figure::counter(
                 "kvorum_damaged_tables",
-                "Tables of the store that were found damaged since the process started",
+                "Corrupt tables found since the process started",
                 self.damages.count(),
             ),
             Figure::gauge("kvorum_store", "Size of the stored data", self.engine.size_bytes())
                 .with_unit(FigureUnit::Bytes),
-            Figure::gauge("kvorum_memory_budget", "How --memory is divided", 0)
+            Figure::gauge("kvorum_memory_budget", "The --memory budget, by use", 0)
                 .with_unit(FigureUnit::Bytes)
                 .with_label("use", budget),
             Figure::gauge(
                 "kvorum_memory_available",
-                "What this process may use: the machine's memory, or the limit of its container",
+                "Memory available to this process: the machine's memory, or the container's limit",
                 limit::available(),
             )
             .with_unit(FigureUnit::Bytes),
         ];
         if let Some(bytes) = resident_bytes() {
             figures.push(
-                Figure::gauge("kvorum_memory_resident", "Memory of this process", bytes)
+                Figure::gauge("kvorum_memory_resident", "Resident memory of this process", bytes)
                     .with_unit(FigureUnit::Bytes),
             );
         }
@@ -129,48 +129,52 @@ impl Sources {
         figures.extend([
             Figure::counter(
                 "kvorum_clock_refusals",
-                "Writes that this node did not coordinate because its clock is too far from its \
-                 peers'",
+                "Writes that this node did not coordinate because its clock is too far from those \
+                 of its peers",
                 clock_refusals,
             ),
             Figure::counter(
                 "kvorum_clock_drift_refusals",
-                "Writes of other coordinators that this node refused because their timestamps lay \
-                 too far ahead",
+                "Writes from other coordinators that this node rejected because their timestamps \
+                 were too far in the future",
                 clock_drifts,
             ),
             Figure::gauge(
                 "kvorum_in_doubt",
-                "Whether this node may have lost acknowledged writes, and has not yet fetched all",
+                "Whether this node is recovering: it may have lost acknowledged writes and has not \
+                 finished resyncing",
                 in_doubt.into(),
             ),
             Figure::gauge(
                 "kvorum_pulled_partitions",
-                "Of how many partitions this node has pulled what it may have lost, while it is in \
-                 doubt",
+                "Number of partitions that this node has resynced during recovery",
                 pulled.into(),
             ),
             Figure::gauge(
                 "kvorum_partitions_to_pull",
-                "Of how many partitions it must",
+                "Number of partitions that this node must resync during recovery",
                 to_pull.into(),
             ),
-            Figure::gauge("kvorum_hints", "Writes kept for nodes that are away", hints),
+            Figure::gauge(
+                "kvorum_hints",
+                "Number of hints: writes stored for nodes that are down",
+                hints,
+            ),
             Figure::gauge(
                 "kvorum_hint",
-                "Size of the writes kept for nodes that are away",
+                "Size of the hints stored for nodes that are down",
                 hint_bytes,
             )
             .with_unit(FigureUnit::Bytes),
             Figure::gauge(
                 "kvorum_hints_owed",
-                "Writes kept in the place of a replica, which are never dropped",
+                "Number of hints that counted towards a write quorum; these are never dropped",
                 owed_hints,
             ),
             Figure::counter(
                 "kvorum_hints_dropped",
-                "Writes for nodes that are away that were not kept, or not for so long: only \
-                 comparing replicas finds them",
+                "Hints that were not stored or were dropped before delivery; anti-entropy repair \
+                 restores those writes",
                 dropped_hints,
             ),
         ]);
@@ -182,7 +186,8 @@ impl Sources {
             figures.push(
                 Figure::gauge(
                     "kvorum_clock_offset_ms",
-                    "How far the clock is ahead of its peers' median, in milliseconds",
+                    "Offset of this node's clock from the median of its peers, in milliseconds; \
+                     positive is ahead",
                     0,
                 )
                 .with_value(offset_ms as f64),
@@ -194,45 +199,46 @@ impl Sources {
 }
 
 impl Sources {
-    /// What was compared with other replicas, and since when each partition has been in step.
+    /// Anti-entropy progress, and how long each partition has been in sync.
     fn repair(&self, Figures { repair, .. }: &Figures) -> Vec<Figure> {
         let (in_step, now_ms) = (self.snapshot.borrow().in_step.clone(), self.clock.now().unix_ms);
         let agreeing = in_step.iter().filter(|(_, since)| since.is_some()).count();
         let mut figures = vec![
             Figure::gauge(
                 "kvorum_partitions_shared",
-                "Partitions that this node holds together with others",
+                "Number of partitions on this node that also have other replicas",
                 in_step.len() as u64,
             ),
             Figure::gauge(
                 "kvorum_partitions_in_step",
-                "In how many of them it lacks nothing of what any other replica holds",
+                "Number of shared partitions in which this node has all data that the other \
+                 replicas have",
                 agreeing as u64,
             ),
             Figure::gauge(
                 "kvorum_repair_waiting",
-                "Comparisons of a partition with another node that are to be made now",
+                "Anti-entropy comparisons that are due, one per partition and peer",
                 repair.waiting,
             ),
             Figure::counter(
                 "kvorum_repair_compared",
-                "Comparisons of a partition with another node",
+                "Anti-entropy comparisons made, one per partition and peer",
                 repair.compared,
             ),
             Figure::counter(
                 "kvorum_repair_keys",
-                "Keys that this node lacked, or had older, and fetched from other replicas",
+                "Missing or stale keys that anti-entropy repair fetched from other replicas",
                 repair.rows,
             ),
             Figure::counter(
                 "kvorum_repair",
-                "What was read, exchanged and fetched to repair this node's replicas",
+                "Bytes read, exchanged and fetched to repair this node's replicas",
                 repair.bytes,
             )
             .with_unit(FigureUnit::Bytes),
             Figure::gauge(
                 "kvorum_trees",
-                "The memory that the trees take by which replicas are compared",
+                "Memory used by Merkle trees for anti-entropy repair",
                 repair.tree_bytes,
             )
             .with_unit(FigureUnit::Bytes),
@@ -244,8 +250,8 @@ impl Sources {
             figures.push(
                 Figure::gauge(
                     "kvorum_partition_in_step_seconds",
-                    "For how long this node has lacked nothing of a partition that any other \
-                     replica holds; absent while it does",
+                    "How long this node has had all data of a partition that the other replicas \
+                     have; absent while it is out of sync",
                     0,
                 )
                 .with_label("partition", seconds),
@@ -254,7 +260,7 @@ impl Sources {
         figures
     }
 
-    /// Who is there, what became of them, and what that costs.
+    /// Member states, membership events and gossip traffic.
     fn membership(&self, figures: &Figures) -> Vec<Figure> {
         let Traffic { sent, received, .. } = &*self.traffic;
         let members =
@@ -265,72 +271,81 @@ impl Sources {
         let refused = refused.map(|(reason, count)| (reason.to_owned(), count));
         let ways = |sent, received| [("sent".to_owned(), sent), ("received".to_owned(), received)];
         vec![
-            Figure::gauge("kvorum_members", "Members as this node sees them, itself included", 0)
-                .with_label("state", members),
-            Figure::counter(
-                "kvorum_member_events",
-                "What has become of members, as this node saw it",
+            Figure::gauge(
+                "kvorum_members",
+                "Number of members in each state as seen by this node, including itself",
                 0,
             )
-            .with_label("kind", events),
+            .with_label("state", members),
+            Figure::counter("kvorum_member_events", "Membership events seen by this node", 0)
+                .with_label("kind", events),
             Figure::gauge(
                 "kvorum_isolated",
-                "Whether this node hears nobody, and takes all others for unreachable",
+                "Whether this node is isolated: it hears from no peer and considers all of them \
+                 unreachable",
                 figures.isolated.into(),
             ),
-            Figure::counter("kvorum_gossip_messages", "Messages of gossip", 0)
+            Figure::counter("kvorum_gossip_messages", "Gossip messages sent and received", 0)
                 .with_label("way", ways(sent.messages(), received.messages())),
-            Figure::counter("kvorum_gossip", "Size of the messages of gossip with their seals", 0)
-                .with_unit(FigureUnit::Bytes)
-                .with_label("way", ways(sent.bytes(), received.bytes())),
-            Figure::counter("kvorum_peer_refusals", "What was not listened to on the peer port", 0)
-                .with_label("reason", refused),
+            Figure::counter(
+                "kvorum_gossip",
+                "Bytes of gossip sent and received, including MACs",
+                0,
+            )
+            .with_unit(FigureUnit::Bytes)
+            .with_label("way", ways(sent.bytes(), received.bytes())),
+            Figure::counter(
+                "kvorum_peer_refusals",
+                "Messages and connections rejected on the peer port",
+                0,
+            )
+            .with_label("reason", refused),
         ]
     }
 }
 
 impl Sources {
-    /// The room on the store's disk; nothing if it has none.
+    /// Disk space metrics; none if the store uses no disk.
     fn disk(&self) -> Vec<Figure> {
         let Some((free, reserved)) = self.room.free_and_reserved() else { return Vec::new() };
         vec![
             Figure::gauge(
                 "kvorum_disk_low",
-                "Whether the disk is almost full, so that this node takes no writes",
+                "Whether the disk is almost full, so that this node rejects writes",
                 self.room.is_low().into(),
             ),
-            Figure::gauge("kvorum_disk_free", "Room on the store's disk", free)
+            Figure::gauge("kvorum_disk_free", "Free space on the store's disk", free)
                 .with_unit(FigureUnit::Bytes),
             Figure::gauge(
                 "kvorum_disk_reserved",
-                "Room that must be left for this node to take writes",
+                "Free disk space below which this node rejects writes",
                 reserved,
             )
             .with_unit(FigureUnit::Bytes),
         ]
     }
 
-    /// Who found no room, and how much of it there is.
+    /// Rejected connections and file descriptor usage.
     fn connections(&self) -> Vec<Figure> {
         let refused =
             self.refusals.iter().map(|refusals| (refusals.port().to_owned(), refusals.count()));
         let mut figures = vec![
             Figure::counter(
                 "kvorum_connections_refused",
-                "Connections for which there was no room",
+                "Connections rejected because of the connection or open-file limit",
                 0,
             )
             .with_label("port", refused),
             Figure::gauge(
                 "kvorum_files_limit",
-                "How many files and connections may be open",
+                "Limit on open file descriptors, including connections",
                 descriptors::limit(),
             ),
         ];
         if let Some(open) = descriptors::open() {
             figures.push(Figure::gauge(
                 "kvorum_files_open",
-                "How many files and connections are open",
+                "Number of open file descriptors, including connections",
                 open,
             ));
         }
@@ -342,7 +357,7 @@ impl Collector for Sources {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut info = encoder.encode_descriptor(
             "kvorum_node",
-            "Which node this is",
+            "Identity of this node",
             None,
             MetricType::Info,
         )?;
@@ -369,11 +384,11 @@ impl Collector for Sources {
 }
 
 impl Sources {
-    /// How long the parts of requests have taken, up to a few seconds ago.
+    /// Latency histograms of the request phases. They lag by up to a few seconds.
     fn encode_phases(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let mut phases = self.engine.phases();
         self.shards.iter().for_each(|shard| phases.merge(&shard.phases()));
-        let help = "How long the parts of requests take";
+        let help = "Latency of each phase of a request";
         let (unit, kind) = (Some(&Unit::Seconds), MetricType::Histogram);
         let mut figure = encoder.encode_descriptor("kvorum_phase", help, unit, kind)?;
         for phase in RequestPhase::ALL {
@@ -401,7 +416,7 @@ fn encode(figure: &mut MetricEncoder<'_>, kind: FigureKind, number: Number) -> f
     match (kind, number) {
         (FigureKind::Counter, Number::Whole(number)) => figure.encode_counter(&number, NO_EXEMPLAR),
         (FigureKind::Counter, Number::Real(number)) => figure.encode_counter(&number, NO_EXEMPLAR),
-        // Whole gauges are signed in the library.
+        // The library's integer gauges are signed.
         (FigureKind::Gauge, Number::Whole(number)) => {
             figure.encode_gauge(&i64::try_from(number).unwrap_or(i64::MAX))
         }

@@ -1,4 +1,4 @@
-//! Connections that find no room: what they are told, and how often the operator is.
+//! Rejects connections over the limit, and logs rate-limited warnings about them.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,19 +7,19 @@ use std::time::{Duration, Instant};
 
 use tokio::net::TcpStream;
 
-/// That connections are refused is said this often.
+/// The minimum interval between warnings.
 const TOLD_EVERY: Duration = Duration::from_secs(30);
 
-/// An HTTP/2 server's settings, all as usual, and a GOAWAY frame that asks the client to be calm
-/// (RFC 9113, sections 6.5 and 6.8). The frame ends with the reason, for whoever reads it.
+/// An empty HTTP/2 SETTINGS frame, then a GOAWAY frame with `ENHANCE_YOUR_CALM` and the reason as
+/// debug data (RFC 9113, sections 6.5 and 6.8).
 const FAREWELL: &[u8; 64] = b"\0\0\0\x04\0\0\0\0\0\
     \0\0\x2e\x07\0\0\0\0\0\0\0\0\0\0\0\0\x0b\
     too many connections; ask another node";
 
-/// The refusals of one port.
+/// Counts the rejected connections of one port.
 #[derive(Debug)]
 pub(crate) struct Refusals {
-    /// Which port, in a word.
+    /// The port's name, for logs and metrics.
     port: &'static str,
     count: AtomicU64,
     told: Mutex<Option<Instant>>,
@@ -34,14 +34,13 @@ impl Refusals {
         self.port
     }
 
-    /// How many connections were refused.
     pub(crate) fn count(&self) -> u64 {
         self.count.load(Ordering::Relaxed)
     }
 
-    /// Sends one away; it is closed when its stream is dropped.
+    /// Rejects a connection. It is closed when the stream is dropped.
     pub(crate) fn refuse(&self, stream: &TcpStream) {
-        // Best effort: nobody waits for a stranger.
+        // Best effort: never block on a rejected client.
         let _ = stream.try_write(FAREWELL);
         let count = self.count.fetch_add(1, Ordering::Relaxed) + 1;
         if self.is_due() {
@@ -49,13 +48,13 @@ impl Refusals {
             tracing::warn!(
                 count,
                 files,
-                "connections to the {port} port are refused: as many are open as this node takes; \
-                 close some, or raise the limit of open files (nofile)"
+                "connections to the {port} port are refused: this node is at its connection limit; \
+                 close some, or raise the open-file limit (nofile)"
             );
         }
     }
 
-    /// The system does not hand out the next connection.
+    /// Logs a failure of `accept`.
     pub(crate) fn cannot_accept(&self, error: &io::Error) {
         if self.is_due() {
             tracing::warn!(

@@ -1,7 +1,7 @@
 use super::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// A listener that lets one connection in at a time.
+/// A listener that allows one connection at a time.
 async fn listening() -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Refusals>) {
     listening_within(Bound::NONE).await
 }
@@ -42,7 +42,7 @@ async fn only_what_begins_as_http2_is_let_in_however_slowly_it_comes() {
     slow.write_all(b"and more").await.unwrap();
     let mut read = [0; PREFACE.len() + 8];
     connection.read_exact(&mut read).await.unwrap();
-    assert_eq!(read[..], [PREFACE, &b"and more"[..]].concat(), "nothing of it is lost");
+    assert_eq!(read[..], [PREFACE, &b"and more"[..]].concat(), "no bytes are lost");
 }
 
 #[tokio::test]
@@ -55,7 +55,7 @@ async fn those_who_say_nothing_keep_nobody_out() {
     drop(silent);
 }
 
-/// What an HTTP/2 client is told: the server's settings, and why it must go.
+/// Checks the SETTINGS and GOAWAY frames of a rejection, and returns the reason.
 async fn farewell(mut client: TcpStream) -> String {
     let mut told = Vec::new();
     client.read_to_end(&mut told).await.ok();
@@ -63,9 +63,9 @@ async fn farewell(mut client: TcpStream) -> String {
     assert_eq!(
         (told[12], &told[22..26]),
         (7, &[0, 0, 0, 11][..]),
-        "then it is sent away, to be calm"
+        "GOAWAY with ENHANCE_YOUR_CALM follows"
     );
-    assert_eq!(usize::from(told[11]), told.len() - 18, "the frame has the length that it says");
+    assert_eq!(usize::from(told[11]), told.len() - 18, "the frame's length field is correct");
     String::from_utf8(told.split_off(26)).unwrap()
 }
 

@@ -28,7 +28,7 @@ struct Pile {
     since: Instant,
     noticed: Instant,
     bytes: usize,
-    /// When nothing was left to read.
+    /// When the input was first found empty.
     drained: Option<Moment>,
 }
 
@@ -51,8 +51,8 @@ impl Backlog {
         backlog
     }
 
-    /// Records an attempt to read, after it was made, and returns the earliest time at which its
-    /// result may have arrived. `delayed_since` is what the layer below knows.
+    /// Records a completed read attempt, and returns the earliest time at which its data may have
+    /// arrived. `delayed_since` is the delay known to the layer below.
     pub(crate) fn record_read(
         &mut self,
         delayed_since: Option<Instant>,
@@ -74,7 +74,8 @@ impl Backlog {
         earliest
     }
 
-    /// Ends the backlog if nothing is left to read. That is asked only while there is a backlog.
+    /// Marks the backlog as drained if there is no more input. Calls `is_empty` only while there is
+    /// a backlog.
     pub(crate) fn check_drained(&mut self, is_empty: impl FnOnce() -> bool) {
         if self.piles.iter().any(|pile| pile.drained.is_none()) && is_empty() {
             let at = self.watch.moment();
@@ -85,7 +86,8 @@ impl Backlog {
         }
     }
 
-    /// Since when input that is being processed now may have waited; none if it has not.
+    /// The time since which the current input may have been waiting, or `None` if it was not
+    /// delayed.
     pub(crate) fn delayed_since(&self) -> Option<Instant> {
         let at = self.watch.moment();
         let piles = self.piles.iter().filter(|pile| !pile.is_over(at));

@@ -1,4 +1,4 @@
-//! The messages of a session or lane, each with the earliest time at which it may have arrived.
+//! The messages of a session or peer connection, each with its earliest possible arrival time.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -18,7 +18,7 @@ pub(crate) struct Arrivals<M> {
 }
 
 enum Transport<M> {
-    /// With the backlog of its connection.
+    /// Includes the backlog of the underlying connection.
     Grpc(Box<Streaming<M>>, SharedBacklog),
     Plain(Incoming<M, Socket>),
 }
@@ -33,7 +33,7 @@ impl<M> Arrivals<M> {
         Self { transport: Transport::Plain(messages), backlog }
     }
 
-    /// Whether a stall has delayed what is being read now, or the opening of the stream.
+    /// Whether a stall has delayed the current input or the opening of the stream.
     pub(crate) fn is_delayed(&self) -> bool {
         self.backlog.delayed_since().is_some()
     }

@@ -13,8 +13,8 @@ pub(crate) const STALL: Duration = Duration::from_millis(50);
 /// and the tasks that those spawned. One is spare: the poll that a pause interrupts finds nothing.
 pub(super) const SETTLE_ROUNDS: usize = 4;
 
-/// Watches one current-thread runtime with a task that records each *round* in which it runs.
-/// After a stall the rounds follow each other without a pause, so that it is soon over.
+/// Watches one current-thread runtime with a task that records each *round* in which it runs. After
+/// a stall, rounds run back to back so that the stall is cleared quickly.
 #[derive(Debug)]
 pub(crate) struct StallWatch {
     rounds: Mutex<Rounds>,
@@ -23,10 +23,10 @@ pub(crate) struct StallWatch {
 
 #[derive(Debug)]
 struct Rounds {
-    /// When the latest ones ran, oldest first.
+    /// The times of the latest rounds, oldest first.
     latest: [Instant; SETTLE_ROUNDS],
     count: usize,
-    /// Rounds follow each other without a pause until this one.
+    /// Rounds run back to back until this count.
     hurry_until: usize,
 }
 
@@ -45,7 +45,7 @@ impl StallWatch {
         Self::start_at(Instant::now())
     }
 
-    /// The same for a runtime whose input has been waiting since `since`.
+    /// Like `start`, for a runtime whose input has been waiting since `since`.
     pub(crate) fn start_at(since: Instant) -> Arc<Self> {
         let rounds = Mutex::new(Rounds::new(since));
         let watch = Arc::new(Self { rounds, hurried: Notify::new() });
@@ -85,7 +85,7 @@ impl Rounds {
         Self { latest: [now; SETTLE_ROUNDS], count: 0, hurry_until: 0 }
     }
 
-    /// Records a round, and says whether the next one should follow at once.
+    /// Records a round, and returns whether the next one should follow immediately.
     fn add(&mut self, now: Instant) -> bool {
         self.latest.rotate_left(1);
         self.latest[SETTLE_ROUNDS - 1] = now;

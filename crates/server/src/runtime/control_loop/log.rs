@@ -17,8 +17,8 @@ pub(super) fn log(note: &Note) {
             State::Left => tracing::info!(member = name, "member has left"),
         },
         Note::StandsOtherwise { differences } => tracing::warn!(
-            "the cluster has this node otherwise than its settings say, and goes by its own ({}): \
-             mend the settings, or see `kvctl node set`, which changes all but the name",
+            "this node's settings differ from the cluster's record of it, which takes precedence \
+             ({}): fix the settings, or see `kvctl node set`, which can change all but the name",
             differences.join("; ")
         ),
         Note::Joined { cluster } => tracing::info!(%cluster, "joined the cluster"),
@@ -37,8 +37,7 @@ pub(super) fn log(note: &Note) {
             tracing::error!(
                 %address,
                 cluster = %theirs,
-                "a node of another cluster spoke to this one; it is ignored: check the seeds of \
-                 both"
+                "ignored a message from a node of another cluster: check the seeds of both nodes"
             );
         }
         Note::NameTaken { name, by, address } => {
@@ -52,33 +51,33 @@ pub(super) fn log(note: &Note) {
             );
         }
         Note::Refuted => {
-            tracing::info!("this node was taken for dead by others, and has contradicted");
+            tracing::info!("other nodes considered this node dead; it has refuted that");
         }
         Note::Contested { address } => {
             tracing::error!(
                 %address,
-                "a process that was started later speaks with this node's identity, or did; it was \
-                 contradicted: is a copy of this node's data directory in use?"
+                "a process that started later is using or has used this node's identity, and was \
+                 refuted: check whether a copy of this node's data directory is in use"
             );
         }
         Note::Twin { address } => {
             tracing::error!(
                 %address,
-                "another process that was started earlier runs with this node's identity; this one \
-                 serves nothing more: stop it, and start it with a --data-dir of its own. If the \
-                 other process took this name by mistake, stop that one and restart this one"
+                "another process that started earlier runs with this node's identity, so this one \
+                 has stopped serving: stop it, and start it with its own --data-dir. If the other \
+                 process took this name by mistake, stop that one and restart this one"
             );
         }
         Note::InDoubt { why } => {
             tracing::error!("{}", data_loss::account(why));
         }
         Note::DoubtEnded { how: DoubtEnd::Pulled } => {
-            tracing::info!("no longer in doubt: what may have been lost is here");
+            tracing::info!("recovery complete: all data that may have been lost is resynced");
         }
         Note::DoubtEnded { how: DoubtEnd::Alone } => {
             tracing::warn!(
-                "acknowledged writes may be lost, and no other node holds what this one holds: \
-                 going on with what is left"
+                "acknowledged writes may be lost, and no other node has replicas of this node's \
+                 data: continuing with the remaining data"
             );
         }
         Note::ClockOff(fault) => tracing::error!("{}", fault.account("this node")),
@@ -86,19 +85,20 @@ pub(super) fn log(note: &Note) {
             tracing::info!("this node's clock agrees with its peers'; it coordinates writes again");
         }
         Note::SaveFailed { error } => tracing::error!(
-            "cannot save this node's state: {error}; trying again: check the data directory and \
-             the free space"
+            "cannot save this node's state: {error}; retrying: check the data directory and free \
+             disk space"
         ),
         Note::ClockDrift { name, ahead_ms } => {
             tracing::error!(
                 member = name,
                 ahead_ms,
-                "refused a write from the future: the clock of this node or of that member is wrong"
+                "rejected a write with a timestamp in the future: the clock of this node or of \
+                 that member is wrong"
             );
         }
         Note::StoreFailed { error } => {
-            tracing::error!("this node serves no more data: {error}");
+            tracing::error!("this node has stopped serving data: {error}");
         }
-        Note::BadLayout { error } => tracing::error!("the layout cannot be made: {error}"),
+        Note::BadLayout { error } => tracing::error!("cannot compute the layout: {error}"),
     }
 }

@@ -21,38 +21,39 @@ use crate::storage::scrub::Progress;
 pub(crate) enum ControlEvent {
     /// The current addresses of a seed's host name.
     SeedResolved { seed: Address, addresses: Vec<Address> },
-    /// An operator asks for the status.
+    /// Reports the status.
     Status(oneshot::Sender<Status>),
-    /// An operator asks for the cluster's problems.
+    /// Reports the cluster's problems.
     Health(oneshot::Sender<Health>),
-    /// An operator asks what blocks the moves of a current or planned layout.
+    /// Reports the problems that block rebalancing in a current or planned layout.
     Stalls { layout: Arc<Layout>, reply: oneshot::Sender<Vec<Problem>> },
-    /// An operator asks what has become of the members after the event with this number.
+    /// Returns the membership events after this number, or how many of them are no longer retained.
     Events { after: u64, reply: oneshot::Sender<Result<Vec<MemberEvent>, u64>> },
-    /// An operator asks how replicas are repaired, and may have everything compared now, or change
-    /// the pace.
+    /// Reports the state of anti-entropy repair, optionally starting a full run or changing the
+    /// rates.
     Repair { change: RepairChange, reply: oneshot::Sender<RepairStatus> },
-    /// An operator asks what is kept for others.
+    /// Reports the hints stored for other nodes.
     Hints(oneshot::Sender<Vec<HintQueue>>),
-    /// An operator asks to check the store; none if that is being done.
+    /// Starts a scrub. Replies with `None` if one is already running.
     Verify(oneshot::Sender<Option<watch::Receiver<Progress>>>),
-    /// An operator asks what the nodes have agreed on.
+    /// Reports the agreed cluster state.
     ClusterStatus(oneshot::Sender<ClusterStatus>),
-    /// Most of the voters are lost.
+    /// Recovers from the loss of a majority of voters.
     Recover { is_forced: bool, secret: Secret, reply: oneshot::Sender<Result<(), String>> },
-    /// An operator asks for a change of the keyspaces.
+    /// Creates, alters or drops a keyspace.
     ChangeCatalog {
         change: CatalogChange,
         timeout: Duration,
         reply: oneshot::Sender<ChangeOutcome>,
     },
-    /// An operator asks for a change of who holds data.
+    /// Changes the layout.
     ChangeNodes { change: LayoutRequest, timeout: Duration, reply: oneshot::Sender<ChangeOutcome> },
-    /// An operator asks what would follow on that.
+    /// Computes the layout that a change would produce, without applying it.
     PlanNodes { change: LayoutRequest, reply: oneshot::Sender<Result<Arc<Layout>, ChangeError>> },
 }
 
-/// Changes to anti-entropy repair on this node. A rate of 0 uses the capacity that requests leave.
+/// Changes to anti-entropy repair on this node. A rate of 0 uses the capacity that client requests
+/// leave free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RepairChange {
     /// Compare all partitions now.
@@ -73,15 +74,15 @@ pub(crate) struct RepairStatus {
     pub(crate) transfer_bytes_per_second: u64,
 }
 
-/// What the rest of the node may know of the control part at any time.
+/// The control plane's latest state, readable from any thread.
 #[derive(Clone, Debug)]
 pub(crate) struct Snapshot {
     pub(crate) view: Arc<View>,
-    /// Requests are answered, if only by saying what is missing.
+    /// The node responds to requests, if only with the reason why it is not ready.
     pub(crate) serving: bool,
-    /// Data is served.
+    /// The node serves data.
     pub(crate) ready: bool,
-    /// Why not, if it is not.
+    /// The reason, if `ready` is false.
     pub(crate) not_ready_because: Option<Arc<str>>,
     /// The peer protocol that the cluster uses, once it is known.
     pub(crate) protocol: Option<u32>,
@@ -90,12 +91,12 @@ pub(crate) struct Snapshot {
     pub(crate) cluster: Option<Arc<Cluster>>,
     /// See [`kvorum_node::Control::duplicate_of`].
     pub(crate) duplicate_of: Option<NodeId>,
-    /// Since when partitions have been in step, see [`kvorum_node::Control::in_step`].
+    /// Since when each partition has been in sync; see [`kvorum_node::Control::in_step`].
     pub(crate) in_step: Arc<[(PartitionId, Option<u64>)]>,
 }
 
 impl Snapshot {
-    /// Before the control part has told anything.
+    /// The snapshot before the control plane has published any state.
     pub(crate) fn of_nothing(view: &Arc<View>) -> Self {
         let (serving, ready, not_ready_because) = (false, false, None);
         let (view, figures) = (Arc::clone(view), Figures::default());

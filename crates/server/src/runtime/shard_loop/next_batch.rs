@@ -1,6 +1,5 @@
-//! What a shard has appended and the engine has not got yet. While one batch is under way, all that
-//! comes is the next. So batches grow by themselves when the shard is busy, and a lone write waits
-//! for nothing.
+//! Appends that have not been submitted to the engine yet. While one batch is in flight, new
+//! appends form the next one. Batches therefore grow with load, and a lone write does not wait.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,19 +9,19 @@ use tokio::sync::Notify;
 
 use crate::engine::Batch;
 
-/// How long a batch waits at most for the one before. After a slow sync it must be in the log's
-/// queue already, or it would miss the group in which the other shards' batches are written.
+/// The maximum time that a batch waits for the previous one. By the end of a slow sync it must
+/// already be in the log's queue, or it would miss the group commit with the other shards.
 const PATIENCE: Duration = Duration::from_millis(1);
 
 pub(super) struct NextBatch {
     shard: ShardIndex,
     changes: Vec<(StoredKey, Option<Record>)>,
-    /// When the first of them came, and the sequence of the last.
+    /// When the first change was added. `seq` is the sequence number of the last.
     since: Instant,
     seq: LogSeq,
-    /// The last sequence that the engine has got, unless it is durable.
+    /// The last submitted sequence number, until it is durable.
     under_way: Option<LogSeq>,
-    /// Told when [`Self::wait`] may have become shorter.
+    /// Notified when [`Self::wait`] may have become shorter.
     changed: Arc<Notify>,
 }
 
@@ -32,7 +31,7 @@ impl NextBatch {
         Self { shard, changes: Vec::new(), since, seq, under_way: None, changed }
     }
 
-    /// Adds a record, or the removal of what is stored.
+    /// Adds a record, or erases the key if `record` is `None`.
     pub(super) fn push(&mut self, seq: LogSeq, key: StoredKey, record: Option<Record>) {
         if self.changes.is_empty() {
             self.since = Instant::now();
@@ -42,13 +41,13 @@ impl NextBatch {
         self.changes.push((key, record));
     }
 
-    /// How long it is until the batch is to be taken; none while it is empty.
+    /// The time until the batch is due, or `None` while it is empty.
     pub(super) fn wait(&self, now: Instant) -> Option<Duration> {
         let patience = self.under_way.map_or(Duration::ZERO, |_| PATIENCE);
         (!self.changes.is_empty()).then(|| (self.since + patience).saturating_duration_since(now))
     }
 
-    /// The batch, which is under way from now on, and how long it has waited.
+    /// Takes the batch and marks it as in flight. Also returns how long it waited.
     pub(super) fn take(&mut self) -> Option<(Batch, Duration)> {
         if self.changes.is_empty() {
             return None;
@@ -58,7 +57,7 @@ impl NextBatch {
         Some((Batch { shard: self.shard, seq: self.seq, changes }, self.since.elapsed()))
     }
 
-    /// Everything up to there is durable.
+    /// Records that the log is durable up to `seq`.
     pub(super) fn durable(&mut self, seq: LogSeq) {
         if self.under_way.take_if(|last| *last <= seq).is_some() && !self.changes.is_empty() {
             self.changed.notify_one();

@@ -1,4 +1,4 @@
-//! The connections of a shard thread to the other nodes, and what comes on theirs.
+//! A shard thread's outbound peer connections, and the delivery of inbound frames.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -35,7 +35,7 @@ impl Peers {
         Self { me, clock, seal, protocols, members: BTreeMap::new() }
     }
 
-    /// Connects to the members of a new view, at their present addresses.
+    /// Connects to the members of a new view at their current addresses.
     pub(super) fn connect(&mut self, view: &View) {
         self.members.retain(|id, lanes| {
             view.members.get(id).is_some_and(|member| member.peer == *lanes.address())
@@ -54,7 +54,7 @@ impl Peers {
         }
     }
 
-    /// Queues a message; says whether there is a connection for it, and room.
+    /// Queues a message. Returns `false` if there is no connection or its queue is full.
     pub(super) fn send(
         &self,
         to: PeerShard,
@@ -70,7 +70,7 @@ impl Peers {
 }
 
 impl ShardLoop {
-    /// Frames of a peer, as many as came in one message on a lane.
+    /// Delivers the frames of one message from a peer.
     pub(crate) fn peer_frames(
         &mut self,
         from: PeerShard,
@@ -102,8 +102,8 @@ impl ShardLoop {
         self.end_turn();
     }
 
-    /// A lane's connection broke, or could not be made: what was queued is unsent, what was sent
-    /// may be lost.
+    /// Handles a broken or failed connection. Queued frames are known to be unsent; sent ones may
+    /// be lost.
     fn lane_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
         let requests = unsent.iter().filter(|it| it.is_request());
         let ops = requests.map(|it| Op::from_bits(it.frame.op));

@@ -16,12 +16,12 @@ use super::ShardLoop;
 use super::unread::{Unread, UnreadBytes};
 use crate::runtime::mailbox::{Mail, Traced};
 
-/// The memory that one session may reserve for replies: 1,024 pairs of 10 KiB. Further requests
-/// are rejected at once, because they are better sent elsewhere or later than queued.
+/// The memory that one session may reserve for replies: 1,024 entries of 10 KiB. Further requests
+/// are rejected immediately, because retrying them elsewhere or later is better than queueing them.
 pub(crate) const SESSION_BYTES: usize = 10 << 20;
-/// The size of a scan page, not counting its last pair.
+/// The size of a scan page, not counting its last entry.
 const SCAN_BYTES: usize = 256 << 10;
-const STOPPING: &str = "this node is stopping; ask another";
+const STOPPING: &str = "this node is stopping; try another node";
 
 /// Unique within the process. The top 16 bits are the index of the session's thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub(crate) trait ReplySink {
     fn wake(&self);
 }
 
-/// As much of a request as admission needs to know.
+/// The type of a request, which is all that admission needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
     Get,
@@ -51,9 +51,9 @@ pub(crate) struct Reply {
     pub(crate) id: u64,
     pub(crate) kind: RequestKind,
     pub(crate) response: Response,
-    /// The cluster's number of partitions, which tells whether a scan has ended.
+    /// The number of partitions, used to detect the end of a scan.
     pub(crate) partitions: u32,
-    /// Roughly its size. It counts against the thread's memory until it is marked as sent.
+    /// The approximate size, which counts against the thread's memory until it is marked as sent.
     pub(crate) weight: usize,
 }
 
@@ -203,7 +203,8 @@ impl Sessions {
 
 impl Reply {
     fn reject_unread(&mut self) {
-        let why = "too many answers wait to be read; read them, or ask for less at a time";
+        let why = "too many responses are waiting to be read; read them, or send fewer requests at a \
+             time";
         self.response = Response::Failed(Failure::new(FailureKind::Overloaded, why));
         self.weight = weight(&self.response);
     }
@@ -224,7 +225,7 @@ impl ShardLoop {
         let rejection = if self.draining {
             Failure::new(FailureKind::Rejected, STOPPING)
         } else if !fits {
-            let why = "this session has too many requests under way; wait for answers";
+            let why = "this session has too many requests in flight; wait for responses";
             Failure::new(FailureKind::Overloaded, why)
         } else {
             return Some(Ticket { from, reserved_at: now });

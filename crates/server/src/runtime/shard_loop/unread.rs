@@ -12,7 +12,7 @@ const LIMIT_BYTES: usize = 32 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct UnreadBytes {
-    /// Of sessions and single calls together.
+    /// The total for sessions and single calls.
     total: usize,
     by_caller: BTreeMap<Option<SocketAddr>, usize>,
 }

@@ -1,5 +1,5 @@
-//! One run of a node on its data directory. A process may begin several, one after the other, and
-//! a save of an earlier one that is late must not replace what a later one has saved.
+//! One run of a node on its data directory. A process may start several runs in sequence, and a
+//! late save from an earlier run must not overwrite the state of a later one.
 
 use std::io;
 use std::sync::{Arc, PoisonError};
@@ -10,7 +10,7 @@ use kvorum_vclock::Timestamp;
 
 use super::{DUPLICATE_OF, DataDir, DataDirError, Identity};
 
-/// May save as long as no later run has begun.
+/// A handle for saving state, valid until the next run starts.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {
     directory: Arc<DataDir>,
@@ -18,7 +18,7 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// Begins a run; those before it save nothing any more.
+    /// Starts a run. Saves by earlier runs fail from now on.
     pub(crate) fn begin(directory: &Arc<DataDir>) -> Self {
         let mut runs = directory.runs.lock().unwrap_or_else(PoisonError::into_inner);
         *runs += 1;
@@ -49,7 +49,7 @@ impl Run {
     fn in_time<T>(&self, save: impl FnOnce(&DataDir) -> T) -> io::Result<T> {
         let runs = self.directory.runs.lock().unwrap_or_else(PoisonError::into_inner);
         if *runs != self.number {
-            return Err(io::Error::other("the node has started anew since"));
+            return Err(io::Error::other("the node has restarted since this save was requested"));
         }
         Ok(save(&self.directory))
     }

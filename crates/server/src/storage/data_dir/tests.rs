@@ -101,7 +101,7 @@ fn nobody_else_may_read_what_holds_the_secret() {
     use std::os::unix::fs::PermissionsExt;
     let temp = tempfile::tempdir().unwrap();
     let dir = DataDir::open(temp.path()).unwrap();
-    // Left behind by a crash, for everybody to read.
+    // A world-readable file left behind by a crash.
     fs::write(temp.path().join("cluster.state.new"), "x").unwrap();
     let state = SavedState { cluster: Some(Arc::new(cluster(1))), ..SavedState::default() };
     for _ in 0..2 {

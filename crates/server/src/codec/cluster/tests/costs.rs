@@ -1,5 +1,5 @@
-//! What a change of the cluster's state costs in a large cluster: 100 members and 4096 partitions,
-//! in virtual time, in bytes as they leave.
+//! Measures the virtual time and network bytes of a cluster state change with 100 members and 4,096
+//! partitions.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,13 +18,13 @@ use crate::codec::control::{control_frame, gossip_config};
 
 const MEMBERS: u64 = 100;
 const LATENCY: Duration = Duration::from_millis(1);
-/// How often it is looked whether something has come about.
+/// How often `run_until` checks its condition.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 struct Net {
     nodes: Vec<Control>,
     addresses: BTreeMap<Address, usize>,
-    /// What is under way, by when it arrives and the order it was sent in.
+    /// In-flight inputs, ordered by arrival time and then by send order.
     arriving: BTreeMap<Reverse<(Duration, u64)>, (usize, ControlInput)>,
     now: Duration,
     sent: u64,
@@ -119,7 +119,7 @@ impl Net {
         }
     }
 
-    /// Lives on until that is so; gives how long that took.
+    /// Runs until `done` holds, and returns the elapsed virtual time.
     fn run_until(&mut self, done: impl Fn(&Self) -> bool) -> Duration {
         let (begin, mut look_at) = (self.now, self.now);
         loop {
@@ -129,7 +129,10 @@ impl Net {
                 }
                 look_at = self.now + LOOK_EVERY;
             }
-            assert!(self.now - begin < Duration::from_secs(60), "it takes too long");
+            assert!(
+                self.now - begin < Duration::from_secs(60),
+                "the condition did not hold within 60 s"
+            );
             let timers = self.nodes.iter().enumerate();
             let timer = timers.filter_map(|(at, node)| Some((node.next_timeout()?, at))).min();
             let arrival = self.arriving.last_key_value().map(|(Reverse((at, _)), _)| *at);
@@ -161,18 +164,18 @@ impl Net {
 }
 
 #[test]
-#[ignore = "prints what a change costs in a large cluster"]
-#[expect(clippy::print_stdout, reason = "that is what it is for")]
+#[ignore = "prints the cost of a change in a large cluster"]
+#[expect(clippy::print_stdout, reason = "the test exists to print its results")]
 fn a_change_reaches_a_hundred_members() {
     let (nodes, addresses, arriving) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
     let now = Duration::ZERO;
     let mut net = Net { nodes, addresses, arriving, now, sent: 0, bytes: 0, answered: false };
     (1..=MEMBERS).for_each(|n| net.start(n));
     let founded = net.run_until(|net| net.nodes.iter().all(Control::is_ready));
-    println!("{MEMBERS} nodes found a cluster in {founded:?}, with {} bytes", net.bytes);
+    println!("{MEMBERS} nodes bootstrap a cluster in {founded:?}, sending {} bytes", net.bytes);
     let state = net.nodes[7].cluster_status().cluster.unwrap();
-    println!("its state has {} bytes", cluster_to_wire(&state).encoded_len());
-    // What gossip takes anyhow.
+    println!("the cluster state has {} bytes", cluster_to_wire(&state).encoded_len());
+    // Measure the background gossip traffic.
     net.bytes = 0;
     let until = net.now + Duration::from_secs(10);
     net.run_until(|net| net.now >= until);
@@ -189,8 +192,8 @@ fn a_change_reaches_a_hundred_members() {
     let known = decided + net.run_until(|net| net.versions().len() == 1);
     let gossip = each_second as f64 * known.as_secs_f64();
     println!(
-        "a change is made in {decided:?} and known to all in {known:?}, with {} bytes for each \
-         member besides {each_second} bytes of gossip a second for all",
+        "a change commits in {decided:?} and reaches all members in {known:?}, costing {} bytes \
+         per member on top of {each_second} bytes/s of cluster-wide gossip",
         (net.bytes as f64 - gossip) as u64 / MEMBERS
     );
 }

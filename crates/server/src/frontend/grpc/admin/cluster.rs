@@ -1,4 +1,5 @@
-//! The `Cluster` service: the agreed state, its health, and recovery from losing most voters.
+//! The `Cluster` service: the agreed state, cluster health, and recovery after losing a majority of
+//! voters.
 
 use kvorum_node::control::{ClusterMember, ClusterStatus, Health, Problem};
 use kvorum_wire::v1;

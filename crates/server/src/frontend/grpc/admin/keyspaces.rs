@@ -38,7 +38,7 @@ pub(super) async fn alter(
     request: v1::AlterKeyspaceRequest,
 ) -> Result<v1::Keyspace, AdminError> {
     if request.fields.is_empty() {
-        let message = "there is nothing to alter: name at least one of the fields";
+        let message = "there is nothing to alter: specify at least one field";
         return Err(AdminError::invalid(message));
     }
     let change = alteration_from_wire(request.keyspace.unwrap_or_default(), &request.fields)?;

@@ -35,7 +35,7 @@ pub(super) async fn why(
     })
 }
 
-/// What is told to an operator in words.
+/// Resolves node and actor IDs to names for the operator.
 struct Names<'a> {
     view: &'a View,
     /// Milliseconds since the Unix epoch.
@@ -44,7 +44,7 @@ struct Names<'a> {
 }
 
 impl Names<'_> {
-    /// Whose tenure an actor is; empty when that is not known any more.
+    /// The name of the node whose current incarnation is `actor`; empty if no longer known.
     fn node(&self, actor: ActorId) -> String {
         self.tenures.get(&actor).map(|name| (*name).to_owned()).unwrap_or_default()
     }

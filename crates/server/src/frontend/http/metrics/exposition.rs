@@ -1,5 +1,5 @@
-//! How figures are written down: Prometheus' text, which everybody reads, or OpenMetrics for
-//! those who ask for it (<https://prometheus.io/docs/instrumenting/content_negotiation/>).
+//! Exposition formats: the Prometheus text format by default, or OpenMetrics on request
+//! (<https://prometheus.io/docs/instrumenting/content_negotiation/>).
 
 use std::fmt::Write as _;
 
@@ -9,15 +9,15 @@ use axum::http::header::ACCEPT;
 /// A text format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
-    /// Prometheus' own, version 0.0.4.
+    /// The Prometheus text format, version 0.0.4.
     Prometheus,
     /// OpenMetrics 1.0.
     OpenMetrics,
 }
 
 impl Format {
-    /// The one that is asked for: OpenMetrics only by its name, and if Prometheus' text is not
-    /// liked better.
+    /// Negotiates the format. OpenMetrics is used only if it is requested by name, with at least
+    /// the quality value of `text/plain`.
     pub(crate) fn asked_for(headers: &HeaderMap) -> Self {
         let ranges = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
         let (mut open_metrics, mut plain) = (0.0_f32, 0.0_f32);
@@ -48,8 +48,7 @@ impl Format {
     }
 }
 
-/// The name of a media range, the version it names, and how much it is liked: from 0, not at all,
-/// to 1.
+/// Parses a media range into its type, version and quality value (0 to 1).
 fn parse(range: &str) -> (&str, Option<&str>, f32) {
     let mut parts = range.split(';').map(str::trim);
     let name = parts.next().unwrap_or_default();
@@ -64,8 +63,9 @@ fn parse(range: &str) -> (&str, Option<&str>, f32) {
     (name, version, liking)
 }
 
-/// The figures in Prometheus' text. It describes samples, not families, so that a counter's
-/// description has its suffix too; it knows no units, and an info is a gauge.
+/// Converts OpenMetrics to the Prometheus text format. That format describes samples rather than
+/// families, so a counter's metadata includes its suffix. It has no units, and an info metric
+/// becomes a gauge.
 pub(super) fn prometheus(open_metrics: &str) -> String {
     let mut text = String::with_capacity(open_metrics.len() + (4 << 10));
     let mut help = "";
@@ -81,7 +81,7 @@ pub(super) fn prometheus(open_metrics: &str) -> String {
                 _ => ("", kind),
             };
             writeln!(text, "# HELP {name}{suffix} {help}\n# TYPE {name}{suffix} {kind}")
-                .expect("a string takes whatever is written to it");
+                .expect("writing to a string cannot fail");
         } else if !line.starts_with('#') {
             text.push_str(line);
             text.push('\n');
@@ -114,7 +114,7 @@ mod tests {
         for accept in [
             "application/openmetrics-text",
             "Application/OpenMetrics-Text; Version=1.0.0",
-            // As Prometheus 2.53 asks.
+            // The header that Prometheus 2.53 sends.
             "application/openmetrics-text;version=1.0.0;escaping=allow-utf-8;q=0.5,\
              application/openmetrics-text;version=0.0.1;q=0.4,\
              text/plain;version=0.0.4;q=0.3,*/*;q=0.2",
