@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_that_is_not_utf_8_is_named() {
+    fn a_non_utf8_flag_is_named_in_the_error() {
         let wrong = OsString::from_vec(b"n\xff".to_vec());
         let line = ["kvnode".into(), "run".into(), "--name".into(), wrong];
         let error = Args::try_parse_from(line).unwrap_err().to_string();

@@ -23,7 +23,7 @@ pub(crate) fn dev(args: &DevArgs) -> Result<(), Failure> {
 }
 
 async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
-    settings::refuse_if_running(directory)?;
+    settings::ensure_stopped(directory)?;
     let nodes = settings::write(args, directory).map_err(Failure::usage)?;
     print(format!("starting {} nodes in {}", nodes.len(), args.dir.display()));
     if usize::from(directory.node_count()) > nodes.len() {
@@ -48,7 +48,7 @@ async fn run(args: &DevArgs, directory: &Directory) -> Result<(), Failure> {
 
 async fn add(directory: &Directory) -> Result<()> {
     let node = directory.next_node()?;
-    let first = directory.add(&node, &settings::like_first(directory, &node)?).await?;
+    let first = directory.add(&node, &settings::settings_for_added_node(directory, &node)?).await?;
     let kvctl = format!("{} -e {}", shell_command("kvctl"), first.client_address());
     print(format!(
         "{} is up and receiving its share of the data: {kvctl} layout show --watch",

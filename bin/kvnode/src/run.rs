@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_protocols_of_a_node_are_a_range() {
+    fn protocol_override_parses_as_a_range() {
         assert_eq!(protocols("7-8".as_ref()).unwrap(), 7..=8);
         let error = protocols("seven".as_ref()).unwrap_err().to_string();
         assert!(error.starts_with("variable KVORUM_TEST_PEER_PROTOCOLS"), "{error}");

@@ -213,8 +213,8 @@ impl EngineKind {
     /// # Errors
     /// The store cannot be opened, or this build does not include the engine.
     pub fn open(self, opening: Opening<'_>) -> Result<Arc<dyn Engine>, StoreError> {
-        let place = opening.directory.join(self.to_string());
-        let opening = Opening { directory: &place, ..opening };
+        let subdirectory = opening.directory.join(self.to_string());
+        let opening = Opening { directory: &subdirectory, ..opening };
         match self {
             Self::Lsm => Ok(Arc::new(LsmEngine::open(opening)?)),
             #[cfg(feature = "sled")]

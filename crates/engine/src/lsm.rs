@@ -94,7 +94,7 @@ impl Reports {
     }
 
     /// Completes a group, waking each shard once.
-    fn group_is_done(&self, times: GroupTimes) {
+    fn on_group_done(&self, times: GroupTimes) {
         let mut group = self.group();
         group.phases.add(RequestPhase::LogQueue, times.waited);
         group.phases.add(RequestPhase::LogWrite, times.written);
@@ -141,13 +141,13 @@ impl LsmEngine {
     pub fn open(opening: Opening<'_>) -> Result<Self, StoreError> {
         let Opening { directory, durability, memory, expiry, completions, damaged } = opening;
         let reports = Arc::new(Reports::new(completions));
-        let (of_compaction, of_log) = (Arc::clone(&reports), Arc::clone(&reports));
+        let (failure_reports, group_reports) = (Arc::clone(&reports), Arc::clone(&reports));
         let db = Db::at(directory)
             .options(options(&memory))
             .compaction_filter(expiry)
             .set_aside(damaged.iter().map(|table| directory.join(table)))
-            .on_failure(move |error| of_compaction.background_failed(error))
-            .on_group(move |times| of_log.group_is_done(times))
+            .on_failure(move |error| failure_reports.background_failed(error))
+            .on_group(move |times| group_reports.on_group_done(times))
             .open();
         let db = db.map_err(|error| {
             reports.error(&error);
@@ -247,7 +247,7 @@ impl Engine for LsmEngine {
     fn submit(&self, batch: Batch) -> Submitted {
         let Batch { shard, seq, changes } = batch;
         let (hot, reports) = (Arc::clone(&self.hot), Arc::clone(&self.reports));
-        let written: Vec<_> = changes.iter().map(|(key, _)| hot.place(key)).collect();
+        let written: Vec<_> = changes.iter().map(|(key, _)| hot.stripe_of(key)).collect();
         let submitted = log_batch(&changes).and_then(|log_batch| {
             self.db.submit_with(log_batch, self.durability, move |outcome| match outcome {
                 Ok(_) => {

@@ -12,7 +12,7 @@ use kvorum_node::{KeyRange, KeyspaceId, Page, Record, StoreError, StoredKey};
 use super::{Batch, Checked, Engine, Submitted, TryGet, fill_page, keyspace_bounds};
 
 /// Number of keys removed per lock acquisition.
-const DROP_AT_ONCE: usize = 256;
+const DROP_BATCH_KEYS: usize = 256;
 
 /// An in-memory engine. All data is lost on restart.
 #[derive(Debug, Default)]
@@ -99,7 +99,7 @@ impl Engine for MemoryEngine {
             // Shards block on this lock, so hold it for only a few keys at a time.
             let mut content = self.content();
             let range = content.order.range::<[u8], _>((Bound::Included(&start[..]), end));
-            let keys: Vec<Bytes> = range.take(DROP_AT_ONCE).cloned().collect();
+            let keys: Vec<Bytes> = range.take(DROP_BATCH_KEYS).cloned().collect();
             if keys.is_empty() {
                 return Ok(found);
             }

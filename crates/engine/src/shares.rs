@@ -12,16 +12,16 @@ pub const MIN_MEMORY: u64 = 64 << 20;
 const PROCESS_BYTES: u64 = 32 << 20;
 /// Divisor for the part of the budget that covers untracked memory which grows with it: allocator
 /// fragmentation, compaction buffers and the directories of open tables.
-const SLACK_PART: u64 = 8;
+const SLACK_DIVISOR: u64 = 8;
 /// Larger memtables do not make flushes cheaper, and they slow down recovery.
-const MOST_MEMTABLE_BYTES: u64 = 64 << 20;
+const MAX_MEMTABLE_BYTES: u64 = 64 << 20;
 /// One memtable takes writes while up to two are being flushed.
 const MEMTABLES: u64 = 3;
 
 /// Divisor for the part of a shard's reserved memory that writes may use until they are durable.
-const UNDURABLE_PART: usize = 4;
+const UNDURABLE_DIVISOR: usize = 4;
 /// Divisor for the part of a shard's reserved memory that Merkle trees may use.
-const TREE_PART: usize = 8;
+const TREE_DIVISOR: usize = 8;
 
 /// The division of a node's memory budget, in bytes.
 ///
@@ -51,9 +51,9 @@ impl Shares {
     #[must_use]
     pub fn of(budget: u64) -> Self {
         let budget = budget.max(MIN_MEMORY);
-        let process = PROCESS_BYTES + budget / SLACK_PART;
+        let process = PROCESS_BYTES + budget / SLACK_DIVISOR;
         let rest = budget - process;
-        let memtables = (rest / 10 * 3).min(MEMTABLES * MOST_MEMTABLE_BYTES);
+        let memtables = (rest / 10 * 3).min(MEMTABLES * MAX_MEMTABLE_BYTES);
         let caches = rest - memtables;
         let records = caches / 5;
         Self { process, memtables, blocks: caches - records, records }
@@ -69,13 +69,13 @@ impl Shares {
     /// [`Self::process`].
     #[must_use]
     pub fn limits(&self, shards: usize) -> Limits {
-        let most = Limits::default();
+        let defaults = Limits::default();
         let part = usize::try_from(self.process).unwrap_or(usize::MAX) / shards.max(1);
         Limits {
-            operation_bytes: most.operation_bytes.min(part),
-            undurable_bytes: most.undurable_bytes.min(part / UNDURABLE_PART),
-            tree_bytes: most.tree_bytes.min(part / TREE_PART),
-            ..most
+            operation_bytes: defaults.operation_bytes.min(part),
+            undurable_bytes: defaults.undurable_bytes.min(part / UNDURABLE_DIVISOR),
+            tree_bytes: defaults.tree_bytes.min(part / TREE_DIVISOR),
+            ..defaults
         }
     }
 
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_is_given_away_once_and_everybody_gets_something() {
+    fn shares_add_up_to_the_budget_and_none_is_empty() {
         for budget in [
             MIN_MEMORY,
             MIN_MEMORY + 1,
@@ -115,7 +115,7 @@ mod tests {
                 "{shares:?}"
             );
             assert!(
-                (2 << 20..=MOST_MEMTABLE_BYTES).contains(&shares.memtable_bytes()),
+                (2 << 20..=MAX_MEMTABLE_BYTES).contains(&shares.memtable_bytes()),
                 "{shares:?}"
             );
             assert!(shares.blocks >= 12 << 20 && shares.records >= 3 << 20, "{shares:?}");
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn more_memory_is_more_for_everybody_until_the_memtables_are_large_enough() {
+    fn shares_grow_with_the_budget_until_memtables_are_capped() {
         let budgets: Vec<Shares> = (26..40).map(|bits| Shares::of(1 << bits)).collect();
         for pair in budgets.windows(2) {
             assert!(
@@ -133,14 +133,14 @@ mod tests {
             );
             assert!(
                 pair[0].memtables < pair[1].memtables
-                    || pair[1].memtable_bytes() == MOST_MEMTABLE_BYTES
+                    || pair[1].memtable_bytes() == MAX_MEMTABLE_BYTES
             );
         }
-        assert_eq!(Shares::of(1 << 40).memtable_bytes(), MOST_MEMTABLE_BYTES);
+        assert_eq!(Shares::of(1 << 40).memtable_bytes(), MAX_MEMTABLE_BYTES);
     }
 
     #[test]
-    fn what_is_under_way_fits_into_what_is_reserved() {
+    fn admission_limits_fit_into_the_reserved_memory() {
         for (budget, shards) in [(MIN_MEMORY, 1), (MIN_MEMORY, 256), (256 << 20, 2), (16 << 30, 4)]
         {
             let shares = Shares::of(budget);
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn less_than_the_least_counts_as_the_least() {
+    fn small_budgets_are_raised_to_the_minimum() {
         assert_eq!(Shares::of(0), Shares::of(MIN_MEMORY));
     }
 }

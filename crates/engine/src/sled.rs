@@ -26,13 +26,13 @@ use super::{
 };
 
 /// Number of keys removed per batch.
-const DROP_AT_ONCE: usize = 1024;
+const DROP_BATCH_KEYS: usize = 1024;
 
 /// Approximate number of bytes that a scrub reads between calls to `pace`.
-const CHECKED_AT_ONCE: u64 = 1 << 20;
+const CHECK_BATCH_BYTES: u64 = 1 << 20;
 
 /// How long to wait for a closed tree to release its file lock.
-const LET_GO: Duration = Duration::from_secs(2);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The flush interval with durability `interval`.
 const FLUSH_INTERVAL_MS: u64 = 500;
@@ -77,13 +77,13 @@ impl Queue {
 
 /// Opens the tree, retrying while it is locked: sled's threads may hold the lock briefly after this
 /// process has closed the tree.
-fn open_when_let_go(settings: &::sled::Config) -> ::sled::Result<::sled::Db> {
-    let given_up = Instant::now() + LET_GO;
+fn open_when_unlocked(settings: &::sled::Config) -> ::sled::Result<::sled::Db> {
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         match settings.open() {
             Err(::sled::Error::Io(error))
                 if error.to_string().contains("could not acquire lock")
-                    && Instant::now() < given_up =>
+                    && Instant::now() < deadline =>
             {
                 std::thread::sleep(Duration::from_millis(10));
             }
@@ -105,7 +105,7 @@ impl SledEngine {
             // sled has no memtables, and its memory use outside the cache cannot be limited.
             .cache_capacity(memory.total() - memory.process)
             .flush_every_ms(flush_every_ms);
-        let db = open_when_let_go(&settings).map_err(|error| {
+        let db = open_when_unlocked(&settings).map_err(|error| {
             StoreError::Io(format!(
                 "{}: {error}; check free disk space and permissions",
                 directory.display()
@@ -204,7 +204,7 @@ impl Engine for SledEngine {
                 .db
                 .range::<&[u8], _>((Bound::Included(&start[..]), end))
                 .keys()
-                .take(DROP_AT_ONCE)
+                .take(DROP_BATCH_KEYS)
             {
                 removal.remove(key.map_err(|error| io_error(&error))?);
                 count += 1;
@@ -231,7 +231,7 @@ impl Engine for SledEngine {
                 record(&key, &value)
             });
             match read {
-                Ok(_) if bytes < CHECKED_AT_ONCE => {}
+                Ok(_) if bytes < CHECK_BATCH_BYTES => {}
                 Ok(_) if pace(std::mem::take(&mut bytes)) => {}
                 Ok(_) => return Ok(checked),
                 Err(StoreError::Corruption(what)) => {

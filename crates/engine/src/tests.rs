@@ -96,7 +96,7 @@ fn on_every_engine(test: impl Fn(&dyn Engine, &Reports)) {
 }
 
 #[test]
-fn what_is_durable_is_read() {
+fn durable_writes_are_readable() {
     on_every_engine(|engine, reports| {
         store(
             engine,
@@ -132,7 +132,7 @@ fn a_scan_pages_through_one_partition_in_key_order() {
 }
 
 #[test]
-fn a_range_that_runs_backwards_is_empty() {
+fn an_inverted_range_is_empty() {
     on_every_engine(|engine, reports| {
         store(engine, reports, 1, vec![(key(0, "a"), record(1, "1"))]);
         let mut range = KeyRange::of_partition(KeyspaceId(1), PartitionId(0), b"", None);
@@ -142,7 +142,7 @@ fn a_range_that_runs_backwards_is_empty() {
 }
 
 #[test]
-fn a_dropped_keyspace_is_gone_and_its_neighbours_are_whole() {
+fn dropping_a_keyspace_leaves_its_neighbours_intact() {
     for kind in KINDS {
         let directory = tempfile::tempdir().unwrap();
         let in_keyspace = |id, n: u32| {
@@ -200,7 +200,7 @@ fn a_dropped_keyspace_is_gone_and_its_neighbours_are_whole() {
 }
 
 #[test]
-fn a_closed_store_is_found_again() {
+fn data_survives_reopening() {
     for kind in KINDS.iter().filter(|kind| **kind != EngineKind::Memory) {
         let directory = tempfile::tempdir().unwrap();
         for seq in 1..=2 {
@@ -238,12 +238,12 @@ fn batches_of_several_shards_are_each_reported_in_their_order() {
 }
 
 #[test]
-fn a_check_of_what_is_sound_finds_nothing_and_ends_when_it_shall() {
+fn a_scrub_of_intact_data_finds_nothing_and_can_be_cancelled() {
     on_every_engine(|engine, reports| {
         let rows = (0..500).map(|n| (key(0, &format!("k{n}")), record(1, &"v".repeat(5000))));
         store(engine, reports, 1, rows.collect());
-        for goes_on in [true, false] {
-            let checked = engine.check(&mut |_| goes_on).unwrap();
+        for continues in [true, false] {
+            let checked = engine.check(&mut |_| continues).unwrap();
             assert_eq!(checked.damage, []);
         }
     });

@@ -57,7 +57,7 @@ mod tests {
     use prost_types::{FileDescriptorProto, FileDescriptorSet};
 
     #[test]
-    fn other_languages_are_told_which_package_the_code_belongs_to() {
+    fn every_file_sets_go_and_java_packages() {
         let files: Vec<FileDescriptorProto> =
             FileDescriptorSet::decode(super::DESCRIPTORS).unwrap().file;
         assert_eq!(files.len(), 3);
@@ -70,8 +70,8 @@ mod tests {
 
     /// A field named after a keyword cannot be accessed as a normal attribute.
     #[test]
-    fn no_new_field_has_a_name_that_is_a_word_of_python() {
-        const WORDS: [&str; 35] = [
+    fn no_new_field_is_a_python_keyword() {
+        const KEYWORDS: [&str; 35] = [
             "False", "None", "True", "and", "as", "assert", "async", "await", "break", "class",
             "continue", "def", "del", "elif", "else", "except", "finally", "for", "from", "global",
             "if", "import", "in", "is", "lambda", "nonlocal", "not", "or", "pass", "raise",
@@ -84,7 +84,7 @@ mod tests {
             .flat_map(|file| &file.message_type);
         let fields = messages
             .flat_map(|message| message.field.iter().map(|field| (message.name(), field.name())));
-        let unreachable: Vec<_> = fields.filter(|(_, field)| WORDS.contains(field)).collect();
+        let unreachable: Vec<_> = fields.filter(|(_, field)| KEYWORDS.contains(field)).collect();
         assert_eq!(unreachable, [("MemberEvent", "from")], "`from_state` is its alias");
     }
 }

@@ -63,8 +63,8 @@ pub const OFFER_HEADER: &str = "kvorum-plain";
 const HEARTBEAT: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 2000 });
 /// The idle timeouts of a caller and a server, in heartbeat intervals. The server's value is also
 /// the write timeout on both sides.
-const CALLER_PATIENCE: u32 = 4;
-const SERVER_PATIENCE: u32 = 15;
+const CALLER_TIMEOUT_TICKS: u32 = 4;
+const SERVER_TIMEOUT_TICKS: u32 = 15;
 
 /// Connects to `HOST:PORT`. The timeout is divided among the host's addresses, so that an
 /// unresponsive one leaves time for the others.
@@ -116,10 +116,10 @@ impl<A: Message + Default, S: AsyncRead + AsyncWrite + Unpin> Call<A, S> {
         limit_bytes: usize,
     ) -> Result<Option<Response<Self>>, Status> {
         let (reading, writing) = Shared::pair(stream);
-        let mut incoming = Incoming::new(reading, limit_bytes, CALLER_PATIENCE);
+        let mut incoming = Incoming::new(reading, limit_bytes, CALLER_TIMEOUT_TICKS);
         let mut outgoing = Outgoing::new(writing, preface);
         outgoing.begin(metadata);
-        if outgoing.flush().await.is_err() || !incoming.begins_with(preface).await? {
+        if outgoing.flush().await.is_err() || !incoming.read_preface(preface).await? {
             return Ok(None);
         }
         let metadata = incoming.metadata().await?;
@@ -185,7 +185,7 @@ pub async fn serve_stream<R, A, S, T>(
     T: AsyncRead + AsyncWrite + Unpin,
 {
     let (reading, writing) = Shared::pair(stream);
-    let mut incoming = Incoming::new(reading, limit_bytes, SERVER_PATIENCE);
+    let mut incoming = Incoming::new(reading, limit_bytes, SERVER_TIMEOUT_TICKS);
     let mut outgoing = Outgoing::new(writing, preface);
     let sent = match incoming.metadata().await.and_then(|metadata| handler(&metadata, incoming)) {
         Ok(response) => {

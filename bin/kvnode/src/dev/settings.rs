@@ -11,7 +11,7 @@ use crate::args::DevArgs;
 const DEFAULT_NODES: u16 = 3;
 
 /// Keeps the settings files of a running cluster from being overwritten.
-pub(super) fn refuse_if_running(directory: &Directory) -> Result<()> {
+pub(super) fn ensure_stopped(directory: &Directory) -> Result<()> {
     Ok(directory
         .ensure_stopped(|data| matches!(DataDir::open(data), Err(DataDirError::Locked(_))))?)
 }
@@ -38,7 +38,7 @@ pub(super) fn write(args: &DevArgs, directory: &Directory) -> Result<Vec<Node>> 
 }
 
 /// The settings file of an added node.
-pub(super) fn like_first(directory: &Directory, node: &Node) -> Result<String> {
+pub(super) fn settings_for_added_node(directory: &Directory, node: &Node) -> Result<String> {
     Ok(file(Settings::from_file(&directory.settings_file(1), "`kvnode dev`")?, node))
 }
 
@@ -85,11 +85,11 @@ mod tests {
         write(args, &Directory::new(&args.dir))
     }
 
-    fn refuse_if_it_runs(dir: &std::path::Path) -> Result<()> {
-        refuse_if_running(&Directory::new(dir))
+    fn check_stopped(dir: &std::path::Path) -> Result<()> {
+        ensure_stopped(&Directory::new(dir))
     }
 
-    fn complaint(line: &[&str], variable: Option<(&str, &str)>) -> String {
+    fn error_for(line: &[&str], variable: Option<(&str, &str)>) -> String {
         let variable = |name: &str| {
             variable.filter(|(given, _)| *given == name).map(|(_, value)| value.into())
         };
@@ -97,34 +97,34 @@ mod tests {
     }
 
     #[test]
-    fn what_dev_chooses_or_what_is_wrong_is_refused_with_its_place() {
-        let flag = complaint(&["--listen", "127.0.0.1:1"], None);
+    fn reserved_and_invalid_settings_are_rejected_with_their_origin() {
+        let flag = error_for(&["--listen", "127.0.0.1:1"], None);
         assert!(flag.starts_with("flag --listen: `kvnode dev` chooses it"), "{flag}");
-        let variable = complaint(&[], Some(("KVORUM_NAME", "n7")));
+        let variable = error_for(&[], Some(("KVORUM_NAME", "n7")));
         assert!(
             variable.starts_with("variable KVORUM_NAME: `kvnode dev` chooses it"),
             "{variable}"
         );
-        let engine = complaint(&[], Some(("KVORUM_ENGINE", "rocks")));
+        let engine = error_for(&[], Some(("KVORUM_ENGINE", "rocks")));
         assert_eq!(engine, "variable KVORUM_ENGINE: `rocks` is not one of lsm, sled, memory");
     }
 
     #[test]
-    fn a_cluster_that_runs_keeps_its_settings() {
+    fn a_running_cluster_keeps_its_settings() {
         let directory = tempfile::tempdir().unwrap();
         let dir = directory.path();
-        assert!(refuse_if_it_runs(dir).is_ok(), "no cluster exists");
+        assert!(check_stopped(dir).is_ok(), "no cluster exists");
         plan(&dev_args(&["--dir", dir.to_str().unwrap(), "--base-port", "8400"])).unwrap();
-        assert!(refuse_if_it_runs(dir).is_ok(), "the cluster has not started");
+        assert!(check_stopped(dir).is_ok(), "the cluster has not started");
         let running = DataDir::open(&dir.join("n3")).unwrap();
-        let refused = refuse_if_it_runs(dir).unwrap_err().to_string();
+        let refused = check_stopped(dir).unwrap_err().to_string();
         assert!(refused.starts_with("n3 runs in ") && refused.contains("--dir"), "{refused}");
         drop(running);
-        assert!(refuse_if_it_runs(dir).is_ok());
+        assert!(check_stopped(dir).is_ok());
     }
 
     #[test]
-    fn each_node_gets_a_file_that_holds_what_was_chosen_and_what_was_given() {
+    fn each_node_file_has_generated_and_user_settings() {
         let directory = tempfile::tempdir().unwrap();
         let dir = directory.path().to_str().unwrap();
         let nodes =

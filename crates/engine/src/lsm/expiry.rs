@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_value_that_expired_long_enough_ago_is_taken() {
+    fn only_values_past_the_grace_period_are_dropped() {
         for value in [&b"v"[..], b"", &[7; 5000]] {
             let (record, decision) = decide(Some(value), Some(NOW - GRACE));
             let Decision::Replace(stored) = decision else { panic!("{decision:?}") };
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_record_stays_as_it_is() {
+    fn invalid_records_are_kept() {
         let expiry = Expiry { unix_ms: Arc::new(|| NOW), grace_ms: GRACE };
         for stored in [&b""[..], b"x", &[9; 40], &[1, 255, 0]] {
             assert_eq!(expiry.decide(b"key", stored), Decision::Keep);

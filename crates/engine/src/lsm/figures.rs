@@ -2,10 +2,10 @@
 
 use kvorum_lsm::{LevelMetrics, Metrics};
 
-use super::hot::HotFigures;
+use super::hot::HotMetrics;
 use crate::{Figure, Unit};
 
-pub(super) fn figures(lsm: &Metrics, hot: HotFigures) -> Vec<Figure> {
+pub(super) fn figures(lsm: &Metrics, hot: HotMetrics) -> Vec<Figure> {
     let (counter, gauge) = (Figure::counter, Figure::gauge);
     let by_level = |figure: Figure, number: fn(&LevelMetrics) -> u64| {
         figure.with_label(

@@ -6,8 +6,8 @@
 //! The cache is consulted after [`Db::try_get`](kvorum_lsm::Db::try_get), and only if that would
 //! need disk I/O. Consulting it first would gain nothing when both have the record: a hit costs as
 //! much CPU time as a lookup in a cached block. On a miss, as for records that are in a memtable or
-//! rarely read, it would almost double the read time (`docs/benchmarks.md`). So each hit here saves
-//! a file read, and each miss causes one.
+//! rarely read, it would almost double the read time (`crates/lsm/BENCHMARKS.md`). So each hit here
+//! saves a file read, and each miss causes one.
 //!
 //! # Why it never returns stale records
 //!
@@ -58,12 +58,12 @@ pub(super) struct Stripe(u32);
 struct Entry {
     record: Record,
     /// The stripe's count before the record was read.
-    noted: u64,
+    stripe_count: u64,
 }
 
 /// Cache statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct HotFigures {
+pub(super) struct HotMetrics {
     pub(super) hits: u64,
     pub(super) misses: u64,
     pub(super) records: u64,
@@ -94,18 +94,19 @@ impl HotRecords {
         }
     }
 
-    pub(super) fn place(&self, key: &StoredKey) -> Stripe {
+    pub(super) fn stripe_of(&self, key: &StoredKey) -> Stripe {
         Stripe(self.hash.hash_one(key.as_bytes()) as u32 & (self.stripes.len() - 1) as u32)
     }
 
     fn stripe(&self, key: &StoredKey) -> &AtomicU64 {
-        &self.stripes[self.place(key).0 as usize]
+        &self.stripes[self.stripe_of(key).0 as usize]
     }
 
     /// Returns the cached record, unless it may be stale.
     pub(super) fn get(&self, key: &StoredKey) -> Option<Record> {
         let count = self.stripe(key).load(Ordering::Acquire);
-        let entry = self.entries.get(&key.as_bytes()[..]).filter(|entry| entry.noted == count);
+        let entry =
+            self.entries.get(&key.as_bytes()[..]).filter(|entry| entry.stripe_count == count);
         let counter = if entry.is_some() { &self.hits } else { &self.misses };
         counter.fetch_add(1, Ordering::Relaxed);
         entry.map(|entry| entry.record)
@@ -120,21 +121,21 @@ impl HotRecords {
         key: &StoredKey,
         read: impl FnOnce() -> Result<Option<Record>, E>,
     ) -> Result<Option<Record>, E> {
-        let noted = self.stripe(key).load(Ordering::Acquire);
+        let stripe_count = self.stripe(key).load(Ordering::Acquire);
         let record = read()?;
         if let Some(record) = &record {
             // Copy the key: it may be a slice of a whole message, which the cache must not pin.
             let key = Bytes::copy_from_slice(key.as_bytes());
-            self.entries.insert(key, Entry { record: record.clone(), noted });
+            self.entries.insert(key, Entry { record: record.clone(), stripe_count });
         }
         Ok(record)
     }
 
     /// Invalidates these stripes. Call after the new versions are visible in the store, and before
     /// they are reported durable.
-    pub(super) fn written(&self, places: &[Stripe]) {
-        for place in places {
-            self.stripes[place.0 as usize].fetch_add(1, Ordering::Release);
+    pub(super) fn written(&self, stripes: &[Stripe]) {
+        for stripe in stripes {
+            self.stripes[stripe.0 as usize].fetch_add(1, Ordering::Release);
         }
     }
 
@@ -146,8 +147,8 @@ impl HotRecords {
         }
     }
 
-    pub(super) fn figures(&self) -> HotFigures {
-        HotFigures {
+    pub(super) fn figures(&self) -> HotMetrics {
+        HotMetrics {
             hits: self.hits.load(Ordering::Relaxed),
             misses: self.misses.load(Ordering::Relaxed),
             records: self.entries.entry_count(),
@@ -185,12 +186,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_is_kept_until_it_is_written() {
+    fn a_record_is_cached_until_overwritten() {
         let hot = HotRecords::new(1 << 20);
         assert_eq!(hot.get(&key("a")), None);
         fill(&hot, &key("a"), record(1, 10));
         assert_eq!(hot.get(&key("a")), Some(record(1, 10)));
-        hot.written(&[hot.place(&key("a"))]);
+        hot.written(&[hot.stripe_of(&key("a"))]);
         assert_eq!(hot.get(&key("a")), None);
         fill(&hot, &key("a"), record(2, 10));
         assert_eq!(hot.get(&key("a")), Some(record(2, 10)));
@@ -198,11 +199,11 @@ mod tests {
     }
 
     #[test]
-    fn what_was_read_before_a_write_is_not_believed_after_it() {
+    fn a_fill_that_races_with_a_write_is_invalid() {
         let hot = HotRecords::new(1 << 20);
         // The write becomes visible after the reader has loaded the old record.
         let old = hot.fill(&key("a"), || {
-            hot.written(&[hot.place(&key("a"))]);
+            hot.written(&[hot.stripe_of(&key("a"))]);
             Ok::<_, Infallible>(Some(record(1, 10)))
         });
         assert_eq!(old, Ok(Some(record(1, 10))), "this read started before the write");
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_forgotten_is_read_anew_and_the_rest_is_kept() {
+    fn forget_evicts_only_the_prefix() {
         let hot = HotRecords::new(1 << 20);
         let neighbour = StoredKey::new(KeyspaceId(2), PartitionId(0), b"a");
         for key in [&key("a"), &key("b"), &neighbour] {
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn it_holds_no_more_than_its_share() {
+    fn the_cache_stays_within_its_capacity() {
         let hot = HotRecords::new(1 << 20);
         for n in 0..10_000 {
             fill(&hot, &key(&n.to_string()), record(1, 1000));
@@ -235,7 +236,7 @@ mod tests {
     /// A writer publishes versions of one key, invalidates the stripe and reports them. A reader
     /// must never see a version older than the one reported when it started.
     #[test]
-    fn threads_on_one_key_never_see_less_than_was_reported() {
+    fn concurrent_readers_never_see_stale_records() {
         let hot = HotRecords::new(1 << 20);
         let (store, reported, done) =
             (Mutex::new(record(0, 8)), AtomicU64::new(0), AtomicBool::new(false));
@@ -269,7 +270,7 @@ mod tests {
                 .collect();
             for version in 1..=30_000 {
                 *store.lock().unwrap() = record(version, 8);
-                hot.written(&[hot.place(&key)]);
+                hot.written(&[hot.stripe_of(&key)]);
                 reported.store(version, Ordering::Release);
                 if version % 64 == 0 {
                     std::thread::yield_now();

@@ -108,7 +108,7 @@ fn files(directory: &Path, end: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_hot_cache_saves_reads_of_what_is_not_in_memory_and_never_hides_a_write() {
+fn the_hot_cache_saves_disk_reads_and_never_hides_a_write() {
     let directory = tempfile::tempdir().unwrap();
     let (engine, journal) = open(directory.path());
     submit(&engine, 1, vec![(key("a"), record(1, b"old", None))]);
@@ -137,7 +137,7 @@ fn the_hot_cache_saves_reads_of_what_is_not_in_memory_and_never_hides_a_write() 
 }
 
 #[test]
-fn what_the_system_has_in_memory_is_read_at_once_and_now_and_then_left_to_fill_the_caches() {
+fn page_cache_hits_are_read_inline_except_for_periodic_fills() {
     use kvorum_lsm::disk::{Disk, RealDisk};
 
     let directory = tempfile::tempdir().unwrap();
@@ -166,7 +166,7 @@ fn what_the_system_has_in_memory_is_read_at_once_and_now_and_then_left_to_fill_t
 }
 
 #[test]
-fn a_cache_that_scans_have_filled_is_not_filled_once_more() {
+fn scans_count_towards_cache_warm_up() {
     let directory = tempfile::tempdir().unwrap();
     let (engine, journal) = open(directory.path());
     let stored = record(1, &[7; BLOCK_BYTES as usize], None);
@@ -229,7 +229,7 @@ fn threads_that_hammer_one_key_see_every_write_that_was_reported() {
 }
 
 #[test]
-fn an_expired_value_is_taken_by_compaction_and_its_version_stays() {
+fn compaction_drops_expired_values_but_keeps_versions() {
     let directory = tempfile::tempdir().unwrap();
     let clock = Arc::new(AtomicU64::new(1_000));
     let (engine, journal) = try_open(directory.path(), &clock).unwrap();
@@ -289,7 +289,7 @@ fn an_expired_value_is_taken_by_compaction_and_its_version_stays() {
 }
 
 #[test]
-fn damage_is_told_with_file_and_place_and_what_to_do() {
+fn corruption_is_reported_with_file_offset_and_remedy() {
     let directory = tempfile::tempdir().unwrap();
     let (engine, journal) = open(directory.path());
     let rows = (0..2000).map(|n| (key(&format!("k{n}")), record(1, &[7; 200], None)));
@@ -320,10 +320,10 @@ fn damage_is_told_with_file_and_place_and_what_to_do() {
     assert!(what.contains(table.to_str().unwrap()) && what.contains(" at byte "), "{what}");
     let range = KeyRange::of_partition(KeyspaceId(1), PartitionId(7), b"", None);
     assert!(matches!(engine.scan(&range, u32::MAX), Err(StoreError::Corruption(_))));
-    let told = journal.damaged.lock().unwrap().clone();
-    assert_eq!(told.len(), errors.len() + 1, "each read and the scan");
-    assert!(told.iter().all(|damage| *damage == checked.damage[0]), "{told:?}");
-    assert_eq!(told[0].table.as_deref(), table.file_name().unwrap().to_str());
+    let reported = journal.damaged.lock().unwrap().clone();
+    assert_eq!(reported.len(), errors.len() + 1, "each read and the scan");
+    assert!(reported.iter().all(|damage| *damage == checked.damage[0]), "{reported:?}");
+    assert_eq!(reported[0].table.as_deref(), table.file_name().unwrap().to_str());
     engine.close().unwrap();
     drop(engine);
     std::fs::write(&table, &whole).unwrap();
@@ -343,7 +343,7 @@ fn damage_is_told_with_file_and_place_and_what_to_do() {
 }
 
 #[test]
-fn each_durability_syncs_when_it_says_and_closing_makes_all_durable() {
+fn each_durability_syncs_as_documented_and_close_syncs_all() {
     for durability in [Durability::Always, Durability::Interval, Durability::Never] {
         let directory = tempfile::tempdir().unwrap();
         let (engine, journal) = open_with(directory.path(), durability, &Arc::default()).unwrap();
@@ -361,7 +361,7 @@ fn each_durability_syncs_when_it_says_and_closing_makes_all_durable() {
 }
 
 #[test]
-fn a_store_in_use_is_refused() {
+fn a_store_in_use_cannot_be_opened() {
     let directory = tempfile::tempdir().unwrap();
     let (_engine, _) = open(directory.path());
     let Err(StoreError::Io(what)) = try_open(directory.path(), &Arc::default()) else {
@@ -371,7 +371,7 @@ fn a_store_in_use_is_refused() {
 }
 
 #[test]
-fn after_close_nothing_is_taken_and_that_is_told_once() {
+fn submitting_after_close_reports_one_failure() {
     let directory = tempfile::tempdir().unwrap();
     let (engine, journal) = open(directory.path());
     engine.close().unwrap();
@@ -383,7 +383,7 @@ fn after_close_nothing_is_taken_and_that_is_told_once() {
 }
 
 #[test]
-fn the_settings_fit_whatever_the_memory() {
+fn options_are_valid_for_any_memory_budget() {
     for budget in [0, MIN_MEMORY, 256 << 20, 8 << 30, 1 << 40] {
         options(&Shares::of(budget)).validate().unwrap();
     }

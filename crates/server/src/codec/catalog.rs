@@ -167,13 +167,13 @@ mod tests {
     }
 
     #[test]
-    fn a_catalog_survives_its_way() {
+    fn a_catalog_round_trips() {
         let bytes = catalog_to_wire(&catalog()).encode_to_vec();
         assert_eq!(catalog_from_wire(v1::Catalog::decode(&bytes[..]).unwrap()).unwrap(), catalog());
     }
 
     #[test]
-    fn hostile_catalogs_are_refused() {
+    fn invalid_catalogs_are_rejected() {
         let broken = |spoil: fn(&mut v1::Catalog)| {
             let mut wire = catalog_to_wire(&catalog());
             spoil(&mut wire);
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_changes_are_refused() {
+    fn invalid_changes_are_rejected() {
         let keyspace = v1::Keyspace { name: "carts".to_owned(), ..v1::Keyspace::default() };
         let mode = alteration_from_wire(keyspace.clone(), &["mode".to_owned()]);
         assert!(matches!(mode, Err(BadCatalog::Field(field)) if field == "mode"));

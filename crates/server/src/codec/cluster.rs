@@ -17,7 +17,7 @@ use kvorum_wire::v1;
 use crate::codec::catalog::{BadCatalog, catalog_from_wire, catalog_to_wire};
 
 /// The highest accepted version number, which leaves headroom for later versions.
-const HIGHEST: u64 = 1 << 60;
+const MAX_VERSION_NUMBER: u64 = 1 << 60;
 
 /// Why a message is not a valid cluster state or vote.
 #[derive(Debug, thiserror::Error)]
@@ -81,7 +81,7 @@ pub(crate) fn cluster_to_wire(cluster: &Cluster) -> v1::ClusterState {
 
 pub(crate) fn cluster_from_wire(state: v1::ClusterState) -> Result<Cluster, BadCluster> {
     let version = version_from_wire(state.version);
-    if version.number > HIGHEST {
+    if version.number > MAX_VERSION_NUMBER {
         return Err(BadCluster::Version(version.number));
     }
     let plan = state.plan.ok_or(BadCluster::Missing("plan"))?;
@@ -165,11 +165,11 @@ fn exclusion_from_wire(exclusion: v1::Exclusion) -> Exclusion {
 }
 
 /// Encodes replica slots as a bit mask, with the first slot in the lowest bit.
-fn bits(places: ReplicaSet) -> u64 {
-    places.iter().fold(0, |bits, place| bits | 1 << place)
+fn bits(slots: ReplicaSet) -> u64 {
+    slots.iter().fold(0, |bits, place| bits | 1 << place)
 }
 
-fn places(bits: u64) -> ReplicaSet {
+fn slots(bits: u64) -> ReplicaSet {
     (0..64).filter(|place| bits >> place & 1 == 1).collect()
 }
 
@@ -183,10 +183,10 @@ fn layout_from_wire(layout: v1::Layout) -> Result<Layout, BadCluster> {
     let replication: Replication = layout.replication.parse()?;
     let row = |row: &v1::LayoutRow| Row {
         since: RowVersion(row.since),
-        silent: places(row.silent),
-        joining: places(row.joining),
-        leaving: places(row.leaving),
-        fetching: places(row.fetching),
+        silent: slots(row.silent),
+        joining: slots(row.joining),
+        leaving: slots(row.leaving),
+        fetching: slots(row.fetching),
     };
     let removed = layout.members.iter().filter(|member| member.removed);
     let removed = removed.map(|member| NodeId(member.id)).collect();
@@ -349,7 +349,7 @@ pub(crate) fn saved_state_from_wire(mut saved: v1::SavedState) -> Result<SavedSt
     let votes = saved.votes.take().map(votes_from_wire).transpose()?;
     let cluster = match saved.state.take() {
         Some(state) => Some(cluster_from_wire(state)?),
-        None => by_founder(saved)?,
+        None => cluster_from_format_1(saved)?,
     };
     Ok(SavedState { cluster: cluster.map(Arc::new), votes, known })
 }
@@ -357,7 +357,7 @@ pub(crate) fn saved_state_from_wire(mut saved: v1::SavedState) -> Result<SavedSt
 /// Reads the cluster state from format 1, in which the bootstrap node decided alone. That node
 /// becomes the only voter, with no directory ID. Without a layout no node held data, so the cluster
 /// bootstraps again.
-fn by_founder(saved: v1::SavedState) -> Result<Option<Cluster>, BadCluster> {
+fn cluster_from_format_1(saved: v1::SavedState) -> Result<Option<Cluster>, BadCluster> {
     let v1::SavedState { cluster: Some(id), layout: Some(layout), catalog, .. } = saved else {
         return Ok(None);
     };

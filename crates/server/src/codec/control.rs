@@ -33,13 +33,13 @@ pub(crate) enum BadControl {
 /// sender's address.
 const FRAME_BYTES: usize = 96;
 /// The maximum size of a gossip message on the wire, including its frame.
-const LEAVING_BYTES: usize = 1400;
+const MAX_WIRE_BYTES: usize = 1400;
 
 /// The gossip configuration for a node whose advertised address has this length.
 pub(crate) fn gossip_config(address_len: usize) -> gossip::Config {
-    const LEAST: usize = 1200;
+    const MIN_MESSAGE_BYTES: usize = 1200;
     gossip::Config {
-        message_bytes: (LEAVING_BYTES - FRAME_BYTES - address_len).max(LEAST),
+        message_bytes: (MAX_WIRE_BYTES - FRAME_BYTES - address_len).max(MIN_MESSAGE_BYTES),
         ..gossip::Config::default()
     }
 }
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn every_control_message_survives_its_way() {
+    fn every_control_message_round_trips() {
         let cluster = Arc::new(cluster(3));
         let (version, directory) = (cluster.version, DirectoryId(6));
         let founder = Candidate { member: cluster.members()[1].clone(), directory };
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_message_of_gossip_fits_its_limit_when_it_leaves_sealed() {
+    fn a_full_gossip_message_with_its_mac_fits_the_limit() {
         let message = gossip(60);
         let body = message.encoded_len();
         assert!(body > 1000, "the message should be full, but has {body} bytes");
@@ -210,11 +210,11 @@ mod tests {
             crate::peer::seal::Seal::new(Some(&crate::peer::cluster_key::ClusterKey([7; 32])));
         let frames = v1::ControlFrames { frames: vec![sealed.seal(&control_frame(message))] };
         let bytes = prost::Message::encoded_len(&frames);
-        assert!(bytes <= LEAVING_BYTES, "{bytes} bytes");
+        assert!(bytes <= MAX_WIRE_BYTES, "{bytes} bytes");
     }
 
     #[test]
-    fn gossip_that_makes_no_sense_is_refused() {
+    fn malformed_gossip_is_rejected() {
         for bytes in [&[][..], &[0xff; 3], &[1; 2000]] {
             let body = Some(Wire::Gossip(bytes.to_vec().into()));
             let frame = v1::ControlFrame { body, ..v1::ControlFrame::default() };

@@ -87,9 +87,9 @@ pub(crate) fn frame(to: PeerShard, row: RowVersion, message: Message) -> v1::Fra
         Message::ReadHints { key, .. } => {
             Wire::ReadHints(v1::ReadHints { stored_key: key.as_bytes().clone() })
         }
-        Message::HintsReply { hints, .. } => {
-            Wire::HintsReply(v1::HintsReply { hints: hints.into_iter().map(kept_hint).collect() })
-        }
+        Message::HintsReply { hints, .. } => Wire::HintsReply(v1::HintsReply {
+            hints: hints.into_iter().map(hint_to_wire).collect(),
+        }),
         Message::Scan {
             range: KeyRange { start, after_start, end }, limit_bytes, fetches, ..
         } => Wire::Scan(v1::Scan { start, after_start, end, limit_bytes, fetches }),
@@ -145,7 +145,7 @@ fn rows_from_wire(rows: Vec<v1::StoredRow>) -> Result<Rows, BadFrame> {
     rows.into_iter().map(row).collect()
 }
 
-fn kept_hint(hint: KeptHint) -> v1::KeptHint {
+fn hint_to_wire(hint: KeptHint) -> v1::KeptHint {
     let version = |Outline { dot, bytes, expires_at_ms }: Outline| v1::KeptVersion {
         timestamp: dot.time.to_bits(),
         actor: dot.actor.0,
@@ -156,7 +156,7 @@ fn kept_hint(hint: KeptHint) -> v1::KeptHint {
     v1::KeptHint { target: target.0, owed, versions: versions.into_iter().map(version).collect() }
 }
 
-fn hint_kept(hint: v1::KeptHint) -> KeptHint {
+fn hint_from_wire(hint: v1::KeptHint) -> KeptHint {
     let version = |version: v1::KeptVersion| Outline {
         dot: Dot { time: Timestamp::from_bits(version.timestamp), actor: ActorId(version.actor) },
         bytes: version.bytes,
@@ -274,7 +274,7 @@ fn forward_reply(response: Response) -> v1::ForwardReply {
     v1::ForwardReply { outcome: Some(outcome) }
 }
 
-fn forward_answer(reply: v1::ForwardReply) -> Result<Response, BadFrame> {
+fn forward_reply_from_wire(reply: v1::ForwardReply) -> Result<Response, BadFrame> {
     use v1::forward_reply::Outcome;
     Ok(match reply.outcome.ok_or_else(|| BadFrame::missing("outcome"))? {
         Outcome::Value(value) => Response::Value {
@@ -320,8 +320,8 @@ pub(crate) fn receive(frame: v1::Frame) -> Result<Received, BadFrame> {
 }
 
 /// A marker frame with the send time of the frames that follow it.
-pub(crate) fn leaving(lane_time: Duration) -> v1::Frame {
-    let left_ms = u64::try_from(lane_time.as_millis()).unwrap_or(u64::MAX);
+pub(crate) fn leaving(since_open: Duration) -> v1::Frame {
+    let left_ms = u64::try_from(since_open.as_millis()).unwrap_or(u64::MAX);
     v1::Frame { message: Some(Wire::LeftMs(left_ms)), ..Default::default() }
 }
 
@@ -375,7 +375,7 @@ pub(crate) fn unpack(frame: v1::Frame) -> Result<Unpacked, BadFrame> {
         }
         Wire::ReadHints(read) => Message::ReadHints { op, key: StoredKey::parse(read.stored_key)? },
         Wire::HintsReply(reply) => {
-            Message::HintsReply { op, hints: reply.hints.into_iter().map(hint_kept).collect() }
+            Message::HintsReply { op, hints: reply.hints.into_iter().map(hint_from_wire).collect() }
         }
         Wire::Scan(scan) => {
             let range =
@@ -414,7 +414,9 @@ pub(crate) fn unpack(frame: v1::Frame) -> Result<Unpacked, BadFrame> {
             sum: reply.sum,
         },
         Wire::Forward(forward) => Message::Forward { op, request: forwarded(forward)? },
-        Wire::ForwardReply(reply) => Message::ForwardReply { op, response: forward_answer(reply)? },
+        Wire::ForwardReply(reply) => {
+            Message::ForwardReply { op, response: forward_reply_from_wire(reply)? }
+        }
         Wire::Refused(error) => Message::Refused { op, failure: error_from_wire(error) },
         Wire::RowChanged(v1::Nothing {}) => Message::RowChanged { op },
     };
@@ -623,7 +625,7 @@ mod tests {
     }
 
     #[test]
-    fn every_message_survives_its_way() {
+    fn every_message_round_trips() {
         let to = PeerShard { node: kvorum_node::NodeId(1), shard: ShardIndex(3) };
         let row = RowVersion(4);
         for message in messages() {
@@ -640,7 +642,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_without_sense_is_refused() {
+    fn malformed_frames_are_rejected() {
         let write = |key: &'static [u8], record: &'static [u8]| v1::Write {
             stored_key: key.into(),
             record: record.into(),

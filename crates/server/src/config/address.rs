@@ -4,22 +4,26 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// A suffix for the error message, such as `; write [::1]:7401`. Empty if there is no suggestion.
 #[derive(Debug, PartialEq)]
-pub(super) struct Wrong(pub(super) String);
+pub(super) struct Advice(pub(super) String);
 
-impl Wrong {
+impl Advice {
     fn write(address: &str) -> Self {
         Self(format!("; write {address}"))
     }
 }
 
 /// Parses a local or remote address. `port` is the default port, used in suggestions.
-pub(super) fn parse(text: &str, port: u16) -> Result<String, Wrong> {
+pub(super) fn parse(text: &str, port: u16) -> Result<String, Advice> {
     if let Some((_, rest)) = text.split_once("://") {
         let place = rest.split(['/', '?', '#']).next().unwrap_or(rest);
-        return Err(parse(place, port).map_or_else(|wrong| wrong, |address| Wrong::write(&address)));
+        return Err(
+            parse(place, port).map_or_else(|wrong| wrong, |address| Advice::write(&address))
+        );
     }
     if let Some(place) = text.strip_suffix('/') {
-        return Err(parse(place, port).map_or_else(|wrong| wrong, |address| Wrong::write(&address)));
+        return Err(
+            parse(place, port).map_or_else(|wrong| wrong, |address| Advice::write(&address))
+        );
     }
     let bare = |host: &str, port: u16| format!("[{host}]:{port}");
     let (host, own_port) = match text.rsplit_once(':') {
@@ -27,31 +31,31 @@ pub(super) fn parse(text: &str, port: u16) -> Result<String, Wrong> {
             // IPv6 without brackets is ambiguous, but the last group is most likely the port.
             return Err(
                 match (host.parse::<Ipv6Addr>(), number(digits), text.parse::<Ipv6Addr>()) {
-                    (Ok(_), Some(port), _) => Wrong::write(&bare(host, port)),
-                    (_, _, Ok(_)) => Wrong::write(&bare(text, port)),
-                    _ => Wrong(String::new()),
+                    (Ok(_), Some(port), _) => Advice::write(&bare(host, port)),
+                    (_, _, Ok(_)) => Advice::write(&bare(text, port)),
+                    _ => Advice(String::new()),
                 },
             );
         }
         Some((host, digits)) if !host.is_empty() => (host, number(digits)),
-        _ if is_host(text) => return Err(Wrong::write(&format!("{text}:{port}"))),
-        _ => return Err(Wrong(String::new())),
+        _ if is_host(text) => return Err(Advice::write(&format!("{text}:{port}"))),
+        _ => return Err(Advice(String::new())),
     };
     if own_port.is_some() && is_host(host) {
         Ok(text.to_owned())
     } else {
-        Err(Wrong(String::new()))
+        Err(Advice(String::new()))
     }
 }
 
 /// Parses an address to advertise, which must not be a wildcard.
-pub(super) fn parse_reachable(text: &str, port: u16) -> Result<String, Wrong> {
+pub(super) fn parse_reachable(text: &str, port: u16) -> Result<String, Advice> {
     let address = parse_seed(text, port)?;
-    everywhere(&address).map_or(Ok(address), |why| Err(Wrong(format!("; {why}"))))
+    wildcard_warning(&address).map_or(Ok(address), |why| Err(Advice(format!("; {why}"))))
 }
 
 /// Explains the problem if this is a wildcard address, which the OS treats as the local machine.
-pub(super) fn everywhere(address: &str) -> Option<String> {
+pub(super) fn wildcard_warning(address: &str) -> Option<String> {
     let (host, _) = address.rsplit_once(':')?;
     let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
     ip.is_ok_and(|ip| ip.is_unspecified()).then(|| {
@@ -60,10 +64,10 @@ pub(super) fn everywhere(address: &str) -> Option<String> {
 }
 
 /// Parses an address to connect to.
-pub(super) fn parse_seed(text: &str, port: u16) -> Result<String, Wrong> {
+pub(super) fn parse_seed(text: &str, port: u16) -> Result<String, Advice> {
     let address = parse(text, port)?;
     if address.rsplit_once(':').and_then(|(_, own_port)| number(own_port)) == Some(0) {
-        return Err(Wrong(
+        return Err(Advice(
             "; port 0 is a wildcard for any free port: specify the actual port".to_owned(),
         ));
     }
@@ -104,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_nearly_an_address_is_refused_with_the_right_spelling() {
+    fn near_misses_are_rejected_with_a_suggestion() {
         for (text, right) in [
             ("::1:7401", "[::1]:7401"),
             ("2001:db8::7:8000", "[2001:db8::7]:8000"),
@@ -116,13 +120,13 @@ mod tests {
             ("db1", "db1:7401"),
             ("10.0.0.1", "10.0.0.1:7401"),
         ] {
-            assert_eq!(parse(text, 7401), Err(Wrong(format!("; write {right}"))), "{text}");
+            assert_eq!(parse(text, 7401), Err(Advice(format!("; write {right}"))), "{text}");
             assert_eq!(parse(right, 7401), Ok(right.to_owned()));
         }
     }
 
     #[test]
-    fn what_cannot_be_an_address_is_refused() {
+    fn invalid_addresses_are_rejected() {
         for text in [
             "",
             ":7401",
@@ -134,12 +138,12 @@ mod tests {
             "10.0.1:1",
             "[db1]:1",
         ] {
-            assert_eq!(parse(text, 7401), Err(Wrong(String::new())), "{text}");
+            assert_eq!(parse(text, 7401), Err(Advice(String::new())), "{text}");
         }
     }
 
     #[test]
-    fn others_cannot_be_reached_everywhere_or_anyhow() {
+    fn wildcards_cannot_be_advertised() {
         for text in ["0.0.0.0:7401", "[::]:7401", "db1:0"] {
             assert!(parse(text, 7401).is_ok());
             assert!(parse_reachable(text, 7401).unwrap_err().0.contains("is a wildcard"), "{text}");

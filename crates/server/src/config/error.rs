@@ -1,7 +1,7 @@
 //! The error type for reading and validating settings.
 
 /// A setting is invalid, or its file cannot be read. The message names the flag, environment
-/// variable or line at fault, and what is allowed there.
+/// variable or line at fault, and the allowed values.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct SettingsError {

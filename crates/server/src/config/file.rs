@@ -11,7 +11,7 @@ use super::layers::{Settings, Source};
 use super::table::{Kind, SETTINGS, Setting};
 
 /// The file size limit, about 100 times the size of a fully annotated file.
-const LONGEST: u64 = 1 << 20;
+const MAX_FILE_BYTES: u64 = 1 << 20;
 
 impl Settings {
     /// Reads a TOML settings file. `named_by` is the origin of the path for error messages, such as
@@ -20,7 +20,7 @@ impl Settings {
     /// # Errors
     /// The file is unreadable or not TOML, or has an unknown key or a value of the wrong type.
     pub fn from_file(path: &Path, named_by: &str) -> Result<Settings> {
-        let text = read_to_string(path, LONGEST).map_err(|error| {
+        let text = read_to_string(path, MAX_FILE_BYTES).map_err(|error| {
             invalid!("cannot read {} ({named_by}), which must be a TOML file", path.display())
                 .caused_by(error)
         })?;
@@ -30,10 +30,11 @@ impl Settings {
         let table = DeTable::parse(&text).map_err(|error| {
             let line = line(error.span().map_or(0, |span| span.start));
             let written = text.lines().nth(line - 1).unwrap_or_default();
-            let complaint = odd_blank(written).or_else(|| unquoted(written)).unwrap_or_else(|| {
-                format!("this is not TOML: {}", error.message().replace('\n', ", "))
-            });
-            invalid!("{}:{line}: {complaint}", path.display())
+            let error_text =
+                non_ascii_space(written).or_else(|| unquoted(written)).unwrap_or_else(|| {
+                    format!("this is not TOML: {}", error.message().replace('\n', ", "))
+                });
+            invalid!("{}:{line}: {error_text}", path.display())
         })?;
         let mut settings = Settings::default();
         for (key, value) in table.get_ref() {
@@ -42,14 +43,14 @@ impl Settings {
             let Some(setting) = Setting::find(key) else {
                 return Err(invalid!(
                     "{}: there is no such setting; {}",
-                    source.place(key),
-                    instead_of(key)
+                    source.location(key),
+                    suggest_key(key)
                 ));
             };
             let Some(found) = text_of(setting.kind, value.get_ref()) else {
-                let (place, written) = (source.place(key), &text[value.span()]);
+                let (location, written) = (source.location(key), &text[value.span()]);
                 return Err(invalid!(
-                    "{place}: `{written}` is not {} ({})",
+                    "{location}: `{written}` is not {} ({})",
                     setting.kind.words(),
                     setting.allowed
                 ));
@@ -61,7 +62,7 @@ impl Settings {
 }
 
 /// Suggests a replacement for an unknown key.
-fn instead_of(key: &str) -> String {
+fn suggest_key(key: &str) -> String {
     match Setting::find(&key.to_lowercase().replace('_', "-")) {
         Some(setting) => format!("it is written {}", setting.key),
         None => format!("use one of {}", SETTINGS.each_ref().map(Setting::key).join(", ")),
@@ -70,7 +71,7 @@ fn instead_of(key: &str) -> String {
 
 /// Diagnoses non-ASCII whitespace, which TOML rejects. It usually comes from text copied from a web
 /// page.
-fn odd_blank(line: &str) -> Option<String> {
+fn non_ascii_space(line: &str) -> Option<String> {
     let is_odd = |c: char| c.is_whitespace() && !c.is_ascii();
     line.contains(is_odd).then(|| {
         "there is a no-break space in this line; replace it with a regular space".to_owned()

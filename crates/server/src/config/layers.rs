@@ -113,7 +113,7 @@ impl Settings {
     /// Where a setting was set, as error messages name it: `flag --name`, `node.toml:3: name`.
     #[must_use]
     pub fn origin(&self, key: &str) -> Option<String> {
-        self.given.get(key).map(|(_, source)| source.place(key))
+        self.given.get(key).map(|(_, source)| source.location(key))
     }
 
     /// # Panics
@@ -141,12 +141,12 @@ impl Settings {
 
 impl Value<'_> {
     /// The error for an invalid value.
-    pub(super) fn refused(&self) -> SettingsError {
-        invalid!("{}: `{}` is not {}", self.place(), self.text, self.setting.allowed)
+    pub(super) fn invalid_value(&self) -> SettingsError {
+        invalid!("{}: `{}` is not {}", self.location(), self.text, self.setting.allowed)
     }
 
-    pub(super) fn place(&self) -> String {
-        self.source.place(self.setting.key)
+    pub(super) fn location(&self) -> String {
+        self.source.location(self.setting.key)
     }
 
     pub(super) fn elements(&self) -> impl Iterator<Item = &str> {
@@ -169,7 +169,7 @@ impl Value<'_> {
 
 impl Source {
     /// Describes the origin of this key's value, for error messages.
-    pub(super) fn place(&self, key: &str) -> String {
+    pub(super) fn location(&self, key: &str) -> String {
         match self {
             Source::Default => format!("default of {key}"),
             Source::File { path, line } => format!("{}:{line}: {key}", path.display()),
@@ -188,7 +188,7 @@ impl Source {
 fn utf8(setting: &Setting, source: &Source, value: &OsStr) -> Result<String> {
     let text = value.to_str().map(ToOwned::to_owned);
     text.ok_or_else(|| {
-        invalid!("{}: `{}` is not UTF-8 text", source.place(setting.key), value.display())
+        invalid!("{}: `{}` is not UTF-8 text", source.location(setting.key), value.display())
     })
 }
 

@@ -42,7 +42,7 @@ fn origin(value: &Value<'_>) -> String {
                 |c: char| if c.is_control() { c.escape_default().to_string() } else { c.into() };
             format!("file {}:{line}", path.display()).chars().map(escape).collect()
         }
-        Source::Variable | Source::Flag => value.place(),
+        Source::Variable | Source::Flag => value.location(),
         Source::Seeds => "detected from the route to the seeds".to_owned(),
     }
 }
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_printed_gives_the_same_configuration() {
+    fn annotated_toml_round_trips() {
         let full = settings(&[
             ("name", "n1"),
             ("data-dir", "a \"dir\"\\ with\nall ' of # it"),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn every_setting_is_explained_in_one_line_and_tells_where_it_came_from() {
+    fn every_setting_has_a_description_and_an_origin() {
         let mut settings = settings(&[("name", "n1")]);
         settings.insert("engine", "memory", Source::Variable);
         settings.insert("weight", "3", Source::File { path: "a\nb.toml".into(), line: 7 });

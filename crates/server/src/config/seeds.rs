@@ -11,7 +11,7 @@ use super::table::Setting;
 use super::validate::{CLIENT_PORT, PEER_PORT};
 use super::{Config, address};
 
-const PATIENCE: Duration = Duration::from_secs(2);
+const DNS_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Settings {
     /// If a seed is on another machine, defaults the listen addresses to the local address that
@@ -24,7 +24,7 @@ impl Settings {
             let (found, address) = mpsc::channel();
             let find = move || seeds.iter().find_map(|seed| local_address(seed));
             std::thread::spawn(move || found.send(find()));
-            address.recv_timeout(PATIENCE).ok().flatten()
+            address.recv_timeout(DNS_TIMEOUT).ok().flatten()
         })
     }
 
@@ -53,7 +53,7 @@ impl Settings {
 
 /// The local address that routes to a remote seed. Sends no packets.
 fn local_address(seed: &str) -> Option<IpAddr> {
-    let seed = elsewhere(seed)?;
+    let seed = resolve_remote(seed)?;
     let any: IpAddr =
         if seed.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).ok()?;
@@ -64,11 +64,11 @@ fn local_address(seed: &str) -> Option<IpAddr> {
 
 /// Resolves a seed if it is on another machine. Link-local addresses are skipped, since they do not
 /// show how to reach other nodes.
-fn elsewhere(seed: &str) -> Option<SocketAddr> {
-    let is_on_a_link = |ip: IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
+fn resolve_remote(seed: &str) -> Option<SocketAddr> {
+    let is_link_local = |ip: IpAddr| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
     let seed = address::parse_seed(seed, PEER_PORT).ok()?;
     let mut found = seed.to_socket_addrs().ok()?;
-    found.find(|it| !it.ip().is_loopback() && !is_on_a_link(it.ip()))
+    found.find(|it| !it.ip().is_loopback() && !is_link_local(it.ip()))
 }
 
 impl Config {
@@ -76,22 +76,22 @@ impl Config {
     /// this node. Names are resolved in the background.
     pub fn warn_about_seeds(&self) {
         for seed in &self.seeds {
-            if let Some(why) = address::everywhere(seed) {
+            if let Some(why) = address::wildcard_warning(seed) {
                 tracing::warn!("the seed {seed} can only reach this machine: {why}");
             }
         }
-        warn_if_hidden(self.seeds.clone(), self.peer_listen, self.peer_advertise.is_some());
+        warn_if_unreachable(self.seeds.clone(), self.peer_listen, self.peer_advertise.is_some());
     }
 }
 
 /// Warns if the seeds are on other machines but this node listens only on loopback.
-fn warn_if_hidden(seeds: Vec<String>, peer: SocketAddr, is_advertised: bool) {
+fn warn_if_unreachable(seeds: Vec<String>, peer: SocketAddr, is_advertised: bool) {
     if !peer.ip().is_loopback() || is_advertised {
         return;
     }
     // DNS lookups can be slow.
     std::thread::spawn(move || {
-        if let Some(seed) = seeds.iter().find(|seed| elsewhere(seed).is_some()) {
+        if let Some(seed) = seeds.iter().find(|seed| resolve_remote(seed).is_some()) {
             tracing::warn!(
                 "the seed {seed} is on another machine, which cannot reach this node at {peer}: \
                  set --peer-listen and --listen to an address of this machine"
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_whose_seeds_are_on_other_machines_listens_where_they_see_it_unless_it_is_told() {
+    fn remote_seeds_change_the_default_listen_addresses() {
         let here = [("127.0.0.1:7400".into(), false), ("127.0.0.1:7401".into(), false)];
         assert_eq!(listens(&[]), here);
         assert_eq!(listens(&[("seeds", "127.0.0.1:7411")]), here);
@@ -126,9 +126,9 @@ mod tests {
         let [clients, peers] = listens(&[seeds]);
         assert_eq!(clients, ("10.0.0.7:7400".into(), true));
         assert_eq!(peers, ("10.0.0.7:7401".into(), true));
-        for told in [("listen", "127.0.0.1:1"), ("advertise", "a:1")] {
-            let [clients, peers] = listens(&[seeds, told]);
-            assert_eq!((clients.1, peers.1), (false, true), "{told:?}");
+        for message in [("listen", "127.0.0.1:1"), ("advertise", "a:1")] {
+            let [clients, peers] = listens(&[seeds, message]);
+            assert_eq!((clients.1, peers.1), (false, true), "{message:?}");
         }
         assert_eq!(listens(&[seeds, ("peer-advertise", "a:2")]), here);
         let [clients, peers] = listens(&[seeds, ("peer-listen", "10.0.0.9:1")]);
@@ -136,10 +136,10 @@ mod tests {
     }
 
     #[test]
-    fn seeds_on_this_machine_or_without_an_address_say_nothing() {
+    fn local_and_invalid_seeds_are_ignored() {
         for seed in ["127.0.0.1:7401", "[::1]:7401", "[fe80::1]:7401", "nonsense"] {
-            assert_eq!(elsewhere(seed), None, "{seed}");
+            assert_eq!(resolve_remote(seed), None, "{seed}");
         }
-        assert_eq!(elsewhere("10.0.0.1:7401"), Some("10.0.0.1:7401".parse().unwrap()));
+        assert_eq!(resolve_remote("10.0.0.1:7401"), Some("10.0.0.1:7401".parse().unwrap()));
     }
 }

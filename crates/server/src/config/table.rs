@@ -63,9 +63,9 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "listen",
         kind: Kind::Text,
         placeholder: "HOST:PORT",
-        meaning: "Listen address for gRPC clients and operators; port 0 picks a free port; with seeds \
-             on other machines, defaults to the local address that routes to them unless a peer \
-             address is set",
+        meaning: "Listen address for gRPC clients and operators; port 0 picks a free port; with \
+                  seeds on other machines, defaults to the local address that routes to them \
+                  unless a peer address is set",
         allowed: ADDRESS,
         fallback: Fallback::Value("127.0.0.1:7400"),
     },
@@ -106,8 +106,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "seeds",
         kind: Kind::List,
         placeholder: "HOST:PORT,...",
-        meaning: "Peer addresses of some cluster members; an empty node without seeds bootstraps a new \
-             cluster",
+        meaning: "Peer addresses of some cluster members; an empty node without seeds bootstraps a \
+                  new cluster",
         allowed: "a list of HOST:PORT, such as 10.0.0.1:7401,10.0.0.2:7401",
         fallback: Fallback::Open("none"),
     },
@@ -116,8 +116,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         kind: Kind::Text,
         placeholder: "FILE",
         meaning: "File with the shared key that authenticates nodes to each other",
-        allowed: "the path of a file with 64 hexadecimal digits, such as the output of `openssl rand \
-             -hex 32`",
+        allowed: "the path of a file with 64 hexadecimal digits, such as the output of `openssl \
+                  rand -hex 32`",
         fallback: Fallback::Open("none: nodes are not authenticated"),
     },
     Setting {
@@ -148,8 +148,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "join",
         kind: Kind::Text,
         placeholder: "HOW",
-        meaning: "How a new node gets its share of the data; auto joins immediately, manual waits for \
-             `kvctl node add`",
+        meaning: "How a new node gets its share of the data; auto joins immediately, manual waits \
+                  for `kvctl node add`",
         allowed: "one of auto, manual",
         fallback: Fallback::Value("auto"),
     },
@@ -165,8 +165,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "durability",
         kind: Kind::Text,
         placeholder: "WHEN",
-        meaning: "When writes are synced to disk; always syncs before acknowledging, the others can \
-             lose the latest writes",
+        meaning: "When writes are synced to disk; always syncs before acknowledging, the others \
+                  can lose the latest writes",
         allowed: "one of always, interval, never",
         fallback: Fallback::Value("always"),
     },
@@ -191,7 +191,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "initial-nodes",
         kind: Kind::Number,
         placeholder: "N",
-        meaning: "Number of nodes to wait for before creating the first layout; used only at bootstrap",
+        meaning: "Number of nodes to wait for before creating the first layout; used only at \
+                  bootstrap",
         allowed: "a whole number, at least 1",
         fallback: Fallback::Value("1"),
     },
@@ -226,7 +227,8 @@ pub(super) static SETTINGS: [Setting; 27] = [
         key: "hint-age",
         kind: Kind::Text,
         placeholder: "DURATION",
-        meaning: "Maximum age of a hint; hints stored as a fallback in a sloppy quorum do not expire",
+        meaning: "Maximum age of a hint; hints stored as a fallback in a sloppy quorum do not \
+                  expire",
         allowed: "a duration, such as 30m or 3h",
         fallback: Fallback::Value("3h"),
     },
@@ -363,7 +365,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_stands_once_in_the_table_and_names_its_variable() {
+    fn keys_are_unique_and_map_to_environment_variables() {
         for (index, setting) in SETTINGS.iter().enumerate() {
             assert!(
                 SETTINGS[..index].iter().all(|earlier| earlier.key != setting.key),

@@ -10,7 +10,7 @@ use kvorum_engine::{Durability, EngineKind, MIN_MEMORY};
 use kvorum_ring::{MAX_WEIGHT, Partitions, Replication};
 use tracing_subscriber::EnvFilter;
 
-use super::address::{self, Wrong};
+use super::address::{self, Advice};
 use super::error::{Result, invalid};
 use super::layers::{Settings, Value};
 use super::table::Setting;
@@ -119,7 +119,7 @@ fn tuning(settings: &Settings) -> Result<Tuning> {
 /// Parses the effective value.
 fn parse<T>(settings: &Settings, key: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T> {
     let value = value(settings, key)?;
-    parse(&value.text).ok_or_else(|| value.refused())
+    parse(&value.text).ok_or_else(|| value.invalid_value())
 }
 
 /// Parses the explicitly set value, if any.
@@ -129,7 +129,7 @@ fn parse_given<T>(
     parse: impl FnOnce(&str) -> Option<T>,
 ) -> Result<Option<T>> {
     let Some(value) = settings.given(setting(key)) else { return Ok(None) };
-    parse(&value.text).map(Some).ok_or_else(|| value.refused())
+    parse(&value.text).map(Some).ok_or_else(|| value.invalid_value())
 }
 
 fn value<'a>(settings: &'a Settings, key: &str) -> Result<Value<'a>> {
@@ -156,9 +156,9 @@ fn listen(
 ) -> Result<SocketAddr> {
     let address = address(settings, key, port)?;
     if address.ip().is_unspecified() && advertised.is_none() {
-        let place = value(settings, key)?.place();
+        let location = value(settings, key)?.location();
         return Err(invalid!(
-            "{place}: `{address}` is a wildcard address: set --{advertise} HOST:PORT to the \
+            "{location}: `{address}` is a wildcard address: set --{advertise} HOST:PORT to the \
              address that others should use"
         ));
     }
@@ -173,11 +173,11 @@ fn address(settings: &Settings, key: &str, port: u16) -> Result<SocketAddr> {
         return Ok(address);
     }
     let text = address::parse(&value.text, port)
-        .map_err(|Wrong(advice)| invalid!("{}{advice}", value.refused()))?;
+        .map_err(|Advice(advice)| invalid!("{}{advice}", value.invalid_value()))?;
     let unknown = |why: &dyn Display| {
         invalid!(
             "{}: `{text}` cannot be resolved: {why}; use an address of this machine",
-            value.place()
+            value.location()
         )
     };
     let mut found = text.to_socket_addrs().map_err(|error| unknown(&error))?;
@@ -188,14 +188,15 @@ fn address(settings: &Settings, key: &str, port: u16) -> Result<SocketAddr> {
 fn advertised(settings: &Settings, key: &str, port: u16) -> Result<Option<String>> {
     let Some(value) = settings.given(setting(key)) else { return Ok(None) };
     let address = address::parse_reachable(&value.text, port);
-    address.map(Some).map_err(|Wrong(advice)| invalid!("{}{advice}", value.refused()))
+    address.map(Some).map_err(|Advice(advice)| invalid!("{}{advice}", value.invalid_value()))
 }
 
 fn seeds(settings: &Settings) -> Result<Vec<String>> {
     let Some(value) = settings.given(setting("seeds")) else { return Ok(Vec::new()) };
     let seed = |text: &str| {
-        let refused = |Wrong(advice)| invalid!("{}: `{text}` is not {SEED}{advice}", value.place());
-        address::parse_seed(text, PEER_PORT).map_err(refused)
+        let invalid_value =
+            |Advice(advice)| invalid!("{}: `{text}` is not {SEED}{advice}", value.location());
+        address::parse_seed(text, PEER_PORT).map_err(invalid_value)
     };
     value.elements().map(seed).collect()
 }
@@ -222,8 +223,8 @@ fn one_of<T: Copy>(choices: &[(&str, T)], text: &str) -> Option<T> {
 fn filter(text: &str) -> Option<String> {
     const LEVELS: [&str; 6] = ["error", "warn", "info", "debug", "trace", "off"];
     let is_level = |part: &str| LEVELS.contains(&part.trim().to_lowercase().as_str());
-    let is_told = |part: &str| is_level(part) || part.contains(['=', '[', ']', '{', '}']);
-    (text.split(',').all(is_told) && EnvFilter::try_new(text).is_ok()).then(|| text.to_owned())
+    let is_directive = |part: &str| is_level(part) || part.contains(['=', '[', ']', '{', '}']);
+    (text.split(',').all(is_directive) && EnvFilter::try_new(text).is_ok()).then(|| text.to_owned())
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 4 << 20;
 /// The maximum response size. A record that merges siblings from several replicas can be larger
 /// than any single write.
-const MAX_CLIENT_ANSWER: usize = 16 << 20;
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
 /// The maximum size of a health or reflection request, which holds only a name.
 const MAX_LOOKUP: usize = 16 << 10;
 const STREAMS_PER_CONNECTION: u32 = 256;
@@ -69,7 +69,7 @@ pub(crate) async fn serve(
     let admin = AdminService(node);
     let kv = KvServer::new(KvService::new(process))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
-        .max_encoding_message_size(MAX_CLIENT_ANSWER);
+        .max_encoding_message_size(MAX_RESPONSE_BYTES);
     // Each raw TCP session holds a receiver until its last response has been sent.
     let (plain_sessions, is_open) = watch::channel(());
     let plain_guard = guard.clone();
@@ -91,7 +91,7 @@ pub(crate) async fn serve(
         .layer(MapResponseLayer::new(move |response| guard.stamp(response)))
         .layer(interceptor)
         .layer(MapResponseLayer::new(unread::count_until_sent))
-        .layer(MapResponseLayer::new(outcome::mark_refusal))
+        .layer(MapResponseLayer::new(outcome::mark_rejection))
         .add_service(InterceptedService::new(kv, call_time::note))
         .add_service(AdminServer::new(admin.clone()))
         .add_service(ClusterServer::new(admin.clone()))

@@ -25,15 +25,15 @@ use crate::frontend::http::metrics::{Format, Metrics, Sources};
 use crate::host::descriptors::Bound;
 use crate::net::wrong_port::WrongPort;
 use crate::runtime::control_loop::Snapshot;
-use crate::storage::disk_space::Room;
+use crate::storage::disk_space::DiskSpace;
 
 /// The maximum number of connections. A new one evicts the oldest, so that idle clients cannot lock
 /// out probes and scrapes.
 const MAX_CONNECTIONS: usize = 256;
 /// The maximum age of a connection, idle or not. Periodic clients reconnect.
-const LIFETIME: Duration = Duration::from_secs(10);
+const MAX_CONNECTION_AGE: Duration = Duration::from_secs(10);
 /// The maximum number of bytes read from one connection.
-const MOST_READ: usize = 64 << 10;
+const MAX_READ_BYTES: usize = 64 << 10;
 
 /// Serves probes and scrapes until it is dropped.
 pub(crate) async fn serve(
@@ -43,8 +43,8 @@ pub(crate) async fn serve(
     stopped: watch::Receiver<bool>,
     wrong_port: WrongPort,
 ) {
-    let (snapshot, room) = (sources.snapshot.clone(), Arc::clone(&sources.room));
-    let router = router(snapshot, stopped, room, Arc::new(Metrics::new(sources)));
+    let (snapshot, disk_space) = (sources.snapshot.clone(), Arc::clone(&sources.disk_space));
+    let router = router(snapshot, stopped, disk_space, Arc::new(Metrics::new(sources)));
     let listener = Bounded { listener, descriptors, open: VecDeque::new() };
     let _ = axum::serve(listener, wrong_port.explain(router, "HTTP")).await;
 }
@@ -52,14 +52,14 @@ pub(crate) async fn serve(
 fn router(
     snapshot: watch::Receiver<Snapshot>,
     stopped: watch::Receiver<bool>,
-    room: Arc<Room>,
+    disk_space: Arc<DiskSpace>,
     metrics: Arc<Metrics>,
 ) -> Router {
     let ready = move || async move {
         let snapshot = snapshot.borrow();
         if *stopped.borrow() {
             (StatusCode::SERVICE_UNAVAILABLE, "not ready: the node is stopping\n".to_owned())
-        } else if snapshot.ready && room.is_low() {
+        } else if snapshot.ready && disk_space.is_low() {
             // Load balancers must keep routing here: reads are served, and rejected writes are
             // retried elsewhere.
             (StatusCode::OK, format!("ready for reads: {DISK_LOW}\n"))
@@ -71,7 +71,7 @@ fn router(
         }
     };
     let metrics = move |headers: HeaderMap| async move {
-        let format = Format::asked_for(&headers);
+        let format = Format::negotiate(&headers);
         ([(CONTENT_TYPE, format.content_type())], metrics.text(format))
     };
     Router::new()
@@ -89,10 +89,10 @@ struct Bounded {
 }
 
 impl axum::serve::Listener for Bounded {
-    type Io = Brief;
+    type Io = LimitedConnection;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> (Brief, SocketAddr) {
+    async fn accept(&mut self) -> (LimitedConnection, SocketAddr) {
         let (stream, from) = loop {
             let (stream, from) = axum::serve::Listener::accept(&mut self.listener).await;
             self.open.retain(|connection| !connection.is_closed());
@@ -107,10 +107,10 @@ impl axum::serve::Listener for Bounded {
         let (connection, ended) = oneshot::channel();
         self.open.push_back(connection);
         (
-            Brief {
+            LimitedConnection {
                 stream,
-                left: MOST_READ,
-                end: Box::pin(sleep(LIFETIME)),
+                left: MAX_READ_BYTES,
+                end: Box::pin(sleep(MAX_CONNECTION_AGE)),
                 ended,
                 is_over: false,
             },
@@ -124,7 +124,7 @@ impl axum::serve::Listener for Bounded {
 }
 
 /// A connection with a limited lifetime and read quota.
-struct Brief {
+struct LimitedConnection {
     stream: TcpStream,
     /// The remaining read quota in bytes.
     left: usize,
@@ -134,7 +134,7 @@ struct Brief {
     is_over: bool,
 }
 
-impl Brief {
+impl LimitedConnection {
     /// # Errors
     /// The connection has reached its maximum age or was evicted.
     fn poll_alive(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
@@ -146,7 +146,7 @@ impl Brief {
     }
 }
 
-impl AsyncRead for Brief {
+impl AsyncRead for LimitedConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -163,7 +163,7 @@ impl AsyncRead for Brief {
     }
 }
 
-impl AsyncWrite for Brief {
+impl AsyncWrite for LimitedConnection {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

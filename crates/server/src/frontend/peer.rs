@@ -26,8 +26,8 @@ use crate::net::transit::Transit;
 use crate::net::wrong_port::WrongPort;
 use crate::peer::lane::{MAX_MESSAGE, NEWEST, OLDEST, PROCESS};
 use crate::peer::protocols::Protocols;
-use crate::peer::seal::{Refusal, Seal};
-use crate::peer::traffic::{Traffic, told_of};
+use crate::peer::seal::{Rejection, Seal};
+use crate::peer::traffic::{Traffic, claimed_sender};
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::shard_loop;
 
@@ -140,12 +140,12 @@ async fn deliver_control(
     const WHAT: &str = "a control message";
     while let Some(v1::ControlFrames { frames }) = incoming.message().await? {
         for sealed in frames {
-            let (bytes, told) = (prost::Message::encoded_len(&sealed), sealed.clone());
-            let frame = seal.open(sealed).map_err(|refusal| {
-                let (address, cluster) = told_of(&told);
-                traffic.refuse(refusal, WHAT, &address, cluster);
+            let (bytes, unverified) = (prost::Message::encoded_len(&sealed), sealed.clone());
+            let frame = seal.open(sealed).map_err(|rejection| {
+                let (address, cluster) = claimed_sender(&unverified);
+                traffic.reject(rejection, WHAT, &address, cluster);
                 // Return the reason, so that the sender can log it.
-                Status::failed_precondition(refusal.to_string())
+                Status::failed_precondition(rejection.to_string())
             })?;
             traffic.received.count(&frame, bytes);
             let reply_to = frame.reply_to.clone();
@@ -154,7 +154,12 @@ async fn deliver_control(
                 Ok(message) => drop(control.send(message).await),
                 Err(bad) => {
                     tracing::debug!("cannot decode a control frame: {bad}");
-                    traffic.refuse(Refusal::Malformed, WHAT, &reply_to, told_of(&told).1);
+                    traffic.reject(
+                        Rejection::Malformed,
+                        WHAT,
+                        &reply_to,
+                        claimed_sender(&unverified).1,
+                    );
                 }
             }
         }
@@ -171,16 +176,16 @@ impl PeerService {
     ) -> Result<Response<ResponseStream<v1::Nothing>>, Status> {
         let Caller { from, cluster } = caller(metadata, &self.protocols())?;
         let seal = metadata.get("kvorum-seal").and_then(|seal| seal.to_str().ok());
-        self.seal.check_lane(cluster, from.node, from.shard, seal).map_err(|refusal| {
+        self.seal.check_lane(cluster, from.node, from.shard, seal).map_err(|rejection| {
             let view = self.snapshot.borrow().view.clone();
             let address = view.members.get(&from.node).map_or("", |member| &*member.peer);
-            self.traffic.refuse(
-                refusal,
+            self.traffic.reject(
+                rejection,
                 "a data connection",
                 address,
                 cluster.map(|cluster| cluster.0),
             );
-            Status::failed_precondition(refusal.to_string())
+            Status::failed_precondition(rejection.to_string())
         })?;
         let view = Arc::clone(&self.snapshot.borrow().view);
         // Members can learn of a joining node before it has adopted their cluster. They retry soon.

@@ -57,20 +57,20 @@ impl Clock {
 /// The wall clock, as last validated against the peers. Compaction uses it to drop expired values,
 /// so that a temporarily wrong clock cannot destroy values that are still live.
 #[derive(Debug)]
-pub(crate) struct JudgedClock {
+pub(crate) struct VerifiedClock {
     clock: Clock,
     /// The wall-clock time at elapsed time zero, or [`UNVERIFIED`] until it is validated.
     at_zero_ms: AtomicI64,
 }
 
-const UNJUDGED: i64 = i64::MIN;
+const UNVERIFIED: i64 = i64::MIN;
 
-impl JudgedClock {
+impl VerifiedClock {
     pub(crate) fn new(clock: Clock) -> Self {
-        Self { clock, at_zero_ms: AtomicI64::new(UNJUDGED) }
+        Self { clock, at_zero_ms: AtomicI64::new(UNVERIFIED) }
     }
 
-    pub(crate) fn judge(&self, fitness: Fitness) {
+    pub(crate) fn update(&self, fitness: Fitness) {
         // Otherwise keep extrapolating from the last valid reading.
         let is_right = fitness.clock.is_none() && fitness.is_clock_judged;
         if let Some(at_zero_ms) = fitness.wall_at_zero_ms.filter(|_| is_right) {
@@ -95,14 +95,14 @@ mod tests {
 
     #[test]
     fn nothing_has_expired_while_the_clock_may_be_wrong() {
-        let clock = JudgedClock::new(Clock { epoch: Instant::now(), offset_ms: 0 });
+        let clock = VerifiedClock::new(Clock { epoch: Instant::now(), offset_ms: 0 });
         let alone = Fitness { wall_at_zero_ms: Some(90_000_000), ..Fitness::default() };
-        clock.judge(alone);
+        clock.update(alone);
         assert_eq!(clock.unix_ms(), 0, "the clock is not validated yet");
-        clock.judge(Fitness { wall_at_zero_ms: Some(1_000_000), is_clock_judged: true, ..alone });
+        clock.update(Fitness { wall_at_zero_ms: Some(1_000_000), is_clock_judged: true, ..alone });
         let off = Some(ClockFault::Off { by_ms: 89_000_000 });
         for wrong in [alone, Fitness { clock: off, is_clock_judged: true, ..alone }] {
-            clock.judge(wrong);
+            clock.update(wrong);
             assert!((1_000_000..1_060_000).contains(&clock.unix_ms()));
         }
     }

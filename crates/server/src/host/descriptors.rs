@@ -14,14 +14,14 @@ use tokio::net::TcpStream;
 pub const FEW: u64 = 4096;
 
 /// Divisor for the part of the limit that is reserved for the store, clamped to `STORE`.
-const STORE_PART: u64 = 4;
+const STORE_DIVISOR: u64 = 4;
 const STORE: std::ops::RangeInclusive<u64> = 16..=4096;
 /// Divisor for the next part, which clients and peers cannot use.
-const HTTP_PART: u64 = 16;
-const HTTP_MOST: u64 = 256;
+const HTTP_DIVISOR: u64 = 16;
+const HTTP_MAX: u64 = 256;
 /// Divisor for the part that peers can use but clients cannot.
-const PEERS_PART: u64 = 8;
-const PEERS_MOST: u64 = 4096;
+const PEERS_DIVISOR: u64 = 8;
+const PEERS_MAX: u64 = 4096;
 
 /// The exclusive upper bound on descriptor numbers, for each kind of connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,9 +38,10 @@ pub(crate) struct Bound(u64);
 impl Bounds {
     /// Divides the open-file limit.
     pub(crate) fn of(limit: u64) -> Self {
-        let http = limit.saturating_sub((limit / STORE_PART).clamp(*STORE.start(), *STORE.end()));
-        let peers = http.saturating_sub((limit / HTTP_PART).min(HTTP_MOST));
-        let clients = peers.saturating_sub((limit / PEERS_PART).min(PEERS_MOST));
+        let http =
+            limit.saturating_sub((limit / STORE_DIVISOR).clamp(*STORE.start(), *STORE.end()));
+        let peers = http.saturating_sub((limit / HTTP_DIVISOR).min(HTTP_MAX));
+        let clients = peers.saturating_sub((limit / PEERS_DIVISOR).min(PEERS_MAX));
         Self { clients: Bound(clients), peers: Bound(peers), http: Bound(http) }
     }
 }
@@ -86,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everybody_gets_some_and_the_store_is_never_crowded_out() {
+    fn every_port_gets_descriptors_and_the_store_keeps_its_reserve() {
         for limit in [64, 100, 256, 1024, 4096, 20_000, 1 << 20] {
             let Bounds { clients, peers, http } = Bounds::of(limit);
             assert!(

@@ -44,8 +44,8 @@ fn container(root: &Path) -> Option<u64> {
         let top = root.join(mount.point.strip_prefix("/").ok()?);
         // A container may see only its own subtree, which need not match the cgroup's path.
         let below = Path::new(group.path).strip_prefix(&mount.root).unwrap_or(Path::new(""));
-        let (place, names) = (top.join(below), if group.is_v2 { LIMITS_V2 } else { LIMITS_V1 });
-        let levels = place.ancestors().take_while(|level| level.starts_with(&top));
+        let (location, names) = (top.join(below), if group.is_v2 { LIMITS_V2 } else { LIMITS_V1 });
+        let levels = location.ancestors().take_while(|level| level.starts_with(&top));
         levels.flat_map(|level| names.iter().filter_map(|name| limit(&level.join(name)))).min()
     });
     limits.min()
@@ -84,11 +84,11 @@ struct Mount<'a> {
 
 impl<'a> Mount<'a> {
     fn parse(line: &'a str) -> Option<Self> {
-        let (place, system) = line.split_once(" - ")?;
-        let mut place = place.split(' ').skip(3);
+        let (location, system) = line.split_once(" - ")?;
+        let mut location = location.split(' ').skip(3);
         let mut system = system.split(' ');
         // The kernel escapes spaces in octal.
-        let mut path = || Some(PathBuf::from(place.next()?.replace("\\040", " ")));
+        let mut path = || Some(PathBuf::from(location.next()?.replace("\\040", " ")));
         Some(Self { root: path()?, point: path()?, kind: system.next()?, options: system.nth(1)? })
     }
 
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_limit_of_all_groups_around_a_process_counts_in_either_version() {
+    fn the_lowest_ancestor_limit_applies_in_cgroup_v1_and_v2() {
         let (inner, outer) = ((200 * MIB).to_string(), (150 * MIB).to_string());
         let v1 = [
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712"),

@@ -1,8 +1,8 @@
 //! Accepts a bounded number of connections, and only those that promptly send the HTTP/2 preface or
 //! the port's raw TCP preface. A client that sends nothing, or another protocol, costs only a
-//! socket for a few seconds. `accept/refusals.rs` handles connections over the limit.
+//! socket for a few seconds. `accept/rejections.rs` handles connections over the limit.
 
-mod refusals;
+mod rejections;
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -27,7 +27,7 @@ use crate::host::descriptors::Bound;
 use crate::net::arrival::{Backlog, STALL, SharedBacklog, StallWatch};
 use crate::net::socket::Socket;
 
-pub(crate) use refusals::Refusals;
+pub(crate) use rejections::Rejections;
 
 /// The HTTP/2 client preface (RFC 9113, section 3.4).
 const PREFACE: &Preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -64,7 +64,7 @@ pub(crate) async fn accept(
     plain: &'static Preface,
     threads: Vec<mpsc::Sender<Accepted>>,
     limits: Limits,
-    refusals: Arc<Refusals>,
+    rejections: Arc<Rejections>,
     stalls: Arc<StallWatch>,
 ) {
     let permits = Arc::new(Semaphore::new(limits.connections));
@@ -91,21 +91,21 @@ pub(crate) async fn accept(
                 let stream = match limits.descriptors.fit(stream) {
                     Ok(stream) => stream,
                     Err(stream) => {
-                        refusals.refuse(&stream);
+                        rejections.reject(&stream);
                         continue;
                     }
                 };
                 let (threads, turns) = (Arc::clone(&threads), Arc::clone(&turns));
-                let (permits, refusals) = (Arc::clone(&permits), Arc::clone(&refusals));
+                let (permits, rejections) = (Arc::clone(&permits), Arc::clone(&rejections));
                 let stalls = Arc::clone(&stalls);
                 arriving.push_back(tokio::spawn(async move {
                     let Ok(Some((stream, preface))) =
-                        tokio::time::timeout(PREFACE_TIMEOUT, greet(stream, plain)).await
+                        tokio::time::timeout(PREFACE_TIMEOUT, read_preface(stream, plain)).await
                     else {
                         return;
                     };
                     let Ok(permit) = permits.try_acquire_owned() else {
-                        return refusals.refuse(&stream);
+                        return rejections.reject(&stream);
                     };
                     let Ok(stream) = stream.into_std() else { return };
                     let turn = turns[usize::from(preface == plain)].fetch_add(1, Ordering::Relaxed);
@@ -118,7 +118,7 @@ pub(crate) async fn accept(
                 }));
             }
             Err(error) => {
-                refusals.cannot_accept(&error);
+                rejections.cannot_accept(&error);
                 // Most likely out of memory or descriptors, which should be temporary.
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
@@ -146,7 +146,7 @@ async fn next_connection(
 }
 
 /// Reads the preface. Returns `None` if the client sends other data.
-async fn greet(
+async fn read_preface(
     mut stream: TcpStream,
     plain: &'static Preface,
 ) -> Option<(TcpStream, &'static Preface)> {

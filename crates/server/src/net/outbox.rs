@@ -46,9 +46,9 @@ struct Queued<F> {
 }
 
 /// The frames of one outgoing message.
-pub(crate) struct Leaving<'a, F>(Drain<'a, Queued<F>>);
+pub(crate) struct Batch<'a, F>(Drain<'a, Queued<F>>);
 
-impl<F> Iterator for Leaving<'_, F> {
+impl<F> Iterator for Batch<'_, F> {
     type Item = F;
 
     fn next(&mut self) -> Option<F> {
@@ -60,11 +60,11 @@ impl<F> Iterator for Leaving<'_, F> {
     }
 }
 
-impl<F> ExactSizeIterator for Leaving<'_, F> {}
+impl<F> ExactSizeIterator for Batch<'_, F> {}
 
 impl<F> State<F> {
     /// Takes frames up to the size of one message.
-    fn take(&mut self) -> Leaving<'_, F> {
+    fn take(&mut self) -> Batch<'_, F> {
         let (mut count, mut bytes) = (0, 0);
         for Queued { weight, .. } in &self.frames {
             if bytes > 0 && bytes + weight > MESSAGE_BYTES {
@@ -73,7 +73,7 @@ impl<F> State<F> {
             (count, bytes) = (count + 1, bytes + weight);
         }
         self.bytes -= bytes;
-        Leaving(self.frames.drain(..count))
+        Batch(self.frames.drain(..count))
     }
 }
 
@@ -166,7 +166,7 @@ impl<F> Outbox<F> {
     /// `accept` is called.
     pub(crate) fn stream<M, W>(self: &Arc<Self>, wrap: W) -> OutboxStream<F, W>
     where
-        W: Fn(Leaving<'_, F>) -> M,
+        W: Fn(Batch<'_, F>) -> M,
     {
         let mut state = self.state();
         state.stream += 1;
@@ -190,7 +190,7 @@ pub(crate) struct OutboxStream<F, W> {
     wrap: W,
 }
 
-impl<F, M, W: Fn(Leaving<'_, F>) -> M + Unpin> Stream for OutboxStream<F, W> {
+impl<F, M, W: Fn(Batch<'_, F>) -> M + Unpin> Stream for OutboxStream<F, W> {
     type Item = M;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<M>> {
@@ -225,12 +225,12 @@ mod tests {
 
     /// Pushes the frames, and returns those that were rejected.
     fn push<const N: usize>(outbox: &Outbox<char>, frames: [(usize, char); N]) -> Vec<char> {
-        let refused = frames.into_iter().filter(|(weight, frame)| !outbox.push(*weight, *frame));
-        refused.map(|(_, frame)| frame).collect()
+        let rejected = frames.into_iter().filter(|(weight, frame)| !outbox.push(*weight, *frame));
+        rejected.map(|(_, frame)| frame).collect()
     }
 
     #[test]
-    fn everything_queued_leaves_as_one_message_up_to_its_limit() {
+    fn queued_frames_are_batched_up_to_the_message_limit() {
         let outbox = Outbox::new(usize::MAX);
         assert!(push(&outbox, [(10, 'a'), (10, 'b'), (MESSAGE_BYTES, 'c')]).is_empty());
         let take = || outbox.state().take().collect::<Vec<_>>();
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn what_finds_no_room_is_refused() {
+    fn a_full_or_closed_outbox_rejects_frames() {
         let outbox = Outbox::new(100);
         assert_eq!(push(&outbox, [(60, 'a'), (60, 'b'), (40, 'c')]), ['b']);
         assert_eq!(outbox.close(), ['a', 'c']);
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_wait_is_held_for_two_attempts_and_no_longer() {
+    fn waiting_frames_are_held_for_two_attempts() {
         let outbox = Outbox::with_waiting(100, char::is_ascii_uppercase);
         assert!(push(&outbox, [(10, 'A'), (10, 'b')]).is_empty());
         assert_eq!(outbox.close(), ['b']);

@@ -19,7 +19,7 @@ use crate::net::arrival::STALL;
 /// that.
 const DRIFT: u32 = 1000;
 /// The connection is closed if all requests are late for this long.
-const LATE_FOR: Duration = Duration::from_secs(5);
+const MAX_LATE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The transit time estimate of one connection.
 #[derive(Clone, Copy, Debug)]
@@ -43,9 +43,10 @@ impl Transit {
 
     /// Converts the sender's timestamp `sender_ms` to this node's clock. The message is read at
     /// `now`, and arrived no earlier than `arrived`.
-    pub(crate) fn moment(&mut self, told_ms: i64, arrived: Duration, now: Duration) -> Duration {
+    pub(crate) fn moment(&mut self, sender_ms: i64, arrived: Duration, now: Duration) -> Duration {
         self.is_calibrated |= now.saturating_sub(arrived) < STALL;
-        let began = nanos(now).saturating_sub(told_ms.saturating_mul(1_000_000).clamp(-MOST, MOST));
+        let began = nanos(now)
+            .saturating_sub(sender_ms.saturating_mul(1_000_000).clamp(-MAX_NANOS, MAX_NANOS));
         let drift = nanos(now.saturating_sub(self.quickest_at) / DRIFT);
         let held_up = Duration::from_nanos(u64::try_from(began - self.began - drift).unwrap_or(0));
         if held_up.is_zero() {
@@ -63,16 +64,16 @@ impl Transit {
 
     /// Whether the connection must be closed, so that the next one recalibrates the sender's clock.
     pub(crate) fn is_always_late(&self) -> bool {
-        self.late.is_some_and(|(first, last)| last.saturating_sub(first) >= LATE_FOR)
+        self.late.is_some_and(|(first, last)| last.saturating_sub(first) >= MAX_LATE_PERIOD)
     }
 }
 
 /// Times saturate at this many nanoseconds (36 years), so that several can be added without
 /// overflow.
-const MOST: i64 = i64::MAX / 8;
+const MAX_NANOS: i64 = i64::MAX / 8;
 
 fn nanos(duration: Duration) -> i64 {
-    i64::try_from(duration.as_nanos()).unwrap_or(MOST).min(MOST)
+    i64::try_from(duration.as_nanos()).unwrap_or(MAX_NANOS).min(MAX_NANOS)
 }
 
 #[cfg(test)]
@@ -96,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_held_up_left_earlier_than_it_arrived() {
+    fn delayed_messages_are_backdated() {
         let mut transit = opened();
         assert_eq!(held_up(&mut transit, 10, 1), 0, "the fastest so far");
         assert_eq!(held_up(&mut transit, 20, 1), 0);
@@ -106,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn a_first_message_that_was_held_up_is_known_by_when_the_connection_was_accepted() {
+    fn the_accept_time_reveals_a_delayed_first_message() {
         assert_eq!(held_up(&mut opened(), 4, 2_000), 1_994);
     }
 
@@ -122,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn where_only_late_messages_come_the_next_is_no_quicker_for_it() {
+    fn late_messages_do_not_move_the_baseline() {
         let mut transit = opened();
         for round in 0..100 {
             let held_up = held_up(&mut transit, round * 3_000, 1_300);
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sender_whose_clock_stood_still_has_to_connect_again() {
+    fn a_sender_whose_clock_stopped_must_reconnect() {
         let mut transit = opened();
         let mut is_always_late = |left_ms: u64, takes_ms| {
             let now = ms(5_000 + left_ms + takes_ms);
@@ -170,12 +171,12 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_harms_nobody() {
+    fn extreme_timestamps_do_not_overflow() {
         let mut transit = opened();
-        for (told, now) in
+        for (sender_ms, now) in
             [(i64::MAX, ms(6_000)), (1, ms(6_001)), (i64::MIN, ms(6_002)), (0, Duration::MAX)]
         {
-            assert!(transit.moment(told, now, now) <= now);
+            assert!(transit.moment(sender_ms, now, now) <= now);
         }
     }
 }

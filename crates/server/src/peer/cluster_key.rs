@@ -119,9 +119,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("key");
         std::fs::write(&path, text).unwrap();
-        let told =
+        let message =
             |error: ClusterKeyError| error.to_string().replace(path.to_str().unwrap(), "FILE");
-        ClusterKey::read(&path).map(|(key, _)| key.0).map_err(told)
+        ClusterKey::read(&path).map(|(key, _)| key.0).map_err(message)
     }
 
     #[test]
@@ -140,8 +140,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_key_is_refused_with_what_is_wrong() {
-        for (text, told) in [
+    fn invalid_keys_are_rejected_with_the_reason() {
+        for (text, message) in [
             (vec![], "FILE has no digits"),
             (b"\n".to_vec(), "FILE has no digits"),
             (b"abc123\n".to_vec(), "FILE has only 6 digits"),
@@ -155,7 +155,7 @@ mod tests {
             (vec![0xff; 32], "FILE has an invalid character at position 1"),
         ] {
             let error = read(&text).unwrap_err();
-            assert!(error.contains(told) && error.contains("64"), "{error}");
+            assert!(error.contains(message) && error.contains("64"), "{error}");
         }
         let error = ClusterKey::read(Path::new("/nowhere/key")).unwrap_err().to_string();
         assert!(

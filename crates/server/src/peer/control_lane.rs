@@ -18,18 +18,18 @@ use crate::host::clock::Clock;
 use crate::net::outbox::Outbox;
 use crate::peer::lane::{Backoff, PROCESS, connect, describe, peer_metadata};
 use crate::peer::seal::Seal;
-use crate::peer::seeds::{Met, Seeds};
+use crate::peer::seeds::{Contact, Seeds};
 use crate::peer::traffic::Traffic;
 
 /// The send queue limit per address, in bytes.
 const CONTROL_LIMIT: usize = 4 << 20;
 /// A control connection that has been unused for this long is closed.
-const IDLE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum interval between logged errors about a peer that keeps rejecting this node.
-const REFUSAL_INTERVAL: Duration = Duration::from_secs(30);
+const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The control connections, keyed by address because a seed's ID is unknown until it responds.
-pub(crate) struct Lanes {
+pub(crate) struct ControlConnections {
     me: NodeId,
     watch: SeedWatch,
     /// Reports connection state changes to the control loop.
@@ -37,7 +37,7 @@ pub(crate) struct Lanes {
     seal: Seal,
     protocols: RangeInclusive<u32>,
     traffic: Arc<Traffic>,
-    lanes: BTreeMap<Address, ControlLane>,
+    connections: BTreeMap<Address, ControlConnection>,
 }
 
 /// Collects the outcomes of connections to seeds, from any task.
@@ -50,33 +50,33 @@ pub(crate) struct SeedWatch {
 }
 
 impl SeedWatch {
-    fn met(&self, address: &Address, met: Met) {
+    fn on_contact(&self, address: &Address, contact: Contact) {
         let mut seeds = self.seeds.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(word) = seeds.met(address, met, self.clock.now().elapsed) {
-            word.log();
+        if let Some(notice) = seeds.on_contact(address, contact, self.clock.now().elapsed) {
+            notice.log();
         }
     }
 
     /// Identifies the responder from a control stream's response headers.
-    fn answered(&self, metadata: &MetadataMap) -> Met {
+    fn identify(&self, metadata: &MetadataMap) -> Contact {
         let text =
             |key| metadata.get(key).and_then(|value| value.to_str().ok()).unwrap_or_default();
         if !text("content-type").starts_with("application/grpc") {
-            Met::Stranger("it speaks HTTP without gRPC".to_owned())
+            Contact::NotAPeer("it speaks HTTP without gRPC".to_owned())
         } else if text(PROCESS) == self.process.to_string() {
-            Met::Itself
+            Contact::Itself
         } else {
-            Met::Node
+            Contact::Node
         }
     }
 }
 
-struct ControlLane {
+struct ControlConnection {
     outbox: Arc<Outbox<v1::SealedFrame>>,
     task: JoinHandle<()>,
 }
 
-impl Lanes {
+impl ControlConnections {
     pub(crate) fn new(
         me: NodeId,
         watch: SeedWatch,
@@ -85,31 +85,31 @@ impl Lanes {
         protocols: RangeInclusive<u32>,
         traffic: Arc<Traffic>,
     ) -> Self {
-        Self { me, watch, own, seal, protocols, traffic, lanes: BTreeMap::new() }
+        Self { me, watch, own, seal, protocols, traffic, connections: BTreeMap::new() }
     }
 
     pub(crate) fn send(&mut self, to: &Address, message: ControlMessage) {
-        if self.lanes.get(to).is_none_or(|lane| lane.task.is_finished()) {
+        if self.connections.get(to).is_none_or(|lane| lane.task.is_finished()) {
             let (cluster, shard) = (message.cluster, ShardIndex::default());
             let metadata = peer_metadata(&self.protocols, &self.seal, cluster, self.me, shard);
-            self.lanes.insert(
+            self.connections.insert(
                 Arc::clone(to),
-                ControlLane::start(to, metadata, self.watch.clone(), self.own.clone()),
+                ControlConnection::start(to, metadata, self.watch.clone(), self.own.clone()),
             );
         }
         let frame = codec::control::control_frame(message);
         let sealed = self.seal.seal(&frame);
         let weight = prost::Message::encoded_len(&sealed);
         self.traffic.sent.count(&frame, weight);
-        if let Some(lane) = self.lanes.get(to) {
+        if let Some(lane) = self.connections.get(to) {
             // Drop the message if the queue is full or disconnected: gossip retransmits.
             lane.outbox.push(weight, sealed);
         }
-        self.lanes.retain(|address, lane| address == to || !lane.task.is_finished());
+        self.connections.retain(|address, lane| address == to || !lane.task.is_finished());
     }
 }
 
-impl ControlLane {
+impl ControlConnection {
     fn start(
         to: &Address,
         metadata: MetadataMap,
@@ -128,7 +128,7 @@ impl ControlLane {
     }
 }
 
-impl Drop for ControlLane {
+impl Drop for ControlConnection {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -146,9 +146,9 @@ async fn keep_connected(
 ) {
     let mut backoff = Backoff::new();
     let mut last_used = tokio::time::Instant::now();
-    let mut refusal_told: Option<Instant> = None;
+    let mut rejection_logged: Option<Instant> = None;
     // Sending fails only when the node has stopped.
-    let tell = |input: fn(Address) -> ControlInput| control.send(input(Arc::clone(&address)));
+    let report = |input: fn(Address) -> ControlInput| control.send(input(Arc::clone(&address)));
     loop {
         let began = Instant::now();
         match connect(&address).await {
@@ -160,11 +160,11 @@ async fn keep_connected(
                 *request.metadata_mut() = metadata.clone();
                 let ended = match client.control(request).await {
                     Ok(response) => {
-                        let met = watch.answered(response.metadata());
-                        let is_node = !matches!(met, Met::Stranger(_));
-                        watch.met(&address, met);
+                        let contact = watch.identify(response.metadata());
+                        let is_node = !matches!(contact, Contact::NotAPeer(_));
+                        watch.on_contact(&address, contact);
                         outbox.accept();
-                        let _ = tell(ControlInput::LaneUp).await;
+                        let _ = report(ControlInput::LaneUp).await;
                         last_used = tokio::time::Instant::now();
                         let mut nothing = response.into_inner();
                         let ended = loop {
@@ -175,22 +175,23 @@ async fn keep_connected(
                             }
                         };
                         // Keep backing off if the peer rejects our messages or is not a node.
-                        if is_node && !is_refusal(&ended) {
+                        if is_node && !is_rejection(&ended) {
                             backoff.reset();
                         }
                         ended
                     }
                     Err(status) => {
-                        watch.met(&address, refused(&status));
+                        watch.on_contact(&address, rejected(&status));
                         Err(status)
                     }
                 };
                 tracing::debug!(peer = %address, ?ended, "the control connection ended");
                 if let Err(status) = &ended
-                    && is_refusal(&ended)
-                    && refusal_told.is_none_or(|told| told.elapsed() > REFUSAL_INTERVAL)
+                    && is_rejection(&ended)
+                    && rejection_logged
+                        .is_none_or(|logged| logged.elapsed() > REJECTION_LOG_INTERVAL)
                 {
-                    refusal_told = Some(Instant::now());
+                    rejection_logged = Some(Instant::now());
                     tracing::error!(
                         peer = %address,
                         "the peer rejects this node's messages: {}",
@@ -200,12 +201,12 @@ async fn keep_connected(
             }
             Err(error) => {
                 tracing::debug!(peer = %address, error, "cannot connect");
-                watch.met(&address, Met::Nobody(error));
+                watch.on_contact(&address, Contact::Unreachable(error));
             }
         }
-        let _ = tell(ControlInput::LaneDown).await;
+        let _ = report(ControlInput::LaneDown).await;
         drop(outbox.close());
-        if last_used.elapsed() > IDLE {
+        if last_used.elapsed() > IDLE_TIMEOUT {
             return;
         }
         backoff.wait(began).await;
@@ -213,18 +214,18 @@ async fn keep_connected(
     }
 }
 
-fn is_refusal(ended: &Result<(), tonic::Status>) -> bool {
+fn is_rejection(ended: &Result<(), tonic::Status>) -> bool {
     matches!(ended, Err(status) if status.code() == tonic::Code::FailedPrecondition)
 }
 
 /// Identifies the responder from the status with which it rejected a control stream.
-fn refused(status: &tonic::Status) -> Met {
+fn rejected(status: &tonic::Status) -> Contact {
     match status.code() {
-        tonic::Code::FailedPrecondition => Met::Node,
-        tonic::Code::Unavailable => Met::Nobody(describe(status)),
+        tonic::Code::FailedPrecondition => Contact::Node,
+        tonic::Code::Unavailable => Contact::Unreachable(describe(status)),
         code if status.message().is_empty() => {
-            Met::Stranger(format!("it responds with `{}`", code.description()))
+            Contact::NotAPeer(format!("it responds with `{}`", code.description()))
         }
-        _ => Met::Stranger(format!("it responds with `{}`", status.message())),
+        _ => Contact::NotAPeer(format!("it responds with `{}`", status.message())),
     }
 }

@@ -29,9 +29,9 @@ const BULK_LIMIT: usize = 16 << 20;
 /// A peer that does not accept a connection within this time counts as unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
-const LAST_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 /// The maximum retry delay for a peer that is up but does not know this node yet.
-const STRANGERS_BACKOFF: Duration = Duration::from_millis(100);
+const UNKNOWN_CALLER_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The maximum size of a frame or message between nodes.
 pub(crate) const MAX_MESSAGE: usize = 8 << 20;
@@ -93,9 +93,9 @@ pub(crate) async fn connect(address: &str) -> Result<PeerClient<Channel>, String
 /// Formats an error with its causes, since a transport error alone gives no detail.
 pub(crate) fn describe(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
-    let mut said: Vec<String> = causes.map(ToString::to_string).collect();
-    said.dedup();
-    said.join(": ")
+    let mut messages: Vec<String> = causes.map(ToString::to_string).collect();
+    messages.dedup();
+    messages.join(": ")
 }
 
 /// The delay before the next attempt.
@@ -125,7 +125,7 @@ impl Backoff {
     /// it may bootstrap a new cluster.
     fn next(&mut self, took: Duration) -> Duration {
         let wait = self.0.saturating_sub(took);
-        self.0 = (self.0 * 2).min(LAST_BACKOFF);
+        self.0 = (self.0 * 2).min(MAX_BACKOFF);
         wait
     }
 }
@@ -144,7 +144,7 @@ impl Outgoing {
 
     /// Sets the frame's remaining timeout for sending now. Returns `None` if the deadline has
     /// passed.
-    fn leave(self, now: Duration) -> Option<v1::Frame> {
+    fn into_frame(self, now: Duration) -> Option<v1::Frame> {
         let left = self.until.checked_sub(now).filter(|left| !left.is_zero())?;
         // Round up, since 0 would mean expired. A timeout that overflows `u32` is sent as
         // unlimited.
@@ -157,13 +157,13 @@ impl Outgoing {
 pub(crate) type OnLost = fn(NodeId, Lane, Vec<Outgoing>);
 
 /// The connections from one shard thread to one peer. Dropping this closes them.
-pub(crate) struct PeerLanes {
+pub(crate) struct PeerConnections {
     address: Address,
     requests: (Arc<Outbox<Outgoing>>, JoinHandle<()>),
     bulk: (Arc<Outbox<Outgoing>>, JoinHandle<()>),
 }
 
-impl PeerLanes {
+impl PeerConnections {
     pub(crate) fn start(
         node: NodeId,
         address: Address,
@@ -201,7 +201,7 @@ impl PeerLanes {
     }
 }
 
-impl Drop for PeerLanes {
+impl Drop for PeerConnections {
     fn drop(&mut self) {
         self.requests.1.abort();
         self.bulk.1.abort();
@@ -219,7 +219,7 @@ async fn keep_connected(
     on_lost: OnLost,
 ) {
     let mut backoff = Backoff::new();
-    let mut told = false;
+    let mut logged = false;
     loop {
         let began = Instant::now();
         match plain::connect(&address, CONNECT_TIMEOUT).await {
@@ -228,13 +228,13 @@ async fn keep_connected(
                 let ended = carry(socket, &address, &metadata, &outbox, clock, &mut backoff).await;
                 tracing::debug!(peer = %address, ?lane, ?ended, "the data connection ended");
                 if matches!(&ended, Err(status) if status.code() == tonic::Code::Unavailable) {
-                    backoff.at_most(STRANGERS_BACKOFF);
+                    backoff.at_most(UNKNOWN_CALLER_BACKOFF);
                 }
                 if let Err(status) = &ended
                     && status.code() == tonic::Code::FailedPrecondition
-                    && !told
+                    && !logged
                 {
-                    told = true;
+                    logged = true;
                     tracing::error!(
                         peer = %address,
                         "the peer rejects this node: {}",
@@ -294,7 +294,7 @@ fn messages(
         let now = clock.elapsed();
         let mut frames = Vec::with_capacity(1 + waiting.len());
         frames.push(codec::data::leaving(now - asked));
-        frames.extend(waiting.filter_map(|it| it.leave(now)));
+        frames.extend(waiting.filter_map(|it| it.into_frame(now)));
         v1::Frames { frames }
     })
 }
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_takes_no_plain_streams_gets_what_waited_by_grpc() {
+    async fn a_grpc_only_peer_receives_the_queued_frames() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let peer = v1::peer_server::PeerServer::new(OnlyGrpc);
@@ -344,24 +344,24 @@ mod tests {
     }
 
     #[test]
-    fn attempts_begin_within_a_second_of_each_other_however_they_end() {
+    fn attempts_start_at_most_a_second_apart() {
         let mut backoff = Backoff::new();
         for _ in 0..10 {
-            assert!(backoff.next(Duration::ZERO) <= LAST_BACKOFF);
+            assert!(backoff.next(Duration::ZERO) <= MAX_BACKOFF);
         }
         assert_eq!(backoff.next(Duration::from_millis(300)), Duration::from_millis(700));
         assert_eq!(backoff.next(CONNECT_TIMEOUT), Duration::ZERO);
     }
 
     #[test]
-    fn what_nobody_waits_for_any_more_does_not_leave_and_the_rest_says_how_long_it_is_waited_for() {
+    fn expired_frames_are_dropped_and_others_carry_their_timeout() {
         let ms = Duration::from_millis;
-        let leave = |until, now| {
-            Outgoing { until, frame: v1::Frame { op: 7, ..Default::default() } }.leave(now)
+        let into_frame = |until, now| {
+            Outgoing { until, frame: v1::Frame { op: 7, ..Default::default() } }.into_frame(now)
         };
-        assert_eq!(leave(ms(50), ms(50)), None);
-        assert_eq!(leave(ms(50), ms(51)), None);
-        let left = |until, now| leave(until, now).map(|frame| (frame.op, frame.timeout_ms));
+        assert_eq!(into_frame(ms(50), ms(50)), None);
+        assert_eq!(into_frame(ms(50), ms(51)), None);
+        let left = |until, now| into_frame(until, now).map(|frame| (frame.op, frame.timeout_ms));
         assert_eq!(left(ms(50), ms(20)), Some((7, Some(30))));
         assert_eq!(
             left(ms(50), ms(50) - Duration::from_nanos(1)),

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_speaks_what_the_cluster_uses_is_understood_and_others_are_told_why_not() {
+    fn peers_must_support_the_cluster_protocol() {
         let check = |in_use, theirs| Protocols { known: 7..=8, in_use }.check(&theirs);
         assert_eq!(check(Some(7), 7..=7), Ok(()));
         assert_eq!(check(Some(7), 7..=9), Ok(()));

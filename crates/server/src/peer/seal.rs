@@ -34,7 +34,7 @@ impl std::fmt::Debug for Keys {
 
 /// Why a message or connection is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum Rejection {
     /// The MAC is missing.
     #[error(
         "this cluster has a key, and the sender has none: start it with the --cluster-key-file of \
@@ -58,7 +58,7 @@ pub(crate) enum Refusal {
     Malformed,
 }
 
-impl Refusal {
+impl Rejection {
     pub(crate) const ALL: [Self; 4] =
         [Self::Unsealed, Self::OtherKey, Self::NoKeyHere, Self::Malformed];
 
@@ -89,9 +89,9 @@ impl Seal {
         v1::SealedFrame { frame: frame.into(), seal: seal.into() }
     }
 
-    pub(crate) fn open(&self, sealed: v1::SealedFrame) -> Result<v1::ControlFrame, Refusal> {
+    pub(crate) fn open(&self, sealed: v1::SealedFrame) -> Result<v1::ControlFrame, Rejection> {
         self.check(|keys| &keys.frames, &sealed.frame, &sealed.seal)?;
-        v1::ControlFrame::decode_limited(sealed.frame).map_err(|_| Refusal::Malformed)
+        v1::ControlFrame::decode_limited(sealed.frame).map_err(|_| Rejection::Malformed)
     }
 
     /// The MAC for a data connection's metadata, if there is a key.
@@ -114,11 +114,11 @@ impl Seal {
         node: NodeId,
         shard: ShardIndex,
         seal: Option<&str>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let digits = seal.unwrap_or_default().as_bytes();
         let pairs = digits.chunks(2).map(|pair| std::str::from_utf8(pair).ok());
         let bytes: Option<Vec<u8>> = pairs.map(|pair| u8::from_str_radix(pair?, 16).ok()).collect();
-        let bytes = bytes.filter(|bytes| bytes.len() <= SEAL_BYTES).ok_or(Refusal::Malformed)?;
+        let bytes = bytes.filter(|bytes| bytes.len() <= SEAL_BYTES).ok_or(Rejection::Malformed)?;
         self.check(|keys| &keys.lanes, &lane(cluster, node, shard), &bytes)
     }
 
@@ -127,11 +127,11 @@ impl Seal {
         key: impl Fn(&Keys) -> &[u8; 32],
         bytes: &[u8],
         seal: &[u8],
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         match &self.keys {
             None if seal.is_empty() => Ok(()),
-            None => Err(Refusal::NoKeyHere),
-            Some(_) if seal.is_empty() => Err(Refusal::Unsealed),
+            None => Err(Rejection::NoKeyHere),
+            Some(_) if seal.is_empty() => Err(Rejection::Unsealed),
             Some(keys) => {
                 // Compare in constant time.
                 let ours = mac(key(keys), bytes);
@@ -139,7 +139,7 @@ impl Seal {
                 if differ == 0 && seal.len() == SEAL_BYTES {
                     Ok(())
                 } else {
-                    Err(Refusal::OtherKey)
+                    Err(Rejection::OtherKey)
                 }
             }
         }
@@ -178,15 +178,15 @@ mod tests {
     }
 
     #[test]
-    fn only_the_same_key_opens_and_every_mistake_is_told_apart() {
+    fn only_the_same_key_verifies_and_errors_are_distinct() {
         let none = Seal::default();
         assert_eq!(with(1).open(with(1).seal(&frame())), Ok(frame()));
         assert_eq!(none.open(none.seal(&frame())), Ok(frame()));
-        assert_eq!(with(1).open(with(2).seal(&frame())), Err(Refusal::OtherKey));
-        assert_eq!(with(1).open(none.seal(&frame())), Err(Refusal::Unsealed));
-        assert_eq!(none.open(with(1).seal(&frame())), Err(Refusal::NoKeyHere));
+        assert_eq!(with(1).open(with(2).seal(&frame())), Err(Rejection::OtherKey));
+        assert_eq!(with(1).open(none.seal(&frame())), Err(Rejection::Unsealed));
+        assert_eq!(none.open(with(1).seal(&frame())), Err(Rejection::NoKeyHere));
         let garbage = v1::SealedFrame { frame: vec![0xff; 9].into(), seal: Vec::new().into() };
-        assert_eq!(none.open(garbage), Err(Refusal::Malformed));
+        assert_eq!(none.open(garbage), Err(Rejection::Malformed));
     }
 
     #[test]
@@ -196,29 +196,29 @@ mod tests {
             let mut bytes = sealed.frame.to_vec();
             bytes[at] ^= 1;
             let changed = v1::SealedFrame { frame: bytes.into(), ..sealed.clone() };
-            assert_eq!(with(1).open(changed), Err(Refusal::OtherKey));
+            assert_eq!(with(1).open(changed), Err(Rejection::OtherKey));
         }
         for len in 1..SEAL_BYTES {
             let cut = v1::SealedFrame { seal: sealed.seal.slice(..len), ..sealed.clone() };
-            assert_eq!(with(1).open(cut), Err(Refusal::OtherKey), "a MAC of {len} bytes");
+            assert_eq!(with(1).open(cut), Err(Rejection::OtherKey), "a MAC of {len} bytes");
         }
         let longer = v1::SealedFrame { seal: [&sealed.seal[..], &[0]].concat().into(), ..sealed };
-        assert_eq!(with(1).open(longer), Err(Refusal::OtherKey));
+        assert_eq!(with(1).open(longer), Err(Rejection::OtherKey));
     }
 
     #[test]
-    fn a_lane_is_opened_for_the_node_and_the_shard_that_it_was_sealed_for() {
+    fn a_connection_mac_is_bound_to_its_cluster_and_node() {
         let (cluster, node, shard) = (Some(ClusterId(1)), NodeId(2), ShardIndex(3));
         let seal = with(1).of_lane(cluster, node, shard);
         assert_eq!(seal.as_ref().map(String::len), Some(2 * SEAL_BYTES));
         let check =
             |key: &Seal, cluster, node| key.check_lane(cluster, node, shard, seal.as_deref());
         assert_eq!(check(&with(1), cluster, node), Ok(()));
-        assert_eq!(check(&with(1), cluster, NodeId(3)), Err(Refusal::OtherKey));
-        assert_eq!(check(&with(1), None, node), Err(Refusal::OtherKey));
-        assert_eq!(check(&with(2), cluster, node), Err(Refusal::OtherKey));
-        assert_eq!(check(&Seal::default(), cluster, node), Err(Refusal::NoKeyHere));
-        assert_eq!(with(1).check_lane(cluster, node, shard, None), Err(Refusal::Unsealed));
+        assert_eq!(check(&with(1), cluster, NodeId(3)), Err(Rejection::OtherKey));
+        assert_eq!(check(&with(1), None, node), Err(Rejection::OtherKey));
+        assert_eq!(check(&with(2), cluster, node), Err(Rejection::OtherKey));
+        assert_eq!(check(&Seal::default(), cluster, node), Err(Rejection::NoKeyHere));
+        assert_eq!(with(1).check_lane(cluster, node, shard, None), Err(Rejection::Unsealed));
         assert_eq!(Seal::default().of_lane(cluster, node, shard), None);
         assert_eq!(Seal::default().check_lane(cluster, node, shard, None), Ok(()));
         for evil in ["xy", "abc", "+1", "é", &"a".repeat(1000)] {
@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_for_frames_seals_no_lane() {
+    fn frames_and_connections_use_different_derived_keys() {
         let Keys { frames, lanes } = with(1).keys.unwrap();
         assert!(frames != lanes && frames != [1; 32]);
     }

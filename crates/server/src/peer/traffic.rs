@@ -7,18 +7,18 @@ use std::time::{Duration, Instant};
 use kvorum_wire::limits::Limited;
 use kvorum_wire::v1;
 
-use crate::peer::seal::Refusal;
+use crate::peer::seal::Rejection;
 
 /// The minimum interval between warnings.
-const TOLD_EVERY: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Counters for all control connections.
 #[derive(Debug, Default)]
 pub(crate) struct Traffic {
     pub(crate) sent: Gossip,
     pub(crate) received: Gossip,
-    refused: [AtomicU64; Refusal::ALL.len()],
-    told: Mutex<Option<Instant>>,
+    rejected: [AtomicU64; Rejection::ALL.len()],
+    logged: Mutex<Option<Instant>>,
 }
 
 /// The number and size of gossip messages in one direction.
@@ -48,36 +48,42 @@ impl Gossip {
 
 impl Traffic {
     /// Rejection counts by reason.
-    pub(crate) fn refused(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let counts = self.refused.iter().map(|count| count.load(Ordering::Relaxed));
-        Refusal::ALL.iter().map(|refusal| refusal.reason()).zip(counts)
+    pub(crate) fn rejected(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let counts = self.rejected.iter().map(|count| count.load(Ordering::Relaxed));
+        Rejection::ALL.iter().map(|rejection| rejection.reason()).zip(counts)
     }
 
     /// Counts a rejection and logs it, subject to the rate limit. `address` and `cluster` are the
     /// sender's unverified claims.
-    pub(crate) fn refuse(&self, refusal: Refusal, what: &str, address: &str, cluster: Option<u64>) {
-        let place = Refusal::ALL.iter().position(|it| *it == refusal);
+    pub(crate) fn reject(
+        &self,
+        rejection: Rejection,
+        what: &str,
+        address: &str,
+        cluster: Option<u64>,
+    ) {
+        let place = Rejection::ALL.iter().position(|it| *it == rejection);
         let count =
-            place.map_or(1, |place| self.refused[place].fetch_add(1, Ordering::Relaxed) + 1);
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        if told.is_none_or(|told| told.elapsed() >= TOLD_EVERY) {
-            *told = Some(Instant::now());
+            place.map_or(1, |place| self.rejected[place].fetch_add(1, Ordering::Relaxed) + 1);
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.is_none_or(|logged| logged.elapsed() >= LOG_INTERVAL) {
+            *logged = Some(Instant::now());
             let cluster =
                 cluster.map_or_else(|| "none yet".to_owned(), |cluster| format!("{cluster:016x}"));
             let address: String = address.chars().filter(|c| !c.is_control()).take(255).collect();
             tracing::warn!(
                 address,
                 cluster,
-                reason = refusal.reason(),
+                reason = rejection.reason(),
                 count,
-                "{what} is rejected: {refusal}"
+                "{what} is rejected: {rejection}"
             );
         }
     }
 }
 
 /// The sender address and cluster that a rejected frame claims.
-pub(crate) fn told_of(sealed: &v1::SealedFrame) -> (String, Option<u64>) {
+pub(crate) fn claimed_sender(sealed: &v1::SealedFrame) -> (String, Option<u64>) {
     v1::ControlFrame::decode_limited(sealed.frame.clone())
         .map(|frame| (frame.reply_to, frame.cluster))
         .unwrap_or_default()
@@ -90,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn gossip_alone_is_counted_and_refusals_by_reason() {
+    fn only_gossip_is_counted_and_rejections_are_by_reason() {
         let traffic = Traffic::default();
         let gossip = v1::control_frame::Body::Gossip(vec![1].into());
         let fetch = v1::control_frame::Body::FetchCluster(v1::FetchCluster { have: None });
@@ -101,13 +107,13 @@ mod tests {
             );
         }
         assert_eq!((traffic.sent.messages(), traffic.sent.bytes()), (1, 100));
-        (0..3).for_each(|_| traffic.refuse(Refusal::OtherKey, "a message", "p:1", None));
-        assert_eq!(traffic.refused().map(|(_, count)| count).collect::<Vec<_>>(), [0, 3, 0, 0]);
-        assert_eq!(traffic.refused().nth(1).map(|(reason, _)| reason), Some("other_key"));
+        (0..3).for_each(|_| traffic.reject(Rejection::OtherKey, "a message", "p:1", None));
+        assert_eq!(traffic.rejected().map(|(_, count)| count).collect::<Vec<_>>(), [0, 3, 0, 0]);
+        assert_eq!(traffic.rejected().nth(1).map(|(reason, _)| reason), Some("other_key"));
     }
 
     #[test]
-    fn of_a_refused_frame_is_told_what_it_says_of_itself() {
+    fn a_rejected_frame_yields_its_claimed_sender() {
         let frame = v1::ControlFrame {
             cluster: Some(9),
             reply_to: "p:1".to_owned(),
@@ -115,8 +121,8 @@ mod tests {
         };
         let sealed =
             v1::SealedFrame { frame: frame.encode_to_vec().into(), ..v1::SealedFrame::default() };
-        assert_eq!(told_of(&sealed), ("p:1".to_owned(), Some(9)));
+        assert_eq!(claimed_sender(&sealed), ("p:1".to_owned(), Some(9)));
         let garbage = v1::SealedFrame { frame: vec![0xff; 9].into(), ..v1::SealedFrame::default() };
-        assert_eq!(told_of(&garbage), (String::new(), None));
+        assert_eq!(claimed_sender(&garbage), (String::new(), None));
     }
 }

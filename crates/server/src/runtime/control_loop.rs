@@ -14,8 +14,8 @@ use kvorum_node::{Control, ControlEffect, ControlInput, Input, NodeId};
 use tokio::sync::{mpsc, watch};
 
 use crate::engine::Engine;
-use crate::host::clock::{Clock, JudgedClock};
-use crate::peer::control_lane::{Lanes, SeedWatch};
+use crate::host::clock::{Clock, VerifiedClock};
+use crate::peer::control_lane::{ControlConnections, SeedWatch};
 use crate::peer::seal::Seal;
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::{ControlInbox, Received};
@@ -54,7 +54,7 @@ pub(crate) struct ControlLoop {
     pub(crate) took_over: watch::Sender<bool>,
     pub(crate) changes: Tickets,
     pub(crate) dropped_data: DroppedData,
-    pub(crate) judged_clock: Arc<JudgedClock>,
+    pub(crate) verified_clock: Arc<VerifiedClock>,
     /// The number of repair runs that operators have started, and the repair rate limit in bytes
     /// per second.
     pub(crate) repair: (u64, Option<u64>),
@@ -64,7 +64,7 @@ pub(crate) struct ControlLoop {
     pub(crate) verifier: Verifier,
     pub(crate) load: LoadMeter,
     /// When a save failure was last logged.
-    pub(crate) save_failure_told: Option<Instant>,
+    pub(crate) save_failure_logged: Option<Instant>,
 }
 
 impl ControlLoop {
@@ -72,9 +72,10 @@ impl ControlLoop {
     pub(crate) async fn run(mut self, mut control: Control, first: Vec<ControlEffect>) {
         let (own, seal, traffic) = (self.own.clone(), self.seal.clone(), Arc::clone(&self.traffic));
         let (seeds, protocols) = (self.seeds.clone(), self.protocols.clone());
-        let mut lanes = Lanes::new(self.me, seeds, own, seal, protocols, traffic);
-        self.perform(first, &mut lanes);
-        self.tell(&control);
+        let mut connections =
+            ControlConnections::new(self.me, seeds, own, seal, protocols, traffic);
+        self.perform(first, &mut connections);
+        self.publish_snapshot(&control);
         let mut store_size = tokio::time::interval(STORE_SIZE_INTERVAL);
         let mut effects = Vec::new();
         loop {
@@ -96,9 +97,9 @@ impl ControlLoop {
                 }
             }
             if !effects.is_empty() {
-                self.perform(std::mem::take(&mut effects), &mut lanes);
+                self.perform(std::mem::take(&mut effects), &mut connections);
             }
-            self.tell(&control);
+            self.publish_snapshot(&control);
             // Gossip leaves through other tasks of this thread, which a full inbox must not delay.
             tokio::task::yield_now().await;
         }
@@ -168,10 +169,10 @@ impl ControlLoop {
         }
     }
 
-    fn perform(&mut self, effects: Vec<ControlEffect>, lanes: &mut Lanes) {
+    fn perform(&mut self, effects: Vec<ControlEffect>, connections: &mut ControlConnections) {
         for effect in effects {
             match effect {
-                ControlEffect::Send { to, message } => lanes.send(&to, message),
+                ControlEffect::Send { to, message } => connections.send(&to, message),
                 ControlEffect::Save { version, state } => {
                     let saves = self.saves.clone();
                     self.save(Some(version), move || {
@@ -199,15 +200,15 @@ impl ControlLoop {
                 ControlEffect::TakeOver { id, boot } => self.take_over(id, boot),
                 ControlEffect::Strayed { cluster } => {
                     let (engine, saves) = (Arc::clone(&self.engine), self.saves.clone());
-                    split_brain::come_back(cluster, engine, saves, self.took_over.clone());
+                    split_brain::rejoin(cluster, engine, saves, self.took_over.clone());
                 }
                 ControlEffect::Publish(view) => {
                     if view.layout.as_ref().is_some_and(|layout| self.transfer.follow(layout)) {
                         self.post_transfer_rate();
                     }
                     self.post(|| Input::View(Arc::clone(&view)));
-                    self.dropped_data.look(&view.catalog);
-                    self.judged_clock.judge(view.fitness());
+                    self.dropped_data.on_catalog(&view.catalog);
+                    self.verified_clock.update(view.fitness());
                     self.snapshot.send_modify(|snapshot| snapshot.view = view);
                 }
                 ControlEffect::Changed { ticket, outcome } => {
@@ -215,10 +216,10 @@ impl ControlLoop {
                 }
                 ControlEffect::Note(note @ Note::SaveFailed { .. }) => {
                     if self
-                        .save_failure_told
-                        .is_none_or(|told| told.elapsed() > SAVE_FAILURE_INTERVAL)
+                        .save_failure_logged
+                        .is_none_or(|logged| logged.elapsed() > SAVE_FAILURE_INTERVAL)
                     {
-                        self.save_failure_told = Some(Instant::now());
+                        self.save_failure_logged = Some(Instant::now());
                         log(&note);
                     }
                 }
@@ -312,7 +313,7 @@ impl ControlLoop {
         });
     }
 
-    fn tell(&mut self, control: &Control) {
+    fn publish_snapshot(&mut self, control: &Control) {
         let not_admitted = control.not_admitted_because();
         if not_admitted != self.admission_logged {
             not_admitted.iter().for_each(|why| tracing::warn!("{why}"));
@@ -337,6 +338,6 @@ impl ControlLoop {
             changed
         });
         let last = control.events().last();
-        self.last_event.send_if_modified(|told| std::mem::replace(told, last) != last);
+        self.last_event.send_if_modified(|logged| std::mem::replace(logged, last) != last);
     }
 }

@@ -123,7 +123,7 @@ mod tests {
     use kvorum_ring::PartitionId;
 
     #[test]
-    fn what_nobody_waits_for_any_more_is_not_read() {
+    fn expired_reads_are_skipped() {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::default());
         let pool = DiskPool::start(&engine, Clock::start(), 1).unwrap();
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();

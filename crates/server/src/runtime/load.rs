@@ -10,11 +10,11 @@ use kvorum_node::control::Load;
 
 use crate::host::resident::resident_bytes;
 use crate::runtime::mailbox::{Mail, Mailbox};
-use crate::storage::disk_space::Room;
+use crate::storage::disk_space::DiskSpace;
 
 /// One shard's latest statistics.
 #[derive(Debug, Default)]
-pub(crate) struct Answers {
+pub(crate) struct ShardStats {
     /// Requests served since the shard started.
     served: AtomicU64,
     /// The queueing time of the last probe, in microseconds.
@@ -23,7 +23,7 @@ pub(crate) struct Answers {
     phases: Mutex<Phases>,
 }
 
-impl Answers {
+impl ShardStats {
     pub(crate) fn phases(&self) -> MutexGuard<'_, Phases> {
         self.phases.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -31,26 +31,26 @@ impl Answers {
 
 /// A load probe, sent to a shard.
 #[derive(Debug)]
-pub(crate) struct Question {
+pub(crate) struct Probe {
     asked: Instant,
-    answers: Arc<Answers>,
+    stats: Arc<ShardStats>,
 }
 
-impl Question {
+impl Probe {
     /// Records the shard's statistics when it processes the probe.
     pub(crate) fn answer(self, served: u64, phases: &Phases) {
-        *self.answers.phases() = *phases;
+        *self.stats.phases() = *phases;
         let waited = u64::try_from(self.asked.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.answers.queue_us.store(waited, Ordering::Relaxed);
-        self.answers.served.store(served, Ordering::Relaxed);
+        self.stats.queue_us.store(waited, Ordering::Relaxed);
+        self.stats.served.store(served, Ordering::Relaxed);
     }
 }
 
 /// The statistics of all shards.
-pub(crate) type Shards = Arc<[Arc<Answers>]>;
+pub(crate) type Shards = Arc<[Arc<ShardStats>]>;
 
 pub(crate) struct LoadMeter {
-    room: Arc<Room>,
+    disk_space: Arc<DiskSpace>,
     memory: u64,
     shards: Shards,
     /// The time of the last measurement, and the requests served by then.
@@ -59,27 +59,27 @@ pub(crate) struct LoadMeter {
 
 impl LoadMeter {
     /// `memory` is the process's memory budget.
-    pub(crate) fn new(room: Arc<Room>, memory: u64, shards: Shards) -> Self {
-        Self { room, memory, shards, last: (Instant::now(), 0) }
+    pub(crate) fn new(disk_space: Arc<DiskSpace>, memory: u64, shards: Shards) -> Self {
+        Self { disk_space, memory, shards, last: (Instant::now(), 0) }
     }
 
     /// Computes the load from the previous probes, and sends new ones.
     pub(crate) fn measure(&mut self, mailboxes: &[Arc<Mailbox>]) -> Load {
         let (now, (then, before)) = (Instant::now(), self.last);
-        let of = |what: fn(&Answers) -> &AtomicU64| {
+        let of = |what: fn(&ShardStats) -> &AtomicU64| {
             self.shards.iter().map(move |it| what(it).load(Ordering::Relaxed))
         };
         let (served, queue_us) = (of(|it| &it.served).sum(), of(|it| &it.queue_us).max());
         let seconds = (now - then).as_secs_f64().max(0.001);
         let operations = (u64::saturating_sub(served, before) as f64 / seconds) as u64;
         self.last = (now, served);
-        for (mailbox, answers) in mailboxes.iter().zip(&*self.shards) {
-            let question = Question { asked: now, answers: Arc::clone(answers) };
-            mailbox.post([Mail::Question(question)]);
+        for (mailbox, stats) in mailboxes.iter().zip(&*self.shards) {
+            let probe = Probe { asked: now, stats: Arc::clone(stats) };
+            mailbox.post([Mail::Probe(probe)]);
         }
         let permille =
             |part: u64, whole: u64| (part.saturating_mul(1000) / whole.max(1)).min(1000) as u32;
-        let (used, disk_bytes) = self.room.used().unwrap_or_default();
+        let (used, disk_bytes) = self.disk_space.used().unwrap_or_default();
         Load {
             operations,
             queue_us: queue_us.unwrap_or(0),
@@ -96,17 +96,18 @@ mod tests {
     use crate::memory::Shares;
 
     #[tokio::test]
-    async fn what_shards_answer_is_what_is_told() {
-        let room = Arc::new(Room::for_store(&Shares::of(64 << 20)));
+    async fn load_reflects_the_probe_results() {
+        let disk_space = Arc::new(DiskSpace::for_store(&Shares::of(64 << 20)));
         let mailboxes = [Arc::new(Mailbox::default()), Arc::new(Mailbox::default())];
-        let mut meter = LoadMeter::new(room, 1 << 40, [Arc::default(), Arc::default()].into());
+        let mut meter =
+            LoadMeter::new(disk_space, 1 << 40, [Arc::default(), Arc::default()].into());
         meter.last.0 -= std::time::Duration::from_secs(1);
         assert_eq!(meter.measure(&mailboxes).operations, 0);
         tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         for (mailbox, served) in mailboxes.iter().zip([1000, 500]) {
             for mail in mailbox.take().await {
-                let Mail::Question(question) = mail else { panic!("{mail:?}") };
-                question.answer(served, &Phases::default());
+                let Mail::Probe(probe) = mail else { panic!("{mail:?}") };
+                probe.answer(served, &Phases::default());
             }
         }
         let load = meter.measure(&mailboxes);

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 use kvorum_node::{ClientRef, Input, LogSeq, Request, Response, TraceStep};
 use tokio::sync::{Notify, oneshot};
 
-use crate::runtime::load::Question;
+use crate::runtime::load::Probe;
 
 /// Disk threads block once this many bytes of read results are waiting in the mailbox.
 const HEAVY_BYTES: usize = 8 << 20;
 /// The maximum time that they block, since a stopped shard no longer takes mail.
-const PATIENCE: Duration = Duration::from_secs(1);
+const BACKPRESSURE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A message to a shard thread.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub(crate) enum Mail {
     /// A request to be traced, and its deadline.
     Trace(Request, Duration, oneshot::Sender<Traced>),
     /// A load probe.
-    Question(Question),
+    Probe(Probe),
     /// Finish in-flight requests and accept no new ones.
     Drain,
 }
@@ -67,8 +67,8 @@ impl Mailbox {
     /// behind.
     pub(crate) fn post_heavy(&self, mail: Mail, bytes: usize) {
         let is_full = |state: &mut State| state.heavy_bytes > HEAVY_BYTES;
-        let room = self.taken.wait_timeout_while(self.state(), PATIENCE, is_full);
-        let (mut state, _) = room.unwrap_or_else(PoisonError::into_inner);
+        let waited = self.taken.wait_timeout_while(self.state(), BACKPRESSURE_TIMEOUT, is_full);
+        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
         state.heavy_bytes += bytes;
         self.post_into(state, [mail]);
     }
@@ -85,7 +85,7 @@ impl Mailbox {
     /// Waits for mail, and takes all of it.
     pub(crate) async fn take(&self) -> Vec<Mail> {
         loop {
-            let mail = self.take_what_is_here();
+            let mail = self.try_take();
             if !mail.is_empty() {
                 return mail;
             }
@@ -93,7 +93,7 @@ impl Mailbox {
         }
     }
 
-    fn take_what_is_here(&self) -> Vec<Mail> {
+    fn try_take(&self) -> Vec<Mail> {
         let mut state = self.state();
         if std::mem::take(&mut state.heavy_bytes) > HEAVY_BYTES {
             self.taken.notify_all();
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn heavy_mail_waits_until_what_came_before_is_taken_and_light_mail_does_not() {
+    async fn only_heavy_mail_blocks_on_a_full_mailbox() {
         let mailbox = Arc::new(Mailbox::default());
         mailbox.post_heavy(Mail::Drain, HEAVY_BYTES + 1);
         let other = Arc::clone(&mailbox);
@@ -121,12 +121,12 @@ mod tests {
     }
 
     #[test]
-    fn heavy_mail_does_not_wait_for_ever() {
+    fn heavy_mail_does_not_block_forever() {
         let mailbox = Mailbox::default();
         mailbox.post_heavy(Mail::Drain, HEAVY_BYTES + 1);
         let start = Instant::now();
         mailbox.post_heavy(Mail::Drain, 1);
-        assert!(start.elapsed() >= PATIENCE);
+        assert!(start.elapsed() >= BACKPRESSURE_TIMEOUT);
         assert_eq!(mailbox.state().mail.len(), 2);
     }
 }

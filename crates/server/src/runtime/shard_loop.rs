@@ -203,8 +203,8 @@ impl ShardLoop {
                 }
                 Mail::Reply(to, response) => self.reply(to, response),
                 Mail::Trace(request, until, reply) => self.trace_here(request, until, reply),
-                Mail::Question(question) => {
-                    question.answer(self.shard.served(), self.shard.phases());
+                Mail::Probe(probe) => {
+                    probe.answer(self.shard.served(), self.shard.phases());
                 }
                 Mail::Drain => {
                     self.draining = true;

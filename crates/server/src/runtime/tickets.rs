@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_outcome_finds_who_waits_for_it() {
+    fn an_outcome_reaches_its_requester() {
         let mut changes = Tickets::new(u64::MAX);
         let (first, mut of_first) = oneshot::channel();
         let (second, mut of_second) = oneshot::channel();

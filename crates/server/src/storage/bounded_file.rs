@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_over_the_limit_is_refused_even_if_it_has_no_end() {
+    fn a_file_over_the_limit_is_rejected_even_if_endless() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "four").unwrap();
         assert_eq!(read(file.path(), 4).unwrap(), b"four");

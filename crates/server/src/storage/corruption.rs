@@ -17,28 +17,28 @@ use tokio::sync::watch;
 use crate::engine::Damage;
 use crate::storage::data_dir::{DataDir, DataDirError};
 use crate::storage::data_loss;
-use crate::storage::store_failure::Pauses;
+use crate::storage::store_failure::ReopenBackoff;
 
 /// The retry interval when the identity cannot be saved, or no other node has the data yet.
-const RETRY: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The corruption that this process has found, across all runs of its node.
 #[derive(Debug, Default)]
-pub(crate) struct Damages {
+pub(crate) struct CorruptTables {
     /// Corrupt tables that are still in the store, by name.
     found: watch::Sender<BTreeMap<String, Found>>,
     count: AtomicU64,
-    pauses: Mutex<Pauses>,
+    backoff: Mutex<ReopenBackoff>,
 }
 
 #[derive(Debug)]
 struct Found {
     what: String,
     /// Whether other nodes had the data when this was last logged.
-    told: Option<bool>,
+    logged: Option<bool>,
 }
 
-impl Damages {
+impl CorruptTables {
     /// Records corruption. Only the first report for each table counts.
     pub(crate) fn note(&self, damage: &Damage) {
         let Some(table) = &damage.table else { return };
@@ -47,7 +47,7 @@ impl Damages {
             if is_new {
                 self.count.fetch_add(1, Ordering::Relaxed);
                 let what = damage.what.clone();
-                found.insert(table.clone(), Found { what, told: None });
+                found.insert(table.clone(), Found { what, logged: None });
             }
             is_new
         });
@@ -59,27 +59,27 @@ impl Damages {
     }
 
     /// Completes when the run should end, so that corrupt tables can be set aside.
-    pub(crate) async fn to_set_aside(&self, data_dir: &DataDir) {
+    pub(crate) async fn wait_to_set_aside(&self, data_dir: &DataDir) {
         let mut found = self.found.subscribe();
         loop {
             found.mark_unchanged();
             match self.mark(data_dir) {
-                Ok(heals) => {
-                    self.tell(heals);
-                    if heals {
+                Ok(can_resync) => {
+                    self.log(can_resync);
+                    if can_resync {
                         break;
                     }
                     // Other nodes may get the data later.
-                    let _ = tokio::time::timeout(RETRY, found.changed()).await;
+                    let _ = tokio::time::timeout(RETRY_INTERVAL, found.changed()).await;
                 }
                 Err(error) => {
                     tracing::error!("a table is corrupt, and that cannot be recorded: {error}");
-                    tokio::time::sleep(RETRY).await;
+                    tokio::time::sleep(RETRY_INTERVAL).await;
                 }
             }
         }
         if self.count() > 1 {
-            let pause = self.pauses.lock().unwrap_or_else(PoisonError::into_inner).next();
+            let pause = self.backoff.lock().unwrap_or_else(PoisonError::into_inner).next();
             tracing::warn!(
                 "tables are repeatedly found corrupt: continuing without them in {pause:?}"
             );
@@ -91,17 +91,17 @@ impl Damages {
 
     /// After a failure to open the store: marks newly found corrupt tables to be set aside, and
     /// returns whether opening should be retried.
-    pub(crate) fn is_why_it_did_not_open(&self, data_dir: &DataDir) -> bool {
-        let is_new = self.found.borrow().values().any(|found| found.told.is_none());
-        let heals = is_new && self.mark(data_dir).unwrap_or(false);
-        if heals {
-            self.tell(true);
+    pub(crate) fn mark_after_failed_open(&self, data_dir: &DataDir) -> bool {
+        let is_new = self.found.borrow().values().any(|found| found.logged.is_none());
+        let can_resync = is_new && self.mark(data_dir).unwrap_or(false);
+        if can_resync {
+            self.log(true);
         }
-        heals
+        can_resync
     }
 
     /// Records that the store was opened without these tables.
-    pub(crate) fn are_set_aside(&self, tables: &[String]) {
+    pub(crate) fn on_set_aside(&self, tables: &[String]) {
         self.found.send_modify(|found| found.retain(|table, _| !tables.contains(table)));
     }
 
@@ -114,18 +114,19 @@ impl Damages {
         }
         let layout = data_dir.state()?.cluster.and_then(|cluster| cluster.layout.clone());
         let identity = data_dir.identity()?;
-        let heals = layout
+        let can_resync = layout
             .zip(identity)
-            .is_some_and(|(layout, identity)| others_hold_the_same(&layout, identity.node()));
-        if heals {
-            data_dir.change_identity(|identity| data_loss::tables_are_damaged(identity, tables))?;
+            .is_some_and(|(layout, identity)| has_other_replicas(&layout, identity.node()));
+        if can_resync {
+            data_dir
+                .change_identity(|identity| data_loss::record_corrupt_tables(identity, tables))?;
         }
-        Ok(heals)
+        Ok(can_resync)
     }
 
     /// Logs each corrupt table once, with the consequence.
-    fn tell(&self, heals: bool) {
-        let comes_of_it = if heals {
+    fn log(&self, can_resync: bool) {
+        let consequence = if can_resync {
             "the table is set aside, and its data is resynced from the other replicas; check the \
              disk if this happens again"
         } else {
@@ -134,9 +135,9 @@ impl Damages {
              get` still reads all other keys"
         };
         self.found.send_if_modified(|found| {
-            for it in found.values_mut().filter(|it| it.told != Some(heals)) {
-                it.told = Some(heals);
-                tracing::error!("{}: {comes_of_it}", it.what);
+            for it in found.values_mut().filter(|it| it.logged != Some(can_resync)) {
+                it.logged = Some(can_resync);
+                tracing::error!("{}: {consequence}", it.what);
             }
             false
         });
@@ -144,7 +145,7 @@ impl Damages {
 }
 
 /// Whether each of this node's partitions has another complete replica.
-fn others_hold_the_same(layout: &Layout, me: NodeId) -> bool {
+fn has_other_replicas(layout: &Layout, me: NodeId) -> bool {
     let Some(index) = layout.index_of(me) else { return false };
     let mut rows = layout.table().rows();
     let is_held = |(partition, replicas): (PartitionId, &[u16])| {
@@ -185,61 +186,63 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_others_hold_is_set_aside_once_the_identity_says_so_and_never_in_a_tight_loop() {
+    async fn replicated_tables_are_recorded_and_set_aside_with_backoff() {
         let place = tempfile::tempdir().unwrap();
-        let (data_dir, damages) = (data_dir(&place, 2), Damages::default());
+        let (data_dir, corrupt_tables) = (data_dir(&place, 2), CorruptTables::default());
         let begun = std::time::Instant::now();
         for (number, seconds) in [(1, 0), (2, 1)] {
             let table = format!("{number:06}.table");
-            (0..3).for_each(|_| damages.note(&damage(&table)));
-            damages.to_set_aside(&data_dir).await;
+            (0..3).for_each(|_| corrupt_tables.note(&damage(&table)));
+            corrupt_tables.wait_to_set_aside(&data_dir).await;
             assert!(begun.elapsed().as_secs() >= seconds);
             let identity = data_dir.identity().unwrap().unwrap();
             assert_eq!(identity.in_doubt.as_deref(), Some("a table of its store was corrupt"));
             assert_eq!(identity.damaged, std::slice::from_ref(&table));
             data_dir.change_identity(|identity| identity.damaged.clear()).unwrap();
-            damages.are_set_aside(&[table]);
-            assert_eq!(damages.count(), number);
+            corrupt_tables.on_set_aside(&[table]);
+            assert_eq!(corrupt_tables.count(), number);
         }
     }
 
     #[tokio::test]
-    async fn what_nobody_else_holds_stays() {
+    async fn a_table_without_other_replicas_is_kept() {
         let place = tempfile::tempdir().unwrap();
-        let (data_dir, damages) = (data_dir(&place, 1), Damages::default());
-        damages.note(&damage("000001.table"));
-        assert!(!damages.is_why_it_did_not_open(&data_dir));
-        let waited =
-            tokio::time::timeout(Duration::from_millis(50), damages.to_set_aside(&data_dir));
+        let (data_dir, corrupt_tables) = (data_dir(&place, 1), CorruptTables::default());
+        corrupt_tables.note(&damage("000001.table"));
+        assert!(!corrupt_tables.mark_after_failed_open(&data_dir));
+        let waited = tokio::time::timeout(
+            Duration::from_millis(50),
+            corrupt_tables.wait_to_set_aside(&data_dir),
+        );
         assert!(waited.await.is_err());
         let identity = data_dir.identity().unwrap().unwrap();
         assert_eq!((identity.in_doubt, identity.damaged.len()), (None, 0));
-        assert_eq!(damages.count(), 1);
+        assert_eq!(corrupt_tables.count(), 1);
     }
 
     #[test]
-    fn who_is_given_up_or_may_lack_something_holds_nothing_to_rely_on() {
+    fn removed_and_recovering_replicas_do_not_count() {
         use kvorum_node::{LayoutChange, RowVersion};
 
         let layout = cluster(2).layout.clone().unwrap();
         let (me, now) = (NodeId(1), RowVersion(99));
-        assert!(others_hold_the_same(&layout, me));
+        assert!(has_other_replicas(&layout, me));
         let others = || layout.members().iter().map(|member| member.id).filter(|id| *id != me);
         let lost = others().fold((*layout).clone(), |layout, id| layout.with_lost(id, now));
-        assert!(!others_hold_the_same(&lost, me));
+        assert!(!has_other_replicas(&lost, me));
         let node = others().next().unwrap();
         let removed = layout.changed(&LayoutChange::Remove { node, is_forced: true }, now).unwrap();
-        assert!(!others_hold_the_same(&removed, me));
+        assert!(!has_other_replicas(&removed, me));
     }
 
     #[test]
-    fn a_store_that_does_not_open_for_the_same_damage_again_is_given_up() {
+    fn opening_is_retried_only_once_per_corrupt_table() {
         let place = tempfile::tempdir().unwrap();
-        let (data_dir, damages) = (data_dir(&place, 2), Damages::default());
-        assert!(!damages.is_why_it_did_not_open(&data_dir), "no table is corrupt");
-        damages.note(&damage("000001.table"));
-        assert!(damages.is_why_it_did_not_open(&data_dir));
-        damages.note(&damage("000001.table"));
-        assert!(!damages.is_why_it_did_not_open(&data_dir));
+        let (data_dir, corrupt_tables) = (data_dir(&place, 2), CorruptTables::default());
+        assert!(!corrupt_tables.mark_after_failed_open(&data_dir), "no table is corrupt");
+        corrupt_tables.note(&damage("000001.table"));
+        assert!(corrupt_tables.mark_after_failed_open(&data_dir));
+        corrupt_tables.note(&damage("000001.table"));
+        assert!(!corrupt_tables.mark_after_failed_open(&data_dir));
     }
 }

@@ -45,7 +45,7 @@ const DUPLICATE_OF: &str = "duplicate-of";
 /// node state, so other files without it are foreign or belong to a node that lost its identity.
 const BEFORE_IDENTITY: [&str; 2] = ["LOCK", "identity.toml.new"];
 /// Entries that file systems and their tools create in the root of a volume.
-const OF_VOLUMES: [&str; 9] = [
+const VOLUME_ENTRIES: [&str; 9] = [
     "lost+found",
     ".snapshot",
     ".snapshots",
@@ -348,7 +348,7 @@ impl DataDir {
     /// # Errors
     /// The file cannot be written.
     pub fn save_state(&self, state: &SavedState) -> io::Result<()> {
-        self.replace("cluster.state", &sealed(&saved_state_to_wire(state).encode_to_vec()))
+        self.replace("cluster.state", &with_checksum(&saved_state_to_wire(state).encode_to_vec()))
     }
 
     /// Reads the clock high-water mark, which is zero in a new directory.
@@ -368,7 +368,7 @@ impl DataDir {
     /// # Errors
     /// The file cannot be written.
     pub fn save_ceiling(&self, ceiling: Timestamp) -> io::Result<()> {
-        self.replace("clock.ceiling", &sealed(&ceiling.to_bits().to_be_bytes()))
+        self.replace("clock.ceiling", &with_checksum(&ceiling.to_bits().to_be_bytes()))
     }
 
     /// The live member whose name this node was once started with, if any.
@@ -404,7 +404,7 @@ fn foreign_entry(path: &Path) -> io::Result<Option<OsString>> {
         name == "LOCK" && fs::metadata(path.join(name)).is_ok_and(|lock| lock.len() > 0)
     };
     let is_known = |name: &OsString| {
-        BEFORE_IDENTITY.iter().chain(&OF_VOLUMES).any(|known| name == known) && !is_lock(name)
+        BEFORE_IDENTITY.iter().chain(&VOLUME_ENTRIES).any(|known| name == known) && !is_lock(name)
     };
     Ok(names.into_iter().find(|name| !is_known(name)))
 }
@@ -464,7 +464,7 @@ fn checksum(content: &[u8]) -> [u8; CHECKSUM] {
     sum
 }
 
-fn sealed(content: &[u8]) -> Vec<u8> {
+fn with_checksum(content: &[u8]) -> Vec<u8> {
     [&checksum(content)[..], content].concat()
 }
 

@@ -1,5 +1,5 @@
 //! Detects possible loss of acknowledged writes at startup, from the data directory and the
-//! machine. The control plane separately checks what peers remember. Writes may be lost if:
+//! machine. The control plane separately checks the peers' records. Writes may be lost if:
 //!
 //! - The store does not match the identity, because its directory was deleted, is new, or was
 //!   copied from elsewhere. A marker file in the store holds an ID that is also in `identity.toml`.
@@ -26,7 +26,7 @@ const MACHINE: &str = "/proc/sys/kernel/random/boot_id";
 const DAMAGED: &str = "a table of its store was corrupt";
 
 /// The conditions under which a node starts.
-pub(crate) struct Circumstances<'a> {
+pub(crate) struct StartConditions<'a> {
     pub(crate) engine: EngineKind,
     pub(crate) durability: Durability,
     /// The engine's directory.
@@ -46,9 +46,9 @@ pub(crate) fn machine() -> Option<String> {
 
 /// Checks whether the previous process may have lost writes, and records in the identity the facts
 /// that the next start needs. Save the identity afterwards, then call [`mark_store`].
-pub(crate) fn judge(identity: &mut Identity, circumstances: &Circumstances<'_>) {
-    let Circumstances { engine, durability, store, has_layout, new_id, machine } = circumstances;
-    let why = cause(identity, circumstances);
+pub(crate) fn assess(identity: &mut Identity, conditions: &StartConditions<'_>) {
+    let StartConditions { engine, durability, store, has_layout, new_id, machine } = conditions;
+    let why = cause(identity, conditions);
     if identity.in_doubt.is_none() && *has_layout {
         identity.in_doubt = why;
     }
@@ -86,20 +86,20 @@ pub enum Lossy {
 }
 
 /// Records that the store has failed, for the next start to check.
-pub(crate) fn store_has_failed(identity: &mut Identity) {
+pub(crate) fn record_store_failure(identity: &mut Identity) {
     // If `lossy` is `None`, every acknowledged write was already durable.
     identity.lossy = identity.lossy.map(|_| Lossy::Failed);
 }
 
 /// Records corrupt tables and marks the node as recovering. The next start sets them aside.
-pub(crate) fn tables_are_damaged(identity: &mut Identity, mut tables: Vec<String>) {
+pub(crate) fn record_corrupt_tables(identity: &mut Identity, mut tables: Vec<String>) {
     identity.in_doubt.get_or_insert_with(|| DAMAGED.to_owned());
     tables.retain(|table| !identity.damaged.contains(table));
     identity.damaged.append(&mut tables);
 }
 
-fn cause(identity: &Identity, circumstances: &Circumstances<'_>) -> Option<String> {
-    let Circumstances { engine, store, machine, .. } = circumstances;
+fn cause(identity: &Identity, conditions: &StartConditions<'_>) -> Option<String> {
+    let StartConditions { engine, store, machine, .. } = conditions;
     if *engine == EngineKind::Memory {
         return Some("engine memory loses all data on restart".to_owned());
     }
@@ -157,7 +157,7 @@ mod tests {
     use crate::storage::data_dir::DataDir;
 
     struct Node {
-        place: tempfile::TempDir,
+        temp: tempfile::TempDir,
         identity: Identity,
         engine: EngineKind,
         durability: Durability,
@@ -168,17 +168,17 @@ mod tests {
         fn new(engine: EngineKind, durability: Durability) -> Self {
             let identity = DataDir::new_identity(NodeId(1), engine.to_string());
             let machine = Some("first".to_owned());
-            Self { place: tempfile::tempdir().unwrap(), identity, engine, durability, machine }
+            Self { temp: tempfile::tempdir().unwrap(), identity, engine, durability, machine }
         }
 
         /// Restarts the node, and returns the recovery reason if there is one.
         fn start(&mut self, has_layout: bool, new_id: u64) -> Option<String> {
-            let store = self.place.path().join("lsm");
+            let store = self.temp.path().join("lsm");
             let (engine, durability, machine) =
                 (self.engine, self.durability, self.machine.clone());
-            let circumstances =
-                Circumstances { engine, durability, store: &store, has_layout, new_id, machine };
-            judge(&mut self.identity, &circumstances);
+            let conditions =
+                StartConditions { engine, durability, store: &store, has_layout, new_id, machine };
+            assess(&mut self.identity, &conditions);
             if engine != EngineKind::Memory {
                 mark_store(&self.identity, &store).unwrap();
             }
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_stays_where_it_is_raises_no_doubt() {
+    fn an_unchanged_store_needs_no_recovery() {
         let mut node = Node::new(EngineKind::Lsm, Durability::Always);
         assert_eq!(node.start(false, 1), None);
         for new_id in 2..4 {
@@ -198,10 +198,10 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_is_gone_or_another_raises_doubt_until_that_ends() {
+    fn a_missing_or_replaced_store_needs_recovery_until_cleared() {
         let mut node = Node::new(EngineKind::Lsm, Durability::Always);
         node.start(false, 1);
-        let store = node.place.path().join("lsm");
+        let store = node.temp.path().join("lsm");
         fs::remove_dir_all(&store).unwrap();
         assert_eq!(node.start(true, 2).as_deref(), Some("its store is gone"));
         assert_eq!(
@@ -222,20 +222,20 @@ mod tests {
     fn nothing_is_lost_before_there_is_a_layout() {
         let mut node = Node::new(EngineKind::Lsm, Durability::Always);
         node.start(false, 1);
-        fs::remove_dir_all(node.place.path().join("lsm")).unwrap();
+        fs::remove_dir_all(node.temp.path().join("lsm")).unwrap();
         assert_eq!(node.start(false, 2), None);
     }
 
     #[test]
-    fn a_store_of_an_earlier_version_is_marked_without_doubt() {
+    fn a_store_from_an_earlier_version_is_marked_without_recovery() {
         let mut node = Node::new(EngineKind::Lsm, Durability::Always);
-        fs::create_dir(node.place.path().join("lsm")).unwrap();
+        fs::create_dir(node.temp.path().join("lsm")).unwrap();
         assert_eq!(node.start(true, 9), None);
-        assert_eq!(marker(&node.place.path().join("lsm")).as_deref(), Some("0000000000000009"));
+        assert_eq!(marker(&node.temp.path().join("lsm")).as_deref(), Some("0000000000000009"));
     }
 
     #[test]
-    fn with_less_than_always_an_unclean_end_of_the_machine_raises_doubt() {
+    fn a_machine_crash_with_weak_durability_needs_recovery() {
         for (engine, durability) in [
             (EngineKind::Lsm, Durability::Interval),
             (EngineKind::Lsm, Durability::Never),
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn what_sled_has_not_flushed_dies_with_its_process() {
+    fn a_process_crash_loses_unflushed_sled_writes() {
         for durability in [Durability::Interval, Durability::Never] {
             let mut node = Node::new(EngineKind::Sled, durability);
             node.start(false, 1);
@@ -275,17 +275,17 @@ mod tests {
         for durability in [Durability::Always, Durability::Interval, Durability::Never] {
             let mut node = Node::new(EngineKind::Lsm, durability);
             node.start(false, 1);
-            store_has_failed(&mut node.identity);
-            let is_in_doubt =
+            record_store_failure(&mut node.identity);
+            let is_recovering =
                 node.start(true, 2).is_some_and(|why| why.starts_with("its store had failed"));
-            assert_eq!(is_in_doubt, durability != Durability::Always, "{durability:?}");
+            assert_eq!(is_recovering, durability != Durability::Always, "{durability:?}");
             node.identity.in_doubt = None;
             assert_eq!(node.start(true, 3), None, "{durability:?}: the failure is over");
         }
     }
 
     #[test]
-    fn what_counts_is_how_the_process_before_wrote() {
+    fn the_previous_process_durability_applies() {
         let mut node = Node::new(EngineKind::Lsm, Durability::Never);
         node.start(false, 1);
         (node.durability, node.machine) = (Durability::Always, Some("second".to_owned()));
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn engine_memory_is_in_doubt_from_its_second_start_on() {
+    fn engine_memory_recovers_after_every_restart() {
         let mut node = Node::new(EngineKind::Memory, Durability::Always);
         assert_eq!(node.start(false, 1), None);
         assert!(node.start(true, 2).unwrap().contains("loses all data"));

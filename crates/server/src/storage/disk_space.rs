@@ -2,7 +2,7 @@
 //! fails the store. Below a reserve the node rejects writes, which leaves space to flush memtables
 //! and to compact tombstones.
 //!
-//! [`Room::update`] makes that decision from a [`Reading`].
+//! [`DiskSpace::update`] makes that decision from a [`Reading`].
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,12 +13,12 @@ use crate::memory::Shares;
 /// compactions before their inputs are deleted, and writes that arrive before the next reading.
 const RESERVED_MEMTABLES: u64 = 32;
 /// Divisor that caps the reserve relative to the disk size, so that a small disk stays usable.
-const MOST_PART: u64 = 4;
+const MAX_RESERVE_DIVISOR: u64 = 4;
 /// Number of inodes that must also be free, if the file system limits them.
 const RESERVED_FILES: u64 = 256;
 /// Divisor for the hysteresis margin: this fraction of the reserve must additionally be free before
 /// writes resume.
-const MARGIN_PART: u64 = 4;
+const MARGIN_DIVISOR: u64 = 4;
 
 /// File system statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,14 +51,14 @@ impl Reading {
 
 /// The latest disk space state, shared with the components that report it.
 #[derive(Debug)]
-pub(crate) struct Room {
+pub(crate) struct DiskSpace {
     reserve: u64,
     is_low: AtomicBool,
     free: AtomicU64,
     total: AtomicU64,
 }
 
-impl Room {
+impl DiskSpace {
     /// Computes the reserve for a store with this memory budget.
     pub(crate) fn for_store(memory: &Shares) -> Self {
         let reserve = RESERVED_MEMTABLES * memory.memtable_bytes();
@@ -71,11 +71,11 @@ impl Room {
     }
 
     /// Applies a reading, and returns whether the low-space state has changed.
-    pub(crate) fn judge(&self, reading: Reading) -> bool {
+    pub(crate) fn update(&self, reading: Reading) -> bool {
         self.free.store(reading.free, Ordering::Relaxed);
         self.total.store(reading.total, Ordering::Relaxed);
         let was_low = self.is_low();
-        let margin = |least: u64| if was_low { least + least / MARGIN_PART } else { least };
+        let margin = |least: u64| if was_low { least + least / MARGIN_DIVISOR } else { least };
         let is_low = reading.free < margin(self.reserve_of(reading.total))
             || reading.free_files.is_some_and(|files| files < margin(RESERVED_FILES));
         self.is_low.store(is_low, Ordering::Relaxed);
@@ -83,7 +83,7 @@ impl Room {
     }
 
     fn reserve_of(&self, total: u64) -> u64 {
-        self.reserve.min(total / MOST_PART)
+        self.reserve.min(total / MAX_RESERVE_DIVISOR)
     }
 
     /// Whether writes must be rejected.
@@ -115,9 +115,9 @@ mod tests {
     fn reserved_blocks_count_neither_as_used_nor_as_free() {
         let mut disk = rustix::fs::statvfs("/").unwrap();
         (disk.f_frsize, disk.f_blocks, disk.f_bfree, disk.f_bavail) = (1, 1000, 940, 240);
-        let room = Room::for_store(&Shares::of(64 * MIB));
-        room.judge(Reading::from_statvfs(&disk));
-        assert_eq!(room.used(), Some((60, 300)));
+        let disk_space = DiskSpace::for_store(&Shares::of(64 * MIB));
+        disk_space.update(Reading::from_statvfs(&disk));
+        assert_eq!(disk_space.used(), Some((60, 300)));
     }
 
     fn reading(free: u64) -> Reading {
@@ -125,9 +125,9 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_is_low_below_the_reserve_and_well_again_with_some_more() {
-        let room = Room::for_store(&Shares::of(64 * MIB));
-        let (reserve, more) = (room.reserve, room.reserve / 8);
+    fn low_disk_space_has_hysteresis() {
+        let disk_space = DiskSpace::for_store(&Shares::of(64 * MIB));
+        let (reserve, more) = (disk_space.reserve, disk_space.reserve / 8);
         assert!((32 * MIB..128 * MIB).contains(&reserve), "{reserve}");
         let steps = [
             (reserve, false),
@@ -139,7 +139,7 @@ mod tests {
         let mut was_low = false;
         for (free, is_low) in steps {
             assert_eq!(
-                (room.judge(reading(free)), room.is_low()),
+                (disk_space.update(reading(free)), disk_space.is_low()),
                 (is_low != was_low, is_low),
                 "{free}"
             );
@@ -148,21 +148,24 @@ mod tests {
     }
 
     #[test]
-    fn a_small_disk_is_used_for_the_most_part() {
-        let room = Room::for_store(&Shares::of(16 << 30));
-        room.judge(Reading { free: 26 * MIB, total: 100 * MIB, free_files: None });
-        assert_eq!((room.is_low(), room.free_and_reserved()), (false, Some((26 * MIB, 25 * MIB))));
-        room.judge(Reading { free: 24 * MIB, total: 100 * MIB, free_files: None });
-        assert!(room.is_low());
+    fn the_reserve_is_capped_on_a_small_disk() {
+        let disk_space = DiskSpace::for_store(&Shares::of(16 << 30));
+        disk_space.update(Reading { free: 26 * MIB, total: 100 * MIB, free_files: None });
+        assert_eq!(
+            (disk_space.is_low(), disk_space.free_and_reserved()),
+            (false, Some((26 * MIB, 25 * MIB)))
+        );
+        disk_space.update(Reading { free: 24 * MIB, total: 100 * MIB, free_files: None });
+        assert!(disk_space.is_low());
     }
 
     #[test]
-    fn a_disk_that_takes_no_more_files_is_full_too() {
-        let room = Room::for_store(&Shares::of(64 * MIB));
-        room.judge(Reading { free_files: Some(3), ..reading(1 << 39) });
-        assert!(room.is_low());
-        room.judge(Reading { free_files: Some(100_000), ..reading(1 << 39) });
-        assert!(!room.is_low());
+    fn a_disk_without_free_inodes_is_low() {
+        let disk_space = DiskSpace::for_store(&Shares::of(64 * MIB));
+        disk_space.update(Reading { free_files: Some(3), ..reading(1 << 39) });
+        assert!(disk_space.is_low());
+        disk_space.update(Reading { free_files: Some(100_000), ..reading(1 << 39) });
+        assert!(!disk_space.is_low());
     }
 
     #[test]

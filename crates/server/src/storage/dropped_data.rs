@@ -17,7 +17,7 @@ use crate::engine::Engine;
 /// have arrived, whether from a shard's log or from a member that had not learned of it. Later
 /// writes from a member that was down for longer stay hidden, since IDs are never reused, and are
 /// deleted at the next start.
-const AGAIN: Duration = Duration::from_secs(10);
+const SECOND_PASS_DELAY: Duration = Duration::from_secs(10);
 
 /// Tracks dropped keyspaces and the tasks that delete their data.
 pub(crate) struct DroppedData {
@@ -35,18 +35,18 @@ impl DroppedData {
     }
 
     /// Starts deleting the data of keyspaces that are no longer in the catalog.
-    pub(crate) fn look(&mut self, catalog: &Catalog) {
+    pub(crate) fn on_catalog(&mut self, catalog: &Catalog) {
         if catalog.version() == self.version {
             return;
         }
         self.version = catalog.version();
-        let given_away = (1..catalog.next_id()).map(KeyspaceId);
-        let missing = given_away.filter(|id| catalog.by_id(*id).is_none());
+        let allocated = (1..catalog.next_id()).map(KeyspaceId);
+        let missing = allocated.filter(|id| catalog.by_id(*id).is_none());
         let dropped: Vec<KeyspaceId> = missing.filter(|id| self.gone.insert(*id)).collect();
         if dropped.is_empty() {
             return;
         }
-        self.tasks.spawn(remove_twice(Arc::clone(&self.engine), dropped.into(), AGAIN));
+        self.tasks.spawn(remove_twice(Arc::clone(&self.engine), dropped.into(), SECOND_PASS_DELAY));
     }
 }
 
@@ -123,22 +123,22 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_catalog_no_longer_has_is_removed_also_by_the_next_process() {
+    async fn dropped_keyspaces_are_deleted_even_after_a_restart() {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::default());
         let [default, first, second] = [1, 2, 3].map(KeyspaceId);
         for keyspace in [default, first, second] {
             store(&*engine, keyspace);
         }
         let mut before = DroppedData::new(Arc::clone(&engine));
-        before.look(&Catalog::default());
-        before.look(&catalog());
+        before.on_catalog(&Catalog::default());
+        before.on_catalog(&catalog());
         let dropped = catalog().changed(&CatalogChange::Drop { name: "first".into() }).unwrap().0;
-        before.look(&dropped);
+        before.on_catalog(&dropped);
         until_gone(&*engine, first).await;
         // The process crashes and leaves data behind.
         store(&*engine, first);
         let mut after = DroppedData::new(Arc::clone(&engine));
-        after.look(&dropped);
+        after.on_catalog(&dropped);
         until_gone(&*engine, first).await;
         assert!(
             [default, second].iter().all(|keyspace| engine.get(&key(*keyspace)).unwrap().is_some())
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_arrives_late_is_removed_as_well() {
+    async fn late_writes_are_deleted_too() {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::default());
         let keyspace = KeyspaceId(2);
         store(&*engine, keyspace);

@@ -9,7 +9,7 @@ use kvorum_node::StoreError;
 use tokio::sync::watch;
 
 use crate::engine::{Checked, Engine};
-use crate::storage::corruption::Damages;
+use crate::storage::corruption::CorruptTables;
 
 /// The read rate limit, which leaves disk bandwidth for requests.
 const BYTES_PER_SECOND: f64 = 64e6;
@@ -26,13 +26,13 @@ pub(crate) struct Progress {
 /// Scrubs the store during one run of a node.
 pub(crate) struct Verifier {
     engine: Arc<dyn Engine>,
-    damages: Arc<Damages>,
+    corrupt_tables: Arc<CorruptTables>,
     is_busy: Arc<AtomicBool>,
 }
 
 impl Verifier {
-    pub(crate) fn new(engine: Arc<dyn Engine>, damages: Arc<Damages>) -> Self {
-        Self { engine, damages, is_busy: Arc::default() }
+    pub(crate) fn new(engine: Arc<dyn Engine>, corrupt_tables: Arc<CorruptTables>) -> Self {
+        Self { engine, corrupt_tables, is_busy: Arc::default() }
     }
 
     /// Starts a scrub. Returns `None` if one is already running.
@@ -40,10 +40,10 @@ impl Verifier {
         if self.is_busy.swap(true, Ordering::AcqRel) {
             return None;
         }
-        let (engine, damages) = (Arc::clone(&self.engine), Arc::clone(&self.damages));
+        let (engine, corrupt_tables) = (Arc::clone(&self.engine), Arc::clone(&self.corrupt_tables));
         let is_busy = Arc::clone(&self.is_busy);
         let of_bytes = engine.size_bytes();
-        let (progress, told) = watch::channel(Progress { of_bytes, ..Progress::default() });
+        let (progress, receiver) = watch::channel(Progress { of_bytes, ..Progress::default() });
         let check = move || {
             let outcome = engine.check(&mut |bytes| {
                 progress.send_modify(|progress| progress.bytes += bytes);
@@ -57,13 +57,13 @@ impl Verifier {
             while !damage.is_empty() && !progress.is_closed() {
                 std::thread::sleep(Duration::from_millis(10));
             }
-            damage.iter().for_each(|damage| damages.note(damage));
+            damage.iter().for_each(|damage| corrupt_tables.note(damage));
         };
         let started = std::thread::Builder::new().name("kvorum-verify".to_owned()).spawn(check);
         if started.is_err() {
             self.is_busy.store(false, Ordering::Release);
         }
-        Some(told)
+        Some(receiver)
     }
 }
 
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn there_is_one_check_at_a_time_and_it_ends_when_nobody_listens() {
+    async fn one_scrub_runs_at_a_time_and_ends_with_its_receiver() {
         let directory = tempfile::tempdir().unwrap();
         let verifier = Verifier::new(engine(directory.path()), Arc::default());
         let first = verifier.begin().expect("no scrub is running yet");
@@ -121,7 +121,7 @@ mod tests {
         drop(first);
         let mut second = loop {
             match verifier.begin() {
-                Some(told) => break told,
+                Some(receiver) => break receiver,
                 None => tokio::time::sleep(Duration::from_millis(1)).await,
             }
         };

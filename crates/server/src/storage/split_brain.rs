@@ -13,18 +13,18 @@ use crate::storage::data_dir::Run;
 
 /// Discards the node's own cluster and restarts the node if its store is empty. Otherwise logs
 /// instructions for the operator. The node already rejects writes.
-pub(crate) fn come_back(
+pub(crate) fn rejoin(
     cluster: ClusterId,
     engine: Arc<dyn Engine>,
     saves: Run,
-    starts_anew: watch::Sender<bool>,
+    restart: watch::Sender<bool>,
 ) {
     let everything = KeyRange { start: Bytes::new(), after_start: false, end: None };
     tokio::task::spawn_blocking(move || {
         let is_empty = engine.scan(&everything, 1).is_ok_and(|page| page.rows.is_empty());
         if is_empty && saves.save_state(&SavedState::default()).is_ok() {
             tracing::warn!(%cluster, "this node belongs to another cluster, and is rejoining it");
-            starts_anew.send_replace(true);
+            restart.send_replace(true);
             return;
         }
         tracing::error!(

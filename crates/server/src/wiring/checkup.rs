@@ -1,5 +1,5 @@
 //! Startup checks of the machine. Logs one warning per problem: low resource limits, an
-//! unsynchronised clock, or a file system that is not durable. [`Machine::complaints`] decides; the
+//! unsynchronised clock, or a file system that is not durable. [`Machine::warnings`] decides; the
 //! rest gathers the facts.
 
 use std::fs;
@@ -10,16 +10,16 @@ use crate::config::Config;
 use crate::engine::EngineKind;
 use crate::host::descriptors;
 use crate::memory::{Shares, limit};
-use crate::storage::disk_space::{Reading, Room};
+use crate::storage::disk_space::{DiskSpace, Reading};
 
 /// The prefix of every warning.
 const THIS_MACHINE: &str = "this machine";
 /// Warn if the free space is less than this multiple of the reserve.
-const LITTLE: u64 = 4;
+const LOW_SPACE_FACTOR: u64 = 4;
 /// The timeout for querying the clock's synchronisation status.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CLOCK_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often to check for a change in the memory limit.
-const MEMORY_EVERY: Duration = Duration::from_secs(5);
+const MEMORY_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The machine's resources.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,15 +29,15 @@ pub(crate) struct Machine {
     /// The `--memory` budget, and the memory available to this process.
     pub(crate) memory: (u64, u64),
     /// The store's file system, or `None` if it uses no disk.
-    pub(crate) place: Option<Place>,
+    pub(crate) file_system: Option<FileSystem>,
 }
 
 /// The file system that holds the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct FileSystem {
     pub(crate) path: String,
     /// Free and reserved bytes.
-    pub(crate) room: (u64, u64),
+    pub(crate) disk_space: (u64, u64),
     /// The file system type, such as `ext4`.
     pub(crate) kind: String,
     /// The mount options.
@@ -47,23 +47,28 @@ pub(crate) struct Place {
 impl Machine {
     /// Inspects the machine for a node with this configuration.
     pub(crate) fn read(config: &Config) -> Self {
-        let place = (config.engine != EngineKind::Memory).then(|| Place::read(config)).flatten();
-        Self { files: descriptors::limit(), memory: (config.memory, limit::available()), place }
+        let file_system =
+            (config.engine != EngineKind::Memory).then(|| FileSystem::read(config)).flatten();
+        Self {
+            files: descriptors::limit(),
+            memory: (config.memory, limit::available()),
+            file_system,
+        }
     }
 
     /// One warning per problem, each with a remedy.
-    pub(crate) fn complaints(&self) -> Vec<String> {
-        let mut complaints = Vec::new();
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
         if self.files < descriptors::FEW {
-            complaints.push(format!(
+            warnings.push(format!(
                 "at most {} files may be open (nofile), and a busy node has thousands of \
                  connections and tables; raise the limit to 65536",
                 self.files
             ));
         }
-        complaints.extend(too_much_memory(self.memory));
-        complaints.extend(self.place.iter().flat_map(Place::complaints));
-        complaints.iter().map(|complaint| format!("{THIS_MACHINE}: {complaint}")).collect()
+        warnings.extend(too_much_memory(self.memory));
+        warnings.extend(self.file_system.iter().flat_map(FileSystem::warnings));
+        warnings.iter().map(|warning| format!("{THIS_MACHINE}: {warning}")).collect()
     }
 }
 
@@ -79,26 +84,26 @@ fn too_much_memory((budget, available): (u64, u64)) -> Option<String> {
     })
 }
 
-impl Place {
+impl FileSystem {
     fn read(config: &Config) -> Option<Self> {
         let path = config.data_dir.canonicalize().ok()?;
-        let room = Room::for_store(&Shares::of(config.memory));
-        room.judge(Reading::of(&path).ok()?);
+        let disk_space = DiskSpace::for_store(&Shares::of(config.memory));
+        disk_space.update(Reading::of(&path).ok()?);
         let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
         let (kind, options) = mount_of(&path, &mounts).unwrap_or_default();
         Some(Self {
             path: path.display().to_string(),
-            room: room.free_and_reserved()?,
+            disk_space: disk_space.free_and_reserved()?,
             kind,
             options,
         })
     }
 
-    fn complaints(&self) -> Vec<String> {
-        let Self { path, room: (free, reserved), kind, options } = self;
-        let mut complaints = Vec::new();
-        if *free < reserved.saturating_mul(LITTLE) {
-            complaints.push(format!(
+    fn warnings(&self) -> Vec<String> {
+        let Self { path, disk_space: (free, reserved), kind, options } = self;
+        let mut warnings = Vec::new();
+        if *free < reserved.saturating_mul(LOW_SPACE_FACTOR) {
+            warnings.push(format!(
                 "the disk of {path} has only {} MiB free, and below {} MiB this node rejects \
                  writes; free up space",
                 free >> 20,
@@ -123,16 +128,16 @@ impl Place {
             }
             _ => None,
         };
-        complaints.extend(lost.map(|lost| format!("the file system of {path} ({kind}) {lost}")));
-        complaints
+        warnings.extend(lost.map(|lost| format!("the file system of {path} ({kind}) {lost}")));
+        warnings
     }
 }
 
 /// The type and options of the file system that holds a path, from `/proc/self/mountinfo`.
 fn mount_of(path: &Path, mounts: &str) -> Option<(String, String)> {
     let parse = |line: &str| {
-        let (place, system) = line.split_once(" - ")?;
-        let point = place.split(' ').nth(4)?.replace("\\040", " ");
+        let (file_system, system) = line.split_once(" - ")?;
+        let point = file_system.split(' ').nth(4)?.replace("\\040", " ");
         let mut system = system.split(' ');
         let (kind, options) = (system.next()?, system.nth(1)?);
         path.starts_with(&point).then(|| (point.len(), (kind.to_owned(), options.to_owned())))
@@ -144,10 +149,10 @@ fn mount_of(path: &Path, mounts: &str) -> Option<(String, String)> {
 /// Logs the startup warnings, then keeps watching the memory limit.
 pub(crate) async fn check(config: Config) {
     let machine = Machine::read(&config);
-    for complaint in machine.complaints() {
-        tracing::warn!("{complaint}");
+    for warning in machine.warnings() {
+        tracing::warn!("{warning}");
     }
-    if is_clock_kept().await == Some(false) {
+    if is_clock_synchronised().await == Some(false) {
         tracing::warn!(
             "{THIS_MACHINE}: the clock is not synchronised, and a node whose clock is off \
              coordinates no writes; start a time service (NTP)"
@@ -155,24 +160,24 @@ pub(crate) async fn check(config: Config) {
     }
     let (_, mut last) = machine.memory;
     loop {
-        tokio::time::sleep(MEMORY_EVERY).await;
+        tokio::time::sleep(MEMORY_POLL_INTERVAL).await;
         let available = limit::available();
         if std::mem::replace(&mut last, available) != available
-            && let Some(complaint) = too_much_memory((config.memory, available))
+            && let Some(warning) = too_much_memory((config.memory, available))
         {
-            tracing::warn!("{THIS_MACHINE} has changed: {complaint}");
+            tracing::warn!("{THIS_MACHINE} has changed: {warning}");
         }
     }
 }
 
 /// Whether the system clock is synchronised, or `None` if `timedatectl` cannot tell.
-async fn is_clock_kept() -> Option<bool> {
+async fn is_clock_synchronised() -> Option<bool> {
     let mut ask = tokio::process::Command::new("timedatectl");
     ask.args(["show", "--property=NTPSynchronized", "--value"])
         .stdin(std::process::Stdio::null())
         .kill_on_drop(true);
-    let told = tokio::time::timeout(PATIENCE, ask.output()).await.ok()?.ok()?;
-    match told.stdout.trim_ascii() {
+    let output = tokio::time::timeout(CLOCK_QUERY_TIMEOUT, ask.output()).await.ok()?.ok()?;
+    match output.stdout.trim_ascii() {
         b"yes" => Some(true),
         b"no" => Some(false),
         _ => None,
@@ -186,30 +191,30 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     fn machine() -> Machine {
-        let place = Place {
+        let file_system = FileSystem {
             path: "/data".to_owned(),
-            room: (1000 * MIB, 100 * MIB),
+            disk_space: (1000 * MIB, 100 * MIB),
             kind: "ext4".to_owned(),
             options: "rw,errors=remount-ro".to_owned(),
         };
-        Machine { files: 65_536, memory: (64 * MIB, 80 * MIB), place: Some(place) }
+        Machine { files: 65_536, memory: (64 * MIB, 80 * MIB), file_system: Some(file_system) }
     }
 
-    fn with(change: impl Fn(&mut Place)) -> Machine {
+    fn with(change: impl Fn(&mut FileSystem)) -> Machine {
         let mut machine = machine();
-        machine.place.iter_mut().for_each(change);
+        machine.file_system.iter_mut().for_each(change);
         machine
     }
 
     #[test]
-    fn a_good_machine_gives_no_cause_for_complaint() {
-        assert_eq!(machine().complaints(), [""; 0]);
-        assert_eq!(Machine { place: None, ..machine() }.complaints(), [""; 0]);
+    fn a_good_machine_causes_no_warnings() {
+        assert_eq!(machine().warnings(), [""; 0]);
+        assert_eq!(Machine { file_system: None, ..machine() }.warnings(), [""; 0]);
     }
 
     #[test]
-    fn whatever_will_hurt_is_told_in_a_line_of_its_own_with_what_to_do() {
-        let kind = |kind: &str| with(|place| place.kind = kind.to_owned());
+    fn each_problem_gets_one_line_with_a_remedy() {
+        let kind = |kind: &str| with(|file_system| file_system.kind = kind.to_owned());
         for (machine, word, advice) in [
             (Machine { files: 1024, ..machine() }, "1024 files", "raise the limit"),
             (
@@ -218,7 +223,7 @@ mod tests {
                 "lower --memory",
             ),
             (
-                with(|place| place.room = (399 * MIB, 100 * MIB)),
+                with(|file_system| file_system.disk_space = (399 * MIB, 100 * MIB)),
                 "only 399 MiB free",
                 "free up space",
             ),
@@ -226,18 +231,15 @@ mod tests {
             (kind("overlay"), "belongs to a container", "mount a volume"),
             (kind("nfs4"), "is remote", "use a local disk"),
             (
-                with(|place| place.options = "rw,nobarrier".to_owned()),
+                with(|file_system| file_system.options = "rw,nobarrier".to_owned()),
                 "without barriers",
                 "mount it with barriers",
             ),
         ] {
-            let complaints = machine.complaints();
-            let [complaint] = &complaints[..] else { panic!("{complaints:?}") };
-            assert!(
-                complaint.starts_with("this machine: ") && complaint.contains(word),
-                "{complaint}"
-            );
-            assert!(complaint.contains(advice) && !complaint.contains('\n'), "{complaint}");
+            let warnings = machine.warnings();
+            let [warning] = &warnings[..] else { panic!("{warnings:?}") };
+            assert!(warning.starts_with("this machine: ") && warning.contains(word), "{warning}");
+            assert!(warning.contains(advice) && !warning.contains('\n'), "{warning}");
         }
     }
 

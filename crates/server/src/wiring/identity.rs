@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::engine::EngineKind;
 use crate::host::random;
 use crate::storage::data_dir::{DataDir, DataDirError, Identity};
-use crate::storage::data_loss::{self, Circumstances};
+use crate::storage::data_loss::{self, StartConditions};
 use crate::wiring::server::ServerError;
 
 pub(crate) fn random() -> Result<u64, ServerError> {
@@ -42,7 +42,7 @@ pub(crate) fn take(
         identity.directory = Some(DirectoryId(random()?).to_string());
     }
     let store = data_dir.path().join(&engine);
-    let circumstances = Circumstances {
+    let conditions = StartConditions {
         engine: config.engine,
         durability: config.durability,
         store: &store,
@@ -50,7 +50,7 @@ pub(crate) fn take(
         new_id: random()?,
         machine: data_loss::machine(),
     };
-    data_loss::judge(&mut identity, &circumstances);
+    data_loss::assess(&mut identity, &conditions);
     data_dir.save_identity(&identity)?;
     if config.engine != EngineKind::Memory {
         data_loss::mark_store(&identity, &store)?;

@@ -51,17 +51,17 @@ impl ListenerThread {
 
         let stalls = StallWatch::start_at(opened);
         let descriptors = Bounds::of(descriptors::limit());
-        let [client_refusals, peer_refusals] = sources.refusals.clone();
+        let [client_rejections, peer_rejections] = sources.rejections.clone();
         let queues = shards.iter().map(|shard| shard.clients.clone()).collect();
         let limits =
             Limits { connections: MAX_CLIENT_CONNECTIONS, descriptors: descriptors.clients };
         let clients =
-            accept(clients, plain::SESSION, queues, limits, client_refusals, Arc::clone(&stalls));
+            accept(clients, plain::SESSION, queues, limits, client_rejections, Arc::clone(&stalls));
         // A peer has two connections per shard, one for gossip, and one more while it reconnects.
         let connections = MAX_PEERS * (2 * shards.len() + 2);
         let limits = Limits { connections, descriptors: descriptors.peers };
         let queues = shards.iter().map(|shard| shard.peers.clone()).collect();
-        let peers = accept(peers, plain::LANE, queues, limits, peer_refusals, stalls);
+        let peers = accept(peers, plain::LANE, queues, limits, peer_rejections, stalls);
         let accepting = [tokio::spawn(clients), tokio::spawn(peers)].map(|it| it.abort_handle());
         tokio::spawn(http::serve(probes, descriptors.http, sources, stopped, wrong_port));
         drop(entered);

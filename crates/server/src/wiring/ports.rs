@@ -32,9 +32,9 @@ impl Ports {
 impl Port {
     async fn open(wanted: &mut SocketAddr, flag: &'static str) -> Result<Self, ServerError> {
         let address = *wanted;
-        let refused = |source| ServerError::Listen { address, flag, source };
-        let listener = TcpListener::bind(address).await.map_err(refused)?;
-        *wanted = listener.local_addr().map_err(refused)?;
+        let rejected = |source| ServerError::Listen { address, flag, source };
+        let listener = TcpListener::bind(address).await.map_err(rejected)?;
+        *wanted = listener.local_addr().map_err(rejected)?;
         Ok(Self { listener, address: *wanted })
     }
 }

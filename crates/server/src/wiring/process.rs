@@ -42,8 +42,8 @@ impl Process {
         // Read the clock before any disk I/O, so that the first of two processes counts as the
         // older.
         let clock = Clock::start();
-        let address = |told: &Option<String>, port: &Port| {
-            told.clone().unwrap_or_else(|| port.address.to_string())
+        let address = |advertised: &Option<String>, port: &Port| {
+            advertised.clone().unwrap_or_else(|| port.address.to_string())
         };
         let peer = address(&config.peer_advertise, &ports.peer);
         if peer.len() > MAX_ADDRESS_BYTES {

@@ -16,12 +16,12 @@ use crate::engine::EngineKind;
 use crate::frontend::http::metrics::Sources;
 use crate::frontend::peer::PeerService;
 use crate::memory::Shares;
-use crate::net::accept::Refusals;
+use crate::net::accept::Rejections;
 use crate::net::wrong_port::WrongPort;
 use crate::peer::cluster_key::ClusterKey;
 use crate::peer::control_lane::SeedWatch;
 use crate::peer::seal::Seal;
-use crate::peer::seeds::{Seeds, Word};
+use crate::peer::seeds::{SeedNotice, Seeds};
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_inbox::ControlInbox;
 use crate::runtime::control_loop::{ControlLoop, Snapshot};
@@ -33,13 +33,13 @@ use crate::runtime::seed_names;
 use crate::runtime::shard_loop::Shared;
 use crate::runtime::tickets::Tickets;
 use crate::runtime::transfer_rate::TransferLimit;
-use crate::storage::corruption::Damages;
+use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, Run};
 use crate::storage::data_loss;
-use crate::storage::disk_space::Room;
+use crate::storage::disk_space::DiskSpace;
 use crate::storage::dropped_data::DroppedData;
 use crate::storage::scrub::Verifier;
-use crate::storage::store_failure::{Pauses, StoreFailure};
+use crate::storage::store_failure::{ReopenBackoff, StoreFailure};
 use crate::wiring::bootstrap_settings::{self, BootstrapSetting};
 use crate::wiring::identity::random;
 use crate::wiring::listener_thread::ListenerThread;
@@ -50,7 +50,7 @@ use crate::wiring::shard_thread::{Services, ShardThread};
 use crate::wiring::store::Store;
 
 /// The retry interval for recording a store failure.
-const NOTED_AGAIN: Duration = Duration::from_secs(1);
+const RECORD_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why a run ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub(crate) enum Ended {
     /// The store has failed, and can be reopened.
     StoreFailed,
     /// A corrupt table has to be set aside.
-    Damaged,
+    Corrupt,
 }
 
 pub(crate) struct Running {
@@ -70,7 +70,7 @@ pub(crate) struct Running {
     data_dir: Arc<DataDir>,
     saves: Run,
     store: Store,
-    room: Arc<Room>,
+    disk_space: Arc<DiskSpace>,
     mailboxes: Arc<[Arc<Mailbox>]>,
     threads: Vec<ShardThread>,
     snapshots: watch::Receiver<Snapshot>,
@@ -86,7 +86,7 @@ impl Running {
         (config, tuning): (&Config, &Tuning),
         ports: Ports,
         data_dir: Arc<DataDir>,
-        damages: Arc<Damages>,
+        corrupt_tables: Arc<CorruptTables>,
     ) -> Result<Self, ServerError> {
         let ports_opened = Instant::now();
         let key = config.cluster_key_file.as_deref().map(ClusterKey::read).transpose()?;
@@ -105,26 +105,26 @@ impl Running {
         }
 
         let mailboxes: Arc<[Arc<Mailbox>]> = (0..config.shards).map(|_| Arc::default()).collect();
-        let answers: Shards = (0..config.shards).map(|_| Arc::default()).collect();
+        let shard_stats: Shards = (0..config.shards).map(|_| Arc::default()).collect();
         let damaged = &process.identity.damaged;
-        let store = Store::open(config, &data_dir, clock, &mailboxes, damages, damaged)?;
+        let store = Store::open(config, &data_dir, clock, &mailboxes, corrupt_tables, damaged)?;
         if !damaged.is_empty() {
             data_dir.change_identity(|identity| identity.damaged.clear())?;
-            store.damages.are_set_aside(damaged);
+            store.corrupt_tables.on_set_aside(damaged);
         }
-        let room = Arc::new(Room::for_store(&store.memory));
+        let disk_space = Arc::new(DiskSpace::for_store(&store.memory));
         let (seal, traffic) = (Seal::new(cluster_key.as_ref()), Arc::new(Traffic::default()));
         let nothing = View::new(me, None, None, Arc::default(), BTreeMap::new(), &config.dc, None);
         let unpublished = Arc::new(nothing);
         let (to_control, inbox) = ControlInbox::new(config.shards);
-        let (snapshot, snapshots) = watch::channel(Snapshot::of_nothing(&unpublished));
+        let (snapshot, snapshots) = watch::channel(Snapshot::initial(&unpublished));
         let (taking_over, took_over) = watch::channel(false);
-        let (last_event, events_told) = watch::channel(0);
+        let (last_event, last_event_receiver) = watch::channel(0);
         let (stopping, stopped) = watch::channel(false);
 
         let seeds: Vec<Address> = config.seeds.iter().map(|seed| seed.as_str().into()).collect();
-        let (unmet, word) = Seeds::new(seeds.iter().cloned(), &process.peer);
-        word.iter().for_each(Word::log);
+        let (unreached, notice) = Seeds::new(seeds.iter().cloned(), &process.peer);
+        notice.iter().for_each(SeedNotice::log);
         let requests = to_control.operators.clone();
         let names: Vec<Address> =
             seeds.iter().filter(|seed| seed_names::is_name(seed)).cloned().collect();
@@ -152,17 +152,17 @@ impl Running {
             last_event,
             seal: seal.clone(),
             traffic: Arc::clone(&traffic),
-            seeds: SeedWatch { process: actor, clock, seeds: Arc::new(Mutex::new(unmet)) },
+            seeds: SeedWatch { process: actor, clock, seeds: Arc::new(Mutex::new(unreached)) },
             took_over: taking_over,
             changes: Tickets::new(random()?),
             dropped_data: DroppedData::new(Arc::clone(&store.engine)),
-            judged_clock: Arc::clone(&store.judged_clock),
+            verified_clock: Arc::clone(&store.verified_clock),
             repair: (0, tuning.repair_rate),
             transfer: TransferLimit::new(tuning.transfer_rate),
             admission_logged: None,
-            verifier: Verifier::new(Arc::clone(&store.engine), Arc::clone(&store.damages)),
-            load: LoadMeter::new(Arc::clone(&room), config.memory, Arc::clone(&answers)),
-            save_failure_told: None,
+            verifier: Verifier::new(Arc::clone(&store.engine), Arc::clone(&store.corrupt_tables)),
+            load: LoadMeter::new(Arc::clone(&disk_space), config.memory, Arc::clone(&shard_stats)),
+            save_failure_logged: None,
         };
 
         let shared = Shared {
@@ -182,7 +182,7 @@ impl Running {
             snapshot: snapshots.clone(),
             clock,
             warnings,
-            last_event: events_told,
+            last_event: last_event_receiver,
             stopped: stopped.clone(),
         };
         let peers = PeerService {
@@ -218,9 +218,9 @@ impl Running {
         }
         if config.engine != EngineKind::Memory {
             let directory = data_dir.path().join(config.engine.to_string());
-            let (room, mailboxes) = (Arc::clone(&room), Arc::clone(&mailboxes));
+            let (disk_space, mailboxes) = (Arc::clone(&disk_space), Arc::clone(&mailboxes));
             tasks.push(tokio::spawn(disk_watch::watch(
-                room,
+                disk_space,
                 directory,
                 mailboxes,
                 to_control.local,
@@ -235,14 +235,14 @@ impl Running {
             ],
             engine: Arc::clone(&store.engine),
             store_failure: Arc::clone(&store.failure),
-            damages: Arc::clone(&store.damages),
-            room: Arc::clone(&room),
+            corrupt_tables: Arc::clone(&store.corrupt_tables),
+            disk_space: Arc::clone(&disk_space),
             memory: store.memory,
             snapshot: snapshots.clone(),
             clock,
             traffic,
-            refusals: ["client", "peer"].map(|port| Arc::new(Refusals::new(port))),
-            shards: answers,
+            rejections: ["client", "peer"].map(|port| Arc::new(Rejections::new(port))),
+            shards: shard_stats,
         };
         let [client, peer, http] = [&ports.client, &ports.peer, &ports.http].map(|it| it.address);
         let ready = Ready { name: config.name.clone(), id: me, client, peer, http };
@@ -253,7 +253,7 @@ impl Running {
             data_dir,
             saves,
             store,
-            room,
+            disk_space,
             mailboxes,
             threads,
             snapshots,
@@ -284,15 +284,15 @@ impl Running {
         &mut self,
         ready: &mut dyn FnMut(&Ready),
         stop: impl Future<Output = ()>,
-        pauses: &Mutex<Pauses>,
+        backoff: &Mutex<ReopenBackoff>,
     ) -> Ended {
         let ends = async {
             tokio::select! {
                 () = stop => Ended::Stopped,
                 // The senders live as long as the control loop, which outlives this.
                 _ = self.took_over.wait_for(|took_over| *took_over) => Ended::TookOver,
-                () = self.store.failure.passed(&self.room, pauses) => Ended::StoreFailed,
-                () = self.store.damages.to_set_aside(&self.data_dir) => Ended::Damaged,
+                () = self.store.failure.reopenable(&self.disk_space, backoff) => Ended::StoreFailed,
+                () = self.store.corrupt_tables.wait_to_set_aside(&self.data_dir) => Ended::Corrupt,
                 never = note_failure(&self.store.failure, &self.saves) => match never {},
             }
         };
@@ -327,15 +327,15 @@ impl Running {
         drop(disks);
         let closed =
             tokio::task::spawn_blocking(move || engine.close()).await.map_err(|error| {
-                ServerError::System { what: "to close the store", why: error.to_string() }
+                ServerError::System { what: "a thread to close the store", why: error.to_string() }
             })?;
         // Closing may report a corrupt table again, which is not a new failure.
-        let has_failed = failure.has_failed() || ended != Ended::Damaged && closed.is_err();
+        let has_failed = failure.has_failed() || ended != Ended::Corrupt && closed.is_err();
         let noted = match has_failed {
-            true => self.data_dir.change_identity(data_loss::store_has_failed),
+            true => self.data_dir.change_identity(data_loss::record_store_failure),
             false => Ok(()),
         };
-        if matches!(ended, Ended::StoreFailed | Ended::Damaged) {
+        if matches!(ended, Ended::StoreFailed | Ended::Corrupt) {
             return Ok(noted?); // Ignore `closed`, which repeats the known failure.
         }
         closed?;
@@ -352,13 +352,13 @@ async fn note_failure(failure: &StoreFailure, saves: &Run) -> Infallible {
     failure.failed().await;
     loop {
         let saves = saves.clone();
-        let note = move || saves.change_identity(data_loss::store_has_failed);
+        let note = move || saves.change_identity(data_loss::record_store_failure);
         match tokio::task::spawn_blocking(note).await {
             Ok(Ok(())) => break,
             Ok(Err(error)) => tracing::debug!("cannot record the store failure yet: {error}"),
             Err(error) => tracing::error!("cannot record the store failure: {error}"),
         }
-        tokio::time::sleep(NOTED_AGAIN).await;
+        tokio::time::sleep(RECORD_RETRY_INTERVAL).await;
     }
     std::future::pending().await
 }

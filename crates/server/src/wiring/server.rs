@@ -11,9 +11,9 @@ use kvorum_node::{NodeId, StoreError};
 
 use crate::config::{Config, Tuning};
 use crate::peer::cluster_key::ClusterKeyError;
-use crate::storage::corruption::Damages;
+use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::{DataDir, DataDirError};
-use crate::storage::store_failure::Pauses;
+use crate::storage::store_failure::ReopenBackoff;
 use crate::wiring::bootstrap_settings::BootstrapSetting;
 use crate::wiring::checkup;
 use crate::wiring::ports::Ports;
@@ -55,7 +55,7 @@ pub enum ServerError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The OS could not provide a thread, a runtime or random numbers.
-    #[error("the operating system refuses {what}: {why}")]
+    #[error("cannot get {what} from the operating system: {why}")]
     System {
         /// The resource that was requested.
         what: &'static str,
@@ -124,17 +124,19 @@ pub fn run_checked(
         tokio::pin!(stop);
         let (mut config, mut stop) = (config, Stop { asked: stop, is_asked: false });
         let mut ready = Some(ready);
-        let pauses = Mutex::new(Pauses::default());
-        let damages = Arc::new(Damages::default());
+        let backoff = Mutex::new(ReopenBackoff::default());
+        let corrupt_tables = Arc::new(CorruptTables::default());
         let mut is_reopening = false;
         loop {
-            let mut told = |it: &Ready| ready.take().into_iter().for_each(|ready| ready(it));
+            let mut on_ready = |it: &Ready| ready.take().into_iter().for_each(|ready| ready(it));
             let run = async {
                 let ports = Ports::open(&mut config).await?;
-                let (data_dir, damages) = (Arc::clone(&data_dir), Arc::clone(&damages));
-                let mut running = Running::start((&config, tuning), ports, data_dir, damages)?;
+                let (data_dir, corrupt_tables) =
+                    (Arc::clone(&data_dir), Arc::clone(&corrupt_tables));
+                let mut running =
+                    Running::start((&config, tuning), ports, data_dir, corrupt_tables)?;
                 running.check_bootstrap_settings(&config, explicit);
-                let ended = running.serve(&mut told, &mut stop, &pauses).await;
+                let ended = running.serve(&mut on_ready, &mut stop, &backoff).await;
                 running.stop(ended).await.map(|()| ended)
             };
             match run.await {
@@ -146,13 +148,13 @@ pub fn run_checked(
                     );
                     is_reopening = true;
                 }
-                Ok(Ended::Damaged) => {
+                Ok(Ended::Corrupt) => {
                     tracing::info!("reopening the store without the corrupt tables");
                     is_reopening = true;
                 }
-                Err(_) if !stop.is_asked && damages.is_why_it_did_not_open(&data_dir) => {}
+                Err(_) if !stop.is_asked && corrupt_tables.mark_after_failed_open(&data_dir) => {}
                 Err(error) if is_reopening && !stop.is_asked => {
-                    let pause = pauses.lock().unwrap_or_else(PoisonError::into_inner).next();
+                    let pause = backoff.lock().unwrap_or_else(PoisonError::into_inner).next();
                     tracing::error!("cannot reopen the store: {error}; retrying in {pause:?}");
                     if tokio::time::timeout(pause, &mut stop).await.is_ok() {
                         return Err(error);

@@ -17,7 +17,7 @@ use crate::net::wrong_port::WrongPort;
 use crate::runtime::shard_loop::{self, ShardLoop, Shared};
 
 /// How long a stopping node waits for in-flight requests, across all threads.
-const DRAIN_TIME: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// The queue length for connections handed to a shard thread.
 const ACCEPT_QUEUE: usize = 64;
 
@@ -100,7 +100,7 @@ async fn run_services(services: Services, clients: Connections, peers: Connectio
         }
         let _ = clients_task.await;
     };
-    let until = tokio::time::Instant::now() + DRAIN_TIME;
+    let until = tokio::time::Instant::now() + DRAIN_TIMEOUT;
     if tokio::time::timeout_at(until, drained).await.is_err() {
         tracing::warn!("some clients did not close their connections in time");
     }

@@ -7,11 +7,11 @@ use kvorum_node::{Input, MAX_DRIFT, ShardIndex, StoreError};
 
 use crate::config::Config;
 use crate::engine::{Completions, Damage, Engine, Expiry, Opening};
-use crate::host::clock::{Clock, JudgedClock};
+use crate::host::clock::{Clock, VerifiedClock};
 use crate::memory::Shares;
 use crate::runtime::disk_pool::DiskPool;
 use crate::runtime::mailbox::{Mail, Mailbox};
-use crate::storage::corruption::Damages;
+use crate::storage::corruption::CorruptTables;
 use crate::storage::data_dir::DataDir;
 use crate::storage::store_failure::StoreFailure;
 use crate::wiring::server::ServerError;
@@ -23,9 +23,9 @@ pub(crate) struct Store {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) disks: Arc<DiskPool>,
     pub(crate) failure: Arc<StoreFailure>,
-    pub(crate) damages: Arc<Damages>,
+    pub(crate) corrupt_tables: Arc<CorruptTables>,
     pub(crate) memory: Shares,
-    pub(crate) judged_clock: Arc<JudgedClock>,
+    pub(crate) verified_clock: Arc<VerifiedClock>,
 }
 
 impl Store {
@@ -34,15 +34,15 @@ impl Store {
         data_dir: &DataDir,
         clock: Clock,
         mailboxes: &Arc<[Arc<Mailbox>]>,
-        damages: Arc<Damages>,
+        corrupt_tables: Arc<CorruptTables>,
         damaged: &[String],
     ) -> Result<Self, ServerError> {
         let failure = Arc::new(StoreFailure::default());
-        let (mailboxes, told) = (Arc::clone(mailboxes), Arc::clone(&failure));
+        let (mailboxes, store_failure) = (Arc::clone(mailboxes), Arc::clone(&failure));
         let grace_ms = 2 * u64::try_from(MAX_DRIFT.as_millis()).unwrap_or(u64::MAX);
         let memory = Shares::of(config.memory);
-        let judged_clock = Arc::new(JudgedClock::new(clock));
-        let expiring = Arc::clone(&judged_clock);
+        let verified_clock = Arc::new(VerifiedClock::new(clock));
+        let expiring = Arc::clone(&verified_clock);
         let engine = config.engine.open(Opening {
             directory: data_dir.path(),
             durability: config.durability,
@@ -50,14 +50,14 @@ impl Store {
             expiry: Expiry { unix_ms: Arc::new(move || expiring.unix_ms()), grace_ms },
             completions: Arc::new(PostCompletions {
                 mailboxes,
-                store_failure: told,
-                damages: Arc::clone(&damages),
+                store_failure,
+                corrupt_tables: Arc::clone(&corrupt_tables),
             }),
             damaged,
         })?;
         let disks = DiskPool::start(&engine, clock, DISK_THREADS)
             .map_err(|error| ServerError::System { what: "a thread", why: error.to_string() })?;
-        Ok(Self { engine, disks: Arc::new(disks), failure, damages, memory, judged_clock })
+        Ok(Self { engine, disks: Arc::new(disks), failure, corrupt_tables, memory, verified_clock })
     }
 }
 
@@ -65,7 +65,7 @@ impl Store {
 struct PostCompletions {
     mailboxes: Arc<[Arc<Mailbox>]>,
     store_failure: Arc<StoreFailure>,
-    damages: Arc<Damages>,
+    corrupt_tables: Arc<CorruptTables>,
 }
 
 impl Completions for PostCompletions {
@@ -81,6 +81,6 @@ impl Completions for PostCompletions {
     }
 
     fn damaged(&self, damage: &Damage) {
-        self.damages.note(damage);
+        self.corrupt_tables.note(damage);
     }
 }

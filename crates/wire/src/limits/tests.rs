@@ -7,7 +7,7 @@ fn decode<M: Limited>(message: &M) -> Result<M, Status> {
     M::decode_limited(message.encode_to_vec().into())
 }
 
-fn assert_refused<M: Limited>(result: Result<M, Status>, field: &str) {
+fn assert_rejected<M: Limited>(result: Result<M, Status>, field: &str) {
     let status = result.err().expect("the message exceeds a limit");
     assert_eq!(status.code(), Code::InvalidArgument, "{status}");
     assert!(status.message().contains(field), "{status}");
@@ -18,10 +18,10 @@ fn assert_refused<M: Limited>(result: Result<M, Status>, field: &str) {
 fn a_field_may_reach_its_limit_but_not_exceed_it() {
     let batch = |count| v1::BatchGetRequest { gets: vec![Default::default(); count] };
     assert_eq!(decode(&batch(1000)).unwrap(), batch(1000));
-    assert_refused(decode(&batch(1001)), "BatchGetRequest.gets");
+    assert_rejected(decode(&batch(1001)), "BatchGetRequest.gets");
     let ring = |bytes| v1::RingRequest { key: Some(vec![0; bytes].into()) };
     assert_eq!(decode(&ring(4096)).unwrap(), ring(4096));
-    assert_refused(decode(&ring(4097)), "RingRequest.key");
+    assert_rejected(decode(&ring(4097)), "RingRequest.key");
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn nested_and_packed_elements_are_summed_over_the_message() {
         v1::Frames { frames: frames.into() }
     };
     assert!(decode(&frames([1 << 19, 1 << 19])).is_ok());
-    assert_refused(decode(&frames([1 << 19, (1 << 19) + 1])), "Fetch.parts");
+    assert_rejected(decode(&frames([1 << 19, (1 << 19) + 1])), "Fetch.parts");
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn a_message_field_that_is_sent_in_pieces_is_counted_as_one() {
     let change = Some(v1::change_nodes_request::Change::Leave(leave));
     let piece = v1::ChangeNodesRequest { change, ..Default::default() }.encode_to_vec();
     let merged = v1::ChangeNodesRequest::decode_limited(piece.repeat(4097).into());
-    assert_refused(merged, "LeaveNodes.names");
+    assert_rejected(merged, "LeaveNodes.names");
 }
 
 #[test]

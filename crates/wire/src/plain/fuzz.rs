@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn valid_and_damaged_streams_are_parsed_consistently() {
+    fn valid_and_corrupt_streams_are_parsed_consistently() {
         let streams = (vec((0..5u8, content()), 1..8), vec(any::<(Index, u8)>(), 0..3));
         let mut runner = TestRunner::deterministic();
         for _ in 0..3000 {

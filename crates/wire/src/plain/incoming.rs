@@ -19,8 +19,8 @@ use crate::limits::{Limited, Limits};
 
 /// With less than `MIN_SPARE_BYTES` free, the buffer reserves at least `RESERVE_BYTES`. It grows
 /// with the bytes received, not with the length that a frame claims.
-const LEAST_ROOM: usize = 2 << 10;
-const ROOM: usize = 8 << 10;
+const MIN_SPARE_BYTES: usize = 2 << 10;
+const RESERVE_BYTES: usize = 8 << 10;
 /// Yield to other tasks after reading this many bytes in a row.
 const TURN_BYTES: usize = 256 << 10;
 
@@ -37,13 +37,13 @@ pub struct Incoming<M, S = TcpStream> {
     ticks: Interval,
     /// Ticks since data was last received, and the limit on them.
     silence: u32,
-    patience: u32,
+    timeout_ticks: u32,
     is_over: bool,
     message: PhantomData<fn() -> M>,
 }
 
 impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
-    pub(super) fn new(socket: Shared<S>, limit_bytes: usize, patience: u32) -> Self {
+    pub(super) fn new(socket: Shared<S>, limit_bytes: usize, timeout_ticks: u32) -> Self {
         Self {
             socket,
             buffer: BytesMut::new(),
@@ -52,7 +52,7 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
             turn_bytes: 0,
             ticks: heartbeats(),
             silence: 0,
-            patience,
+            timeout_ticks,
             is_over: false,
             message: PhantomData,
         }
@@ -80,11 +80,11 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
 
     /// Consumes the preface. Returns `false` at the first byte that differs, or if the other side
     /// closes. A timeout is an error, because it does not show which protocol the other side uses.
-    pub(super) async fn begins_with(&mut self, preface: &Preface) -> Result<bool, Status> {
+    pub(super) async fn read_preface(&mut self, preface: &Preface) -> Result<bool, Status> {
         while !self.buffer.starts_with(preface) {
             match poll_fn(|cx| self.poll_read(cx)).await {
                 Ok(()) if self.buffer.iter().zip(preface).all(|(a, b)| a == b) => {}
-                Err(silence) if self.silence > self.patience => return Err(silence),
+                Err(silence) if self.silence > self.timeout_ticks => return Err(silence),
                 _ => return Ok(false),
             }
         }
@@ -117,8 +117,8 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        if self.buffer.capacity() - self.buffer.len() < LEAST_ROOM {
-            self.buffer.reserve(ROOM.max(self.buffer.len()));
+        if self.buffer.capacity() - self.buffer.len() < MIN_SPARE_BYTES {
+            self.buffer.reserve(RESERVE_BYTES.max(self.buffer.len()));
         }
         let read = tokio_util::io::poll_read_buf(Pin::new(&mut self.socket), cx, &mut self.buffer);
         if let Poll::Ready(read) = read {
@@ -129,11 +129,11 @@ impl<M, S: AsyncRead + Unpin> Incoming<M, S> {
                 _ => Ok(()),
             });
         }
-        while self.silence <= self.patience {
+        while self.silence <= self.timeout_ticks {
             ready!(self.ticks.poll_tick(cx));
             self.silence += 1;
         }
-        let silence = HEARTBEAT * self.patience;
+        let silence = HEARTBEAT * self.timeout_ticks;
         Poll::Ready(Err(Status::unknown(format!("no data received for {silence:?}"))))
     }
 }

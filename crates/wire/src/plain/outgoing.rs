@@ -11,10 +11,12 @@ use tokio::time::Interval;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use super::{CALLER_PATIENCE, HEARTBEAT, Preface, SERVER_PATIENCE, Shared, frame, heartbeats};
+use super::{
+    CALLER_TIMEOUT_TICKS, HEARTBEAT, Preface, SERVER_TIMEOUT_TICKS, Shared, frame, heartbeats,
+};
 
 /// The buffer shrinks to this capacity after each message.
-const KEPT_ROOM: usize = 32 << 10;
+const RETAINED_CAPACITY: usize = 32 << 10;
 
 #[derive(Debug)]
 pub(super) struct Outgoing<S> {
@@ -79,7 +81,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
             tokio::io::copy(&mut self.socket, &mut tokio::io::sink()).await
         };
         // Ignore the outcome: there is nothing left to do either way.
-        drop(tokio::time::timeout(HEARTBEAT * CALLER_PATIENCE, closed).await);
+        drop(tokio::time::timeout(HEARTBEAT * CALLER_TIMEOUT_TICKS, closed).await);
     }
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -97,7 +99,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
                     self.written += bytes;
                     self.stalled = 0;
                 }
-                Poll::Pending if self.stalled > SERVER_PATIENCE => {
+                Poll::Pending if self.stalled > SERVER_TIMEOUT_TICKS => {
                     return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
                 }
                 Poll::Pending => {
@@ -109,7 +111,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Outgoing<S> {
         self.written = 0;
         self.stalled = 0;
         self.buffer.clear();
-        self.buffer.shrink_to(KEPT_ROOM);
+        self.buffer.shrink_to(RETAINED_CAPACITY);
         Poll::Ready(Ok(()))
     }
 }

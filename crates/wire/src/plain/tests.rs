@@ -34,10 +34,10 @@ where
 }
 
 fn echo(
-    said: &MetadataMap,
+    metadata: &MetadataMap,
     incoming: Incoming<Bytes>,
 ) -> Result<Response<Incoming<Bytes>>, Status> {
-    Ok(Response::from_parts(said.clone(), incoming, tonic::Extensions::new()))
+    Ok(Response::from_parts(metadata.clone(), incoming, tonic::Extensions::new()))
 }
 
 async fn open(socket: TcpStream) -> Result<Option<Call<Bytes>>, Status> {
@@ -85,7 +85,7 @@ async fn a_call_works_on_a_stream_that_buffers_its_writes() {
 }
 
 #[test]
-fn a_frame_is_taken_when_its_last_byte_has_come() {
+fn a_frame_is_parsed_only_when_complete() {
     let mut bytes = Vec::new();
     frame::put(&mut bytes, frame::MESSAGE, |to| to.extend(b"abc"));
     assert_eq!(bytes, b"\0\0\0\0\x03abc");
@@ -95,14 +95,14 @@ fn a_frame_is_taken_when_its_last_byte_has_come() {
 }
 
 #[tokio::test]
-async fn a_refusal_reaches_the_caller() {
+async fn a_rejection_reaches_the_caller() {
     let refuse = |_: &_, _| Err::<Response<Incoming<Bytes>>, _>(Status::unavailable("not yet"));
     let refusal = open(served(refuse).await.0).await.unwrap_err();
     assert_eq!((refusal.code(), refusal.message()), (Code::Unavailable, "not yet"));
 }
 
 #[tokio::test]
-async fn what_is_too_long_is_refused_after_what_came_before_is_answered() {
+async fn an_oversized_message_is_rejected_after_earlier_responses() {
     let mut call = open(served(echo).await.0).await.unwrap().unwrap();
     let mut requests = iter([Bytes::from("first"), vec![0; 8 * LIMIT].into()]);
     assert_eq!(call.answer(&mut requests).await.unwrap().unwrap(), "first");
@@ -110,7 +110,7 @@ async fn what_is_too_long_is_refused_after_what_came_before_is_answered() {
 }
 
 #[tokio::test]
-async fn who_answers_in_another_protocol_or_hangs_up_does_not_speak_it() {
+async fn another_protocol_or_a_closed_connection_means_unsupported() {
     for answer in [&b"HTTP/1.1 400"[..], b"\0\0\0\x04\0\0\0\0\0", LANE, b""] {
         let (caller, mut server) = connection().await;
         server.write_all(answer).await.unwrap();
@@ -121,7 +121,7 @@ async fn who_answers_in_another_protocol_or_hangs_up_does_not_speak_it() {
 
 /// This matters because, after a clean end, a client treats outstanding writes as not applied.
 #[tokio::test]
-async fn neither_a_closed_connection_nor_nonsense_is_an_end_in_good_order() {
+async fn a_closed_connection_or_malformed_frame_is_not_a_clean_end() {
     let ends: [&[u8]; 6] = [
         b"",
         b"\x03\0\0\0\x01",
@@ -142,13 +142,13 @@ async fn neither_a_closed_connection_nor_nonsense_is_an_end_in_good_order() {
 #[tokio::test]
 async fn heartbeats_keep_an_idle_call_alive() {
     let mut call = open(served(echo).await.0).await.unwrap().unwrap();
-    let idle = HEARTBEAT * 2 * SERVER_PATIENCE;
+    let idle = HEARTBEAT * 2 * SERVER_TIMEOUT_TICKS;
     assert!(tokio::time::timeout(idle, call.answer(&mut pending::<Bytes>())).await.is_err());
     assert_eq!(call.answer(&mut iter([Bytes::from("late")])).await.unwrap().unwrap(), "late");
 }
 
 #[tokio::test]
-async fn a_silent_server_and_a_silent_caller_are_given_up() {
+async fn unresponsive_servers_and_callers_time_out() {
     let (caller, _paused) = connection().await;
     assert!(open(caller).await.is_err(), "the server's protocol is unknown");
 
@@ -164,7 +164,7 @@ async fn a_silent_server_and_a_silent_caller_are_given_up() {
 }
 
 #[tokio::test]
-async fn for_a_caller_who_does_not_read_no_more_is_made_than_the_sockets_hold() {
+async fn a_caller_that_does_not_read_causes_backpressure() {
     let made = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&made);
     let answers = iter(0..1000).map(move |_| {

@@ -18,11 +18,11 @@ use crate::runtime::control_loop::ControlEvent;
 const MAX_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the response to a change waits for all live members to have it, so that a new keyspace
 /// is immediately usable through any node.
-const PROPAGATION_TIME: Duration = Duration::from_secs(2);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// Extra time for the control plane to respond after its own timeout for the voters.
 const GRACE: Duration = Duration::from_millis(250);
 /// The timeout for saving a recovered state.
-const SAVE_TIME: Duration = Duration::from_secs(5);
+const SAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Admin {
     /// Creates, alters or drops a keyspace.
@@ -41,12 +41,14 @@ impl Admin {
     /// Keyspaces have the cluster's replication factor. Rejects a request for a different one.
     pub(crate) fn check_replication(&self, requested: &Replication) -> Result<(), AdminError> {
         match self.view().layout.as_deref() {
-            Some(layout) if !keeps_as_many(layout, requested) => Err(AdminError::invalid(format!(
-                "the cluster keeps {} replicas, and keyspaces cannot have their own replication \
-                 factor; omit --replication, or change it for the whole cluster with `kvctl layout \
-                 replicate`",
-                layout.replication()
-            ))),
+            Some(layout) if !has_replication(layout, requested) => {
+                Err(AdminError::invalid(format!(
+                    "the cluster keeps {} replicas, and keyspaces cannot have their own \
+                     replication factor; omit --replication, or change it for the whole cluster \
+                     with `kvctl layout replicate`",
+                    layout.replication()
+                )))
+            }
             _ => Ok(()),
         }
     }
@@ -66,7 +68,7 @@ impl Admin {
         recovered.map_err(|why| AdminError::change(ChangeErrorKind::Refused, why))?;
         let mut snapshot = node.snapshot.clone();
         let saved = snapshot.wait_for(|it| it.view.catalog.version() > before);
-        if tokio::time::timeout(SAVE_TIME, saved).await.is_err() {
+        if tokio::time::timeout(SAVE_TIMEOUT, saved).await.is_err() {
             let message =
                 "the node has not saved the recovered state yet; see `kvctl cluster show`";
             return Err(AdminError::change(ChangeErrorKind::Indeterminate, message));
@@ -109,14 +111,14 @@ impl NodeHandle {
                 && !view.members.values().any(|member| lagging(member.state, member.catalog))
         };
         let mut snapshot = self.snapshot.clone();
-        let until = deadline.min(Instant::now() + PROPAGATION_TIME);
+        let until = deadline.min(Instant::now() + PROPAGATION_TIMEOUT);
         // The change is committed regardless, and lagging members will catch up.
         let _ = timeout_at(until, snapshot.wait_for(|snapshot| known(&snapshot.view))).await;
     }
 }
 
 /// Whether the layout has the requested replication factor in every data centre.
-fn keeps_as_many(layout: &Layout, wanted: &Replication) -> bool {
+fn has_replication(layout: &Layout, wanted: &Replication) -> bool {
     let mut centres: BTreeSet<&str> = layout.members().iter().map(|member| &*member.dc).collect();
     if let Replication::Centres(factors) = wanted {
         centres.extend(factors.keys().map(String::as_str));
@@ -132,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replication_is_that_of_the_cluster_however_it_is_written() {
+    fn equivalent_replication_specs_match_the_cluster() {
         let member = |(id, dc): (u64, &str)| LayoutMember {
             id: NodeId(id),
             name: format!("n{id}").into(),
@@ -144,7 +146,7 @@ mod tests {
         let layout =
             Layout::found(Partitions::new(4).unwrap(), &Replication::PerCentre(2), members)
                 .unwrap();
-        let same = |text: &str| keeps_as_many(&layout, &text.parse().unwrap());
+        let same = |text: &str| has_replication(&layout, &text.parse().unwrap());
         assert!(same("2") && same("a=2,b=2"));
         assert!(!same("3") && !same("a=2") && !same("a=2,b=3"));
     }

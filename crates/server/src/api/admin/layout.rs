@@ -95,15 +95,15 @@ fn warnings(layout: &Layout) -> Vec<String> {
 /// Warnings about mismatches between the nodes and the replication factors.
 fn shortfalls(layout: &Layout) -> Vec<String> {
     let mut warnings = Vec::new();
-    let willing = layout.members().iter().filter(|member| member.weight > 0);
-    for member in willing.clone().filter(|member| layout.replication().factor(&member.dc) == 0) {
+    let weighted = layout.members().iter().filter(|member| member.weight > 0);
+    for member in weighted.clone().filter(|member| layout.replication().factor(&member.dc) == 0) {
         warnings.push(format!(
             "{} will store no data: its data centre {} has no replicas; see `kvctl layout \
              replicate`",
             member.name, member.dc
         ));
     }
-    let centres: BTreeSet<&str> = willing.clone().map(|member| &*member.dc).collect();
+    let centres: BTreeSet<&str> = weighted.clone().map(|member| &*member.dc).collect();
     if let Replication::Centres(factors) = layout.replication() {
         let empty = factors.iter().filter(|(dc, factor)| **factor > 0 && !centres.contains(&***dc));
         warnings.extend(empty.map(|(dc, _)| {
@@ -114,13 +114,13 @@ fn shortfalls(layout: &Layout) -> Vec<String> {
     }
     let factor: usize = centres.iter().map(|dc| usize::from(layout.replication().factor(dc))).sum();
     let rows = layout.partitions().iter().map(|partition| layout.wanted(partition).len());
-    let thinnest = rows.min().unwrap_or(0);
-    if thinnest < factor {
+    let min_replicas = rows.min().unwrap_or(0);
+    if min_replicas < factor {
         warnings.push(format!(
-            "some partitions will have a replica count of {thinnest}, below the replication factor \
-             {factor}: there are too few nodes"
+            "some partitions will have a replica count of {min_replicas}, below the replication \
+             factor {factor}: there are too few nodes"
         ));
-    } else if thinnest == 1 && willing.count() > 1 {
+    } else if min_replicas == 1 && weighted.count() > 1 {
         warnings.push("partitions will have only one replica: losing a disk loses data".to_owned());
     }
     warnings

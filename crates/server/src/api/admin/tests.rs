@@ -84,47 +84,47 @@ async fn next(from: &mut mpsc::Receiver<Result<StatusUpdate, AdminError>>) -> St
 }
 
 #[tokio::test]
-async fn who_watches_sees_the_status_and_then_each_event_once() {
+async fn a_watcher_gets_the_status_and_then_each_event_once() {
     let (node, mut control) = setup();
     control.last.send_replace(2);
-    let (out, mut told) = mpsc::channel(8);
+    let (out, mut updates) = mpsc::channel(8);
     let task = tokio::spawn(feed(node, out));
     control.answer().await;
-    assert!(matches!(next(&mut told).await, StatusUpdate::Status { missed: 0, .. }));
+    assert!(matches!(next(&mut updates).await, StatusUpdate::Status { missed: 0, .. }));
     control.answer().await; // Nothing new.
     control.last.send_replace(4);
     control.answer().await;
     for number in [3, 4] {
-        let StatusUpdate::Event(event) = next(&mut told).await else { panic!("an event") };
+        let StatusUpdate::Event(event) = next(&mut updates).await else { panic!("an event") };
         assert_eq!((event.number, event.at_ms), (number, 1_000 + number));
     }
     control.stop.send_replace(true);
     task.await.unwrap();
-    assert!(told.recv().await.is_none(), "the stream ends with the node");
+    assert!(updates.recv().await.is_none(), "the stream ends with the node");
 }
 
 #[tokio::test]
-async fn who_reads_too_slowly_is_told_what_it_missed_and_sees_the_status_anew() {
+async fn a_slow_watcher_gets_the_missed_count_and_a_new_status() {
     let (node, mut control) = setup();
-    let (out, mut told) = mpsc::channel(1);
+    let (out, mut updates) = mpsc::channel(1);
     let task = tokio::spawn(feed(node, out));
     control.answer().await;
-    next(&mut told).await;
+    next(&mut updates).await;
     control.answer().await;
     control.last.send_replace(2);
     control.answer().await;
     // Two events wait for the reader while many more happen.
     control.last.send_replace(50);
     for _ in 0..2 {
-        assert!(matches!(next(&mut told).await, StatusUpdate::Event(_)));
+        assert!(matches!(next(&mut updates).await, StatusUpdate::Event(_)));
     }
     control.answer().await;
     control.answer().await;
     assert!(
-        matches!(next(&mut told).await, StatusUpdate::Status { missed: 45, .. }),
+        matches!(next(&mut updates).await, StatusUpdate::Status { missed: 45, .. }),
         "events 3 to 47 are not kept"
     );
-    drop(told);
+    drop(updates);
     tokio::time::timeout(Duration::from_secs(5), task)
         .await
         .expect("the task ends when the receiver is dropped")

@@ -15,7 +15,7 @@ use crate::storage::scrub::Progress;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the final report may take to reach the client. If there is corruption, the store
 /// restarts afterwards.
-const FINAL_REPORT_TIME: Duration = Duration::from_secs(2);
+const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(crate) struct VerifyProgress {
@@ -69,7 +69,7 @@ async fn feed(
             break;
         }
     }
-    let _ = tokio::time::timeout(FINAL_REPORT_TIME, out.closed()).await;
+    let _ = tokio::time::timeout(FINAL_REPORT_TIMEOUT, out.closed()).await;
 }
 
 fn report(Progress { bytes, of_bytes, outcome }: Progress) -> Report {

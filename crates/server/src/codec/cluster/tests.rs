@@ -37,7 +37,7 @@ fn state() -> SavedState {
 }
 
 #[test]
-fn a_saved_state_is_found_again_and_a_damaged_one_refused() {
+fn a_saved_state_round_trips_and_a_corrupt_one_is_rejected() {
     let wire = saved_state_to_wire(&state());
     let bytes = wire.encode_to_vec();
     let found = saved_state_from_wire(v1::SavedState::decode(&bytes[..]).unwrap());
@@ -60,7 +60,7 @@ fn a_saved_state_is_found_again_and_a_damaged_one_refused() {
 }
 
 #[test]
-fn what_a_founder_decided_alone_is_read_with_its_name() {
+fn format_1_makes_the_bootstrap_node_the_only_voter() {
     let cluster = cluster(3);
     let mut catalog = catalog_to_wire(&cluster.catalog);
     catalog.charter = Some(v1::Charter { founder: 2, secret: catalog.secret.split_off(0) });

@@ -43,7 +43,7 @@ fn name_in(saved: &[u8]) -> Result<String> {
 }
 
 /// The error for a file with this content, without the leading file name.
-fn complaint_about(file: &str) -> String {
+fn error_for_file(file: &str) -> String {
     let error = gather(&[], None, Some(file)).and_then(|settings| config(&settings)).unwrap_err();
     let error = chain(&error);
     assert!(!error.contains('\n'), "{error}");
@@ -56,7 +56,7 @@ fn source(settings: &Settings, key: &str) -> (String, Source) {
 }
 
 #[test]
-fn a_flag_wins_over_a_variable_that_over_the_file_and_that_over_the_default() {
+fn precedence_is_flag_then_environment_then_file_then_default() {
     let file = Some("name = 'file'\nweight = 3\nseeds = ['a:1', 'b:2']\ndc = 'file'");
     let settings = gather(&["--name", "flag"], Some(("KVORUM_DC", "variable")), file).unwrap();
     assert_eq!(source(&settings, "name"), ("flag".into(), Source::Flag));
@@ -84,8 +84,8 @@ fn a_list_is_given_with_commas_or_as_a_list() {
 }
 
 #[test]
-fn an_unknown_key_is_refused_with_its_line_and_the_keys_there_are() {
-    let error = complaint_about("name = 'n1'\nlissten = '127.0.0.1:1'\n");
+fn an_unknown_key_is_rejected_with_its_line_and_the_valid_keys() {
+    let error = error_for_file("name = 'n1'\nlissten = '127.0.0.1:1'\n");
     assert!(
         error.starts_with(
             ":2: lissten: there is no such setting; use one of name, data-dir, listen, "
@@ -93,20 +93,20 @@ fn an_unknown_key_is_refused_with_its_line_and_the_keys_there_are() {
         "{error}"
     );
     assert!(
-        complaint_about("name = 'n1'\n\n[tls]\ncert = 'x'")
+        error_for_file("name = 'n1'\n\n[tls]\ncert = 'x'")
             .starts_with(":3: tls: there is no such setting")
     );
-    for (file, told) in [("data_dir = 'x'", "data_dir: "), ("Data-Dir = 'x'", "Data-Dir: ")] {
+    for (file, message) in [("data_dir = 'x'", "data_dir: "), ("Data-Dir = 'x'", "Data-Dir: ")] {
         assert_eq!(
-            complaint_about(file),
-            format!(":1: {told}there is no such setting; it is written data-dir")
+            error_for_file(file),
+            format!(":1: {message}there is no such setting; it is written data-dir")
         );
     }
 }
 
 #[test]
-fn a_value_of_another_type_is_refused_with_its_line_and_what_is_allowed() {
-    for (file, told) in [
+fn a_wrong_type_is_rejected_with_its_line_and_the_allowed_values() {
+    for (file, message) in [
         (
             "weight = 'many'",
             ":1: weight: `'many'` is not a number without quotes (a whole number from 0 to 1000)",
@@ -123,29 +123,29 @@ fn a_value_of_another_type_is_refused_with_its_line_and_what_is_allowed() {
         ("seeds = 'a:1'", ":1: seeds: `'a:1'` is not a list of quoted strings"),
         ("seeds = ['a:1', 2]", ":1: seeds: `['a:1', 2]` is not a list of quoted strings"),
     ] {
-        let error = complaint_about(file);
-        assert!(error.starts_with(told), "{error}");
+        let error = error_for_file(file);
+        assert!(error.starts_with(message), "{error}");
     }
 }
 
 #[test]
-fn a_value_that_may_not_be_is_refused_with_its_place_in_each_layer() {
-    let complaint =
+fn an_invalid_value_is_rejected_with_its_origin_in_each_layer() {
+    let error_text =
         |settings: Result<Settings>| config(&settings.unwrap()).unwrap_err().to_string();
     let rest = "`7400` is not HOST:PORT, such as 127.0.0.1:7400";
-    let flag = complaint(gather(&["--listen", "7400"], None, None));
+    let flag = error_text(gather(&["--listen", "7400"], None, None));
     assert_eq!(flag, format!("flag --listen: {rest}"));
-    let variable = complaint(gather(&[], Some(("KVORUM_LISTEN", "7400")), None));
+    let variable = error_text(gather(&[], Some(("KVORUM_LISTEN", "7400")), None));
     assert_eq!(variable, format!("variable KVORUM_LISTEN: {rest}"));
-    assert_eq!(complaint_about("name = 'n1'\n\nlisten = '7400'"), format!(":3: listen: {rest}"));
+    assert_eq!(error_for_file("name = 'n1'\n\nlisten = '7400'"), format!(":3: listen: {rest}"));
     assert_eq!(
-        complaint_about("weight = 1001"),
+        error_for_file("weight = 1001"),
         ":1: weight: `1001` is not a whole number from 0 to 1000"
     );
 }
 
 #[test]
-fn a_number_in_a_file_may_be_written_in_each_way_that_toml_has() {
+fn every_toml_integer_syntax_is_accepted() {
     let settings = gather(
         &[],
         None,
@@ -181,8 +181,8 @@ fn a_file_is_read_however_an_editor_saves_it() {
 }
 
 #[test]
-fn a_text_without_its_quotes_is_told_so() {
-    for (file, told) in [
+fn missing_quotes_are_diagnosed() {
+    for (file, message) in [
         ("name = n1", ":1: name: text needs quotes: name = \"n1\""),
         (
             "\nlisten = 127.0.0.1:7400  # all",
@@ -201,34 +201,34 @@ fn a_text_without_its_quotes_is_told_so() {
         ("name\u{a0}= 'n1'", ":1: there is a no-break space in this line"),
         ("name = 'n1", ":1: this is not TOML: "),
     ] {
-        let error = complaint_about(file);
-        assert!(error.starts_with(told), "{error}");
+        let error = error_for_file(file);
+        assert!(error.starts_with(message), "{error}");
     }
 }
 
 #[test]
-fn a_file_that_is_missing_unreadable_or_no_toml_is_told_with_who_named_it() {
-    let complaint = |line: &[&str], variable: Option<(&str, &str)>| {
+fn file_errors_include_the_origin_of_the_path() {
+    let error_text = |line: &[&str], variable: Option<(&str, &str)>| {
         let error = chain(&gather(line, variable, None).unwrap_err());
         assert!(!error.contains('\n'), "{error}");
         error
     };
-    let missing = complaint(&["--config", "/nowhere/node.toml"], None);
+    let missing = error_text(&["--config", "/nowhere/node.toml"], None);
     assert!(missing.starts_with("cannot read /nowhere/node.toml (flag --config)"), "{missing}");
     assert!(missing.contains("No such file"), "{missing}");
-    let directory = complaint(&[], Some(("KVORUM_CONFIG", "/")));
+    let directory = error_text(&[], Some(("KVORUM_CONFIG", "/")));
     assert!(directory.starts_with("cannot read / (variable KVORUM_CONFIG)"), "{directory}");
-    for (text, told) in [
+    for (text, message) in [
         ("name = 'n1'\n{\"weight\": 1}", ":2: this is not TOML: "),
         ("dc = 'a'\ndc = 'b'", ":2: this is not TOML: "),
     ] {
-        let error = complaint_about(text);
-        assert!(error.starts_with(told) && error.len() > told.len(), "{error}");
+        let error = error_for_file(text);
+        assert!(error.starts_with(message) && error.len() > message.len(), "{error}");
     }
 }
 
 #[test]
-fn text_that_is_not_utf_8_is_told_with_its_place() {
+fn non_utf8_text_is_reported_with_its_origin() {
     let wrong = || OsString::from_vec(b"n\xff".to_vec());
     let error =
         Settings::from_env(|name| (name == "KVORUM_DC").then(wrong)).unwrap_err().to_string();

@@ -8,7 +8,7 @@ fn with(key: &str, text: &str) -> Settings {
     settings
 }
 
-fn complaint(key: &str, text: &str) -> String {
+fn error_text(key: &str, text: &str) -> String {
     with(key, text).validate().unwrap_err().to_string()
 }
 
@@ -31,7 +31,7 @@ fn every_default_is_allowed_and_the_table_agrees_with_the_constants() {
 }
 
 #[test]
-fn what_may_not_be_is_refused_with_what_is_allowed() {
+fn invalid_values_are_rejected_with_the_allowed_values() {
     for (key, wrong) in [
         ("name", &["", "n 1", "n,1", "n=1", "n\n1"][..]),
         ("data-dir", &[""]),
@@ -58,33 +58,33 @@ fn what_may_not_be_is_refused_with_what_is_allowed() {
         ("log-format", &["xml"]),
     ] {
         for text in wrong {
-            let told = complaint(key, text);
-            let advice = told
+            let message = error_text(key, text);
+            let advice = message
                 .strip_prefix(&format!("flag --{key}: `{text}` is not {}", setting(key).allowed));
             assert!(
                 advice.is_some_and(|advice| advice.is_empty() || advice.starts_with("; write ")),
-                "{told}"
+                "{message}"
             );
         }
     }
 }
 
 #[test]
-fn a_wrong_seed_is_named_with_the_right_spelling() {
-    let told = complaint("seeds", "a:1,::1:7401");
+fn an_invalid_seed_gets_a_suggestion() {
+    let message = error_text("seeds", "a:1,::1:7401");
     assert_eq!(
-        told,
+        message,
         "flag --seeds: `::1:7401` is not HOST:PORT, such as 10.0.0.1:7401; write [::1]:7401"
     );
-    assert!(complaint("seeds", "http://db1:7401").ends_with("; write db1:7401"));
+    assert!(error_text("seeds", "http://db1:7401").ends_with("; write db1:7401"));
     assert!(
-        complaint("peer-advertise", "0.0.0.0:7401")
+        error_text("peer-advertise", "0.0.0.0:7401")
             .contains("specify one at which the node is reachable")
     );
 }
 
 #[test]
-fn a_seed_that_stands_for_every_address_is_taken() {
+fn a_wildcard_seed_is_accepted() {
     assert_eq!(
         config(&with("seeds", "0.0.0.0:7401,[::]:1")).unwrap().seeds,
         ["0.0.0.0:7401", "[::]:1"]
@@ -99,7 +99,7 @@ fn an_address_to_listen_on_may_have_a_scope() {
 }
 
 #[test]
-fn the_ports_that_are_advised_are_the_defaults() {
+fn suggested_ports_are_the_defaults() {
     let defaults =
         ["listen", "peer-listen", "http-listen"].map(|key| setting(key).fallback.value().unwrap());
     assert_eq!(
@@ -113,20 +113,20 @@ fn every_setting_is_parsed() {
     // A value that no setting accepts.
     for Setting { key, .. } in &SETTINGS {
         assert!(
-            complaint(key, if matches!(*key, "data-dir" | "cluster-key-file") { "" } else { "=" })
+            error_text(key, if matches!(*key, "data-dir" | "cluster-key-file") { "" } else { "=" })
                 .starts_with(&format!("flag --{key}: "))
         );
     }
 }
 
 #[test]
-fn listening_everywhere_needs_an_address_for_others() {
-    let everywhere = complaint("listen", "0.0.0.0:7400");
+fn a_wildcard_listen_address_needs_an_advertised_address() {
+    let wildcard_warning = error_text("listen", "0.0.0.0:7400");
     assert!(
-        everywhere.starts_with("flag --listen: `0.0.0.0:7400` ")
-            && everywhere.contains("--advertise HOST:PORT")
+        wildcard_warning.starts_with("flag --listen: `0.0.0.0:7400` ")
+            && wildcard_warning.contains("--advertise HOST:PORT")
     );
-    let peers = complaint("peer-listen", "[::]:7401");
+    let peers = error_text("peer-listen", "[::]:7401");
     assert!(peers.contains("--peer-advertise HOST:PORT"), "{peers}");
     let mut settings = with("listen", "0.0.0.0:7400");
     settings.insert("advertise", "db1.example:7400", Source::Flag);
@@ -134,10 +134,10 @@ fn listening_everywhere_needs_an_address_for_others() {
 }
 
 #[test]
-fn a_name_without_an_address_is_told_as_such() {
+fn an_unresolvable_name_is_reported() {
     // Too long to be sent to a DNS server.
     let host = "x".repeat(300);
-    let unknown = complaint("listen", &format!("{host}:7400"));
+    let unknown = error_text("listen", &format!("{host}:7400"));
     assert!(
         unknown.starts_with(&format!("flag --listen: `{host}:7400` cannot be resolved: ")),
         "{unknown}"
@@ -145,7 +145,7 @@ fn a_name_without_an_address_is_told_as_such() {
 }
 
 #[test]
-fn a_log_filter_is_a_level_or_names_what_it_is_for() {
+fn a_log_filter_is_a_level_or_a_directive() {
     for text in ["info", "WARN", "off", "info,kvorum_server=debug", "kvorum_node=trace, warn"] {
         assert!(with("log", text).validate().is_ok(), "{text}");
     }

@@ -21,12 +21,12 @@ use crate::api::data::{self, SESSION_BYTES, Unread};
 /// The maximum number of operations in one call.
 const MAX_BATCH: usize = 1000;
 /// The limit on the total size of the results. The rest of 4 MiB is reserved for rejections.
-const ANSWERS_BYTES: usize = (4 << 20) - (256 << 10);
+const MAX_RESULTS_BYTES: usize = (4 << 20) - (256 << 10);
 /// The maximum size of a write's result, which is an error with its message.
-const WRITTEN_BYTES: usize = (2 << 10) + 64;
+const WRITE_RESULT_BYTES: usize = (2 << 10) + 64;
 
 /// Batches of up to this many operations bypass the turnstile.
-const FEW: usize = 16;
+const SMALL_BATCH: usize = 16;
 
 /// Lets one batch on a thread start a part, then yields to other tasks before the next batch. A
 /// hundred batches thus delay other requests no more than one does.
@@ -57,18 +57,18 @@ pub(crate) async fn batch(
     let pair_bytes = data::max_pair_bytes();
     let expected = |operation: &Operation| match operation {
         Operation::Get(_) => pair_bytes,
-        _ => WRITTEN_BYTES,
+        _ => WRITE_RESULT_BYTES,
     };
     // Limit concurrency as for a session, assuming that every operation has the maximum entry size.
-    let at_once = (SESSION_BYTES / pair_bytes).max(1);
-    let (mut answers, mut unread) = (Answers::default(), Unread::default());
-    let mut begun = VecDeque::new();
+    let max_in_flight = (SESSION_BYTES / pair_bytes).max(1);
+    let (mut collected, mut unread) = (Results::default(), Unread::default());
+    let mut in_flight = VecDeque::new();
     let mut waiting = operations.into_iter().peekable();
     // Number of operations that may still start in this turn.
-    let mut part = if count <= FEW { FEW } else { 0 };
+    let mut part = if count <= SMALL_BATCH { SMALL_BATCH } else { 0 };
     loop {
-        while begun.len() < at_once
-            && let Some(operation) = waiting.next_if(|next| answers.begin(expected(next)))
+        while in_flight.len() < max_in_flight
+            && let Some(operation) = waiting.next_if(|next| collected.try_reserve(expected(next)))
         {
             if part == 0 {
                 turnstile.pass().await;
@@ -76,42 +76,42 @@ pub(crate) async fn batch(
             }
             part -= 1;
             let bytes = expected(&operation);
-            begun.push_back((bytes, Call::start(operation, time, principal)));
+            in_flight.push_back((bytes, Call::start(operation, time, principal)));
         }
-        let Some((bytes, call)) = begun.pop_front() else { break };
+        let Some((bytes, call)) = in_flight.pop_front() else { break };
         let (response, weight) = call.response().await;
         unread.add(weight);
-        answers.add(bytes, response);
+        collected.add(bytes, response);
     }
-    waiting.for_each(|_| answers.results.push(full()));
-    let results = (0..).zip(answers.results);
+    waiting.for_each(|_| collected.results.push(full()));
+    let results = (0..).zip(collected.results);
     Ok((results.map(|(id, response)| v1::Response { id, ..response }).collect(), unread))
 }
 
 /// The results of a batch, and their size.
 #[derive(Default)]
-struct Answers {
+struct Results {
     results: Vec<v1::Response>,
     bytes: usize,
     /// Bytes reserved for the results of in-flight operations.
     expected: usize,
 }
 
-impl Answers {
+impl Results {
     /// Reserves `bytes` for a result, and returns whether the operation may start. The first one
     /// always may.
-    fn begin(&mut self, bytes: usize) -> bool {
-        let begins =
-            self.bytes + self.expected == 0 || self.bytes + self.expected + bytes <= ANSWERS_BYTES;
-        self.expected += if begins { bytes } else { 0 };
-        begins
+    fn try_reserve(&mut self, bytes: usize) -> bool {
+        let fits = self.bytes + self.expected == 0
+            || self.bytes + self.expected + bytes <= MAX_RESULTS_BYTES;
+        self.expected += if fits { bytes } else { 0 };
+        fits
     }
 
     /// Adds a result and releases its reservation. A key with siblings may exceed the reservation.
     fn add(&mut self, expected: usize, response: v1::Response) {
         self.expected -= expected;
         let bytes = response.encoded_len();
-        let has_room = self.bytes == 0 || self.bytes + bytes <= ANSWERS_BYTES;
+        let has_room = self.bytes == 0 || self.bytes + bytes <= MAX_RESULTS_BYTES;
         if has_room || !matches!(response.result, Some(Answer::Get(_))) {
             self.bytes += bytes;
             self.results.push(response);
@@ -122,13 +122,13 @@ impl Answers {
 }
 
 fn full() -> v1::Response {
-    refusal(
+    rejection(
         Kind::Overloaded,
         "the response to this batch is full; request this key in another batch",
     )
 }
 
-fn refusal(kind: Kind, message: &str) -> v1::Response {
+fn rejection(kind: Kind, message: &str) -> v1::Response {
     v1::Response {
         id: 0,
         result: Some(Answer::Error(v1::Error { kind: kind.into(), message: message.to_owned() })),
@@ -148,26 +148,29 @@ mod tests {
     }
 
     #[test]
-    fn as_many_begin_as_have_room_and_small_answers_make_room() {
-        let mut answers = Answers::default();
+    fn operations_start_while_their_results_fit() {
+        let mut collected = Results::default();
         let pair = 1 << 20;
-        assert_eq!((0..10).filter(|_| answers.begin(pair)).count(), 3);
-        answers.add(pair, value(10));
-        assert!(answers.begin(pair) && !answers.begin(pair));
-        assert!(Answers::default().begin(ANSWERS_BYTES + 1), "the first operation always starts");
+        assert_eq!((0..10).filter(|_| collected.try_reserve(pair)).count(), 3);
+        collected.add(pair, value(10));
+        assert!(collected.try_reserve(pair) && !collected.try_reserve(pair));
+        assert!(
+            Results::default().try_reserve(MAX_RESULTS_BYTES + 1),
+            "the first operation always starts"
+        );
     }
 
     #[test]
-    fn the_answers_together_fit_into_what_a_client_takes() {
-        let mut answers = Answers::default();
+    fn results_fit_the_default_client_message_limit() {
+        let mut collected = Results::default();
         for _ in 0..MAX_BATCH {
             // Larger than its reservation.
-            answers.expected += 10;
-            answers.add(10, value(100_000));
+            collected.expected += 10;
+            collected.add(10, value(100_000));
         }
-        let message = v1::BatchGetResponse { results: answers.results };
+        let message = v1::BatchGetResponse { results: collected.results };
         assert!((3 << 20..4 << 20).contains(&message.encoded_len()), "{}", message.encoded_len());
         let is_value = |response: &&v1::Response| matches!(response.result, Some(Answer::Get(_)));
-        assert_eq!(message.results.iter().filter(is_value).count(), ANSWERS_BYTES / 100_010);
+        assert_eq!(message.results.iter().filter(is_value).count(), MAX_RESULTS_BYTES / 100_010);
     }
 }

@@ -34,7 +34,7 @@ struct Header {
 /// # Errors
 /// Never fails.
 pub(crate) fn note(mut request: Request<()>) -> Result<Request<()>, Status> {
-    let (read, timeout) = (Instant::now(), at_most(request.metadata()));
+    let (read, timeout) = (Instant::now(), shortened_timeout(request.metadata()));
     let delayed_since = ConnectionInfo::of(&request).backlog.lock().delayed_since();
     request.extensions_mut().insert(Header { read, delayed_since, timeout });
     Ok(request)
@@ -99,7 +99,7 @@ impl CallTime {
     }
 }
 
-fn at_most(metadata: &MetadataMap) -> Option<Duration> {
+fn shortened_timeout(metadata: &MetadataMap) -> Option<Duration> {
     let timeout = parse(metadata.get("grpc-timeout")?.to_str().ok()?)?;
     Some(timeout - (timeout / 16).min(Duration::from_millis(250)))
 }
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_unit_is_understood_and_nonsense_is_no_end() {
+    fn all_units_parse_and_invalid_timeouts_are_ignored() {
         let parsed = ["2H", "3M", "99999999S", "1500m", "7u", "8n"]
             .map(|text| parse(text).unwrap().as_nanos());
         assert_eq!(
@@ -136,14 +136,14 @@ mod tests {
     }
 
     #[test]
-    fn the_operation_ends_a_little_before_its_caller_gives_up() {
+    fn the_deadline_is_slightly_before_the_clients() {
         let timeout = |text: &str| {
             let mut metadata = MetadataMap::new();
             metadata.insert("grpc-timeout", text.parse().unwrap());
-            at_most(&metadata)
+            shortened_timeout(&metadata)
         };
         assert_eq!(timeout("160m"), Some(Duration::from_millis(150)));
         assert_eq!(timeout("60S"), Some(Duration::from_millis(59_750)));
-        assert_eq!(at_most(&MetadataMap::new()), None);
+        assert_eq!(shortened_timeout(&MetadataMap::new()), None);
     }
 }

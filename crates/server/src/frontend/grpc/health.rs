@@ -16,7 +16,7 @@ const OVERALL: &str = "";
 /// Sets the initial status to `NOT_SERVING`. Otherwise the node would report `SERVING` until
 /// [`follow`] first runs.
 pub(crate) async fn begin(health: &HealthReporter) {
-    tell(health, false).await;
+    set_status(health, false).await;
 }
 
 /// Publishes changes in the node's readiness until its thread stops.
@@ -25,13 +25,13 @@ pub(crate) async fn follow(
     mut snapshot: watch::Receiver<Snapshot>,
     mut stopping: watch::Receiver<bool>,
 ) {
-    let mut told = false;
+    let mut published = false;
     loop {
         let ready = snapshot.borrow_and_update().ready && !*stopping.borrow_and_update();
         // Publish only changes: watchers are notified of every update, even an identical one.
-        if ready != told {
-            tell(&health, ready).await;
-            told = ready;
+        if ready != published {
+            set_status(&health, ready).await;
+            published = ready;
         }
         let changed = tokio::select! {
             changed = snapshot.changed() => changed,
@@ -43,7 +43,7 @@ pub(crate) async fn follow(
     }
 }
 
-async fn tell(health: &HealthReporter, ready: bool) {
+async fn set_status(health: &HealthReporter, ready: bool) {
     let status = if ready { ServingStatus::Serving } else { ServingStatus::NotServing };
     for service in [OVERALL, kvorum_wire::v1::kv_server::KvServer::<KvService>::NAME] {
         health.set_service_status(service, status).await;

@@ -26,7 +26,7 @@ use crate::net::outbox::ResponseStream;
 /// The maximum number of streaming scans per shard thread. Each can buffer a few unread pages.
 const MAX_SCANS: usize = 32;
 /// A streaming scan is aborted if the client reads no page for this long.
-const SCAN_PATIENCE: Duration = Duration::from_secs(30);
+const SCAN_READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct KvService {
     scans: Arc<Semaphore>,
@@ -39,9 +39,9 @@ impl KvService {
         Self { scans: Arc::new(Semaphore::new(MAX_SCANS)), batches: Turnstile::default(), process }
     }
 
-    fn begin_scan(&self) -> Result<OwnedSemaphorePermit, Status> {
-        let busy = "too many streaming scans on this node; finish reading the open ones, or try again \
-             later";
+    fn acquire_scan_permit(&self) -> Result<OwnedSemaphorePermit, Status> {
+        let busy = "too many streaming scans on this node; finish reading the open ones, or try \
+                    again later";
         Arc::clone(&self.scans).try_acquire_owned().map_err(|_| Status::resource_exhausted(busy))
     }
 }
@@ -127,10 +127,10 @@ impl v1::kv_server::Kv for KvService {
         &self,
         request: Request<v1::ScanRequest>,
     ) -> Result<Response<Self::ScanStream>, Status> {
-        let permit = self.begin_scan()?;
+        let permit = self.acquire_scan_permit()?;
         let (pages, stream) = tokio::sync::mpsc::channel(1);
         // Follows the pages in the stream, so that an aborted scan does not look complete.
-        let (given_up, end) = tokio::sync::mpsc::channel(1);
+        let (aborted, end) = tokio::sync::mpsc::channel(1);
         let principal = principal(&request);
         let mut scan = request.into_inner();
         tokio::spawn(async move {
@@ -144,17 +144,17 @@ impl v1::kv_server::Kv for KvService {
                         Ok((Answer::Scan(page), _)) => page,
                         Ok(_) => {
                             return drop(
-                                pages.send_timeout(Err(unexpected()), SCAN_PATIENCE).await,
+                                pages.send_timeout(Err(unexpected()), SCAN_READ_TIMEOUT).await,
                             );
                         }
                         Err(status) => {
-                            return drop(pages.send_timeout(Err(status), SCAN_PATIENCE).await);
+                            return drop(pages.send_timeout(Err(status), SCAN_READ_TIMEOUT).await);
                         }
                     };
                 let (found, next) = (page.rows.len() as u64, page.next.clone());
-                if pages.send_timeout(Ok(page), SCAN_PATIENCE).await.is_err() {
+                if pages.send_timeout(Ok(page), SCAN_READ_TIMEOUT).await.is_err() {
                     // The send also fails if the client has disconnected.
-                    let _ = given_up.try_send(Err(Status::aborted(
+                    let _ = aborted.try_send(Err(Status::aborted(
                         "the scan was aborted because the client stopped reading it",
                     )));
                     return;

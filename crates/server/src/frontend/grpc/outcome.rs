@@ -9,7 +9,7 @@ use tonic::codegen::http::{HeaderMap, HeaderValue, Response};
 use tonic::{Code, Status};
 
 /// Marks the status of a response, whether it is in the headers or in the trailers.
-pub(crate) fn mark_refusal(mut response: Response<Body>) -> Response<Body> {
+pub(crate) fn mark_rejection(mut response: Response<Body>) -> Response<Body> {
     if response.headers().contains_key(Status::GRPC_STATUS) {
         mark(response.headers_mut(), true);
         return response;
@@ -26,7 +26,7 @@ pub(crate) fn mark_refusal(mut response: Response<Body>) -> Response<Body> {
 
 fn mark(headers: &mut HeaderMap, is_before_response: bool) {
     let Some(code) = headers.get(Status::GRPC_STATUS) else { return };
-    let is_refusal = match Code::from_bytes(code.as_bytes()) {
+    let is_rejection = match Code::from_bytes(code.as_bytes()) {
         Code::InvalidArgument
         | Code::FailedPrecondition
         | Code::ResourceExhausted
@@ -37,7 +37,7 @@ fn mark(headers: &mut HeaderMap, is_before_response: bool) {
             .is_some_and(|status| status.message().contains("decoded message")),
         _ => false,
     };
-    if is_refusal {
+    if is_rejection {
         headers.entry(OUTCOME_HEADER).or_insert(HeaderValue::from_static("rejected"));
     }
 }

@@ -28,7 +28,7 @@ use crate::net::transit::Transit;
 pub(crate) const PART: usize = 128;
 /// The maximum number of consecutive polls for which admitted requests wait for responses to be
 /// sent.
-const PUT_OFF: u8 = 2;
+const MAX_DEFERRALS: u8 = 2;
 
 /// Decides when to start the next part of the admitted requests. Responses go first, and sending
 /// them requires yielding to other tasks. The wait is bounded, because there may always be more
@@ -36,19 +36,20 @@ const PUT_OFF: u8 = 2;
 #[derive(Debug, Default)]
 struct Turns {
     /// The last poll yielded responses.
-    has_answered: bool,
+    has_responded: bool,
     /// Number of consecutive polls for which admitted requests have been deferred.
-    put_off: u8,
+    deferrals: u8,
 }
 
 impl Turns {
     /// Whether to start the next part in this poll. `waits` is whether there is one. Call on every
     /// poll.
-    fn begins(&mut self, waits: bool, answers_wait: bool) -> bool {
-        let has_answered = std::mem::take(&mut self.has_answered);
-        let is_put_off = waits && (has_answered || answers_wait) && self.put_off < PUT_OFF;
-        self.put_off = if is_put_off { self.put_off + 1 } else { 0 };
-        waits && !is_put_off
+    fn should_start(&mut self, waits: bool, has_responses: bool) -> bool {
+        let has_responded = std::mem::take(&mut self.has_responded);
+        let is_deferred =
+            waits && (has_responded || has_responses) && self.deferrals < MAX_DEFERRALS;
+        self.deferrals = if is_deferred { self.deferrals + 1 } else { 0 };
+        waits && !is_deferred
     }
 }
 
@@ -85,7 +86,7 @@ pub(crate) struct SessionStream {
     outbox: Arc<Outbox<v1::Response>>,
     /// The weight of the last message given to the transport. The next poll means that it has been
     /// sent.
-    leaving: usize,
+    sending: usize,
     turns: Turns,
     /// The client will send no more.
     ended: bool,
@@ -108,7 +109,7 @@ impl SessionStream {
             admitted: VecDeque::new(),
             incoming,
             outbox,
-            leaving: 0,
+            sending: 0,
             turns: Turns::default(),
             ended: false,
             too_long: None,
@@ -123,7 +124,7 @@ impl SessionStream {
     /// # Errors
     /// The stream broke. The client then no longer waits for responses, so no more requests are
     /// started.
-    fn take_in(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
+    fn admit_incoming(&mut self, cx: &mut Context<'_>) -> Result<(), Status> {
         self.ended |= self.transit.is_always_late();
         // Backpressure: stop reading from a client that does not read its responses.
         while !self.ended && self.outbox.bytes() == 0 {
@@ -188,17 +189,17 @@ impl Stream for SessionStream {
     type Item = Result<v1::SessionResponse, Status>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let left = std::mem::take(&mut self.leaving);
+        let left = std::mem::take(&mut self.sending);
         if left > 0 {
             self.session.mark_sent(left);
         }
-        if let Err(status) = self.take_in(cx) {
+        if let Err(status) = self.admit_incoming(cx) {
             return Poll::Ready(Some(Err(status)));
         }
-        let answers_wait = self.outbox.bytes() > 0;
+        let has_responses = self.outbox.bytes() > 0;
         // After a stall, the client's cancellation may be right behind its requests.
         let is_ready = !self.admitted.is_empty() && !self.incoming.is_catching_up();
-        if self.turns.begins(is_ready, answers_wait) {
+        if self.turns.should_start(is_ready, has_responses) {
             self.submit_part();
         }
         if !self.admitted.is_empty() {
@@ -208,8 +209,8 @@ impl Stream for SessionStream {
         let waiting = self.outbox.bytes();
         match self.outbox.poll_take(cx) {
             Poll::Ready(responses) => {
-                self.leaving = waiting - self.outbox.bytes();
-                self.turns.has_answered = true;
+                self.sending = waiting - self.outbox.bytes();
+                self.turns.has_responded = true;
                 Poll::Ready(Some(Ok(v1::SessionResponse { responses })))
             }
             Poll::Pending if self.is_over() => Poll::Ready(self.too_long.take().map(Err)),
@@ -223,30 +224,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_taken_on_is_begun_at_once_if_there_is_nothing_to_answer() {
+    fn requests_start_immediately_without_pending_responses() {
         let mut turns = Turns::default();
-        assert!((0..10).all(|_| turns.begins(true, false)));
-        turns.has_answered = true;
-        assert!(!turns.begins(false, false), "there is nothing to start");
-        assert!(turns.begins(true, false), "the earlier responses have been sent");
+        assert!((0..10).all(|_| turns.should_start(true, false)));
+        turns.has_responded = true;
+        assert!(!turns.should_start(false, false), "there is nothing to start");
+        assert!(turns.should_start(true, false), "the earlier responses have been sent");
     }
 
     #[test]
-    fn answers_leave_first_and_others_have_a_turn_in_between() {
+    fn responses_are_sent_before_more_requests_start() {
         let mut turns = Turns::default();
-        assert!(!turns.begins(true, true), "the responses go to the transport");
-        turns.has_answered = true;
-        assert!(!turns.begins(true, false), "the transport sends them");
-        assert!(turns.begins(true, false));
+        assert!(!turns.should_start(true, true), "the responses go to the transport");
+        turns.has_responded = true;
+        assert!(!turns.should_start(true, false), "the transport sends them");
+        assert!(turns.should_start(true, false));
     }
 
     #[test]
-    fn answers_without_end_keep_nothing_from_being_begun() {
+    fn continuous_responses_do_not_starve_requests() {
         let mut turns = Turns::default();
-        let begun = (0..30).filter(|_| {
-            turns.has_answered = true;
-            turns.begins(true, true)
+        let started = (0..30).filter(|_| {
+            turns.has_responded = true;
+            turns.should_start(true, true)
         });
-        assert_eq!(begun.count(), 10);
+        assert_eq!(started.count(), 10);
     }
 }

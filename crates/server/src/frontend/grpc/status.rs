@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_refusal_says_whether_the_change_may_have_been_made() {
+    fn every_change_error_reports_its_outcome() {
         for (kind, code, outcome) in [
             (ChangeErrorKind::Invalid, Code::InvalidArgument, "rejected"),
             (ChangeErrorKind::Exists, Code::AlreadyExists, "rejected"),

@@ -21,18 +21,18 @@ use crate::host::clock::Clock;
 use crate::host::descriptors;
 use crate::host::resident::resident_bytes;
 use crate::memory::{Shares, limit};
-use crate::net::accept::Refusals;
+use crate::net::accept::Rejections;
 use crate::peer::traffic::Traffic;
 use crate::runtime::control_loop::Snapshot;
 use crate::runtime::load::Shards;
-use crate::storage::corruption::Damages;
-use crate::storage::disk_space::Room;
+use crate::storage::corruption::CorruptTables;
+use crate::storage::disk_space::DiskSpace;
 use crate::storage::store_failure::StoreFailure;
 
 pub(crate) use exposition::Format;
 
 /// Per-partition series are omitted above this number of partitions.
-const MOST_SERIES: usize = 1024;
+const MAX_SERIES: usize = 1024;
 
 /// The node's metric registry.
 pub(crate) struct Metrics {
@@ -44,13 +44,13 @@ pub(crate) struct Sources {
     pub(crate) node: [(&'static str, String); 4],
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) store_failure: Arc<StoreFailure>,
-    pub(crate) damages: Arc<Damages>,
-    pub(crate) room: Arc<Room>,
+    pub(crate) corrupt_tables: Arc<CorruptTables>,
+    pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) memory: Shares,
     pub(crate) snapshot: watch::Receiver<Snapshot>,
     pub(crate) clock: Clock,
     pub(crate) traffic: Arc<Traffic>,
-    pub(crate) refusals: [Arc<Refusals>; 2],
+    pub(crate) rejections: [Arc<Rejections>; 2],
     pub(crate) shards: Shards,
 }
 
@@ -92,7 +92,7 @@ impl Sources {
             Figure::counter(
                 "kvorum_damaged_tables",
                 "Corrupt tables found since the process started",
-                self.damages.count(),
+                self.corrupt_tables.count(),
             ),
             Figure::gauge("kvorum_store", "Size of the stored data", self.engine.size_bytes())
                 .with_unit(FigureUnit::Bytes),
@@ -112,7 +112,7 @@ impl Sources {
                     .with_unit(FigureUnit::Bytes),
             );
         }
-        let told = self.snapshot.borrow().figures;
+        let control = self.snapshot.borrow().figures;
         let Figures {
             clock_refusals,
             clock_drifts,
@@ -125,7 +125,7 @@ impl Sources {
             owed_hints,
             dropped_hints,
             ..
-        } = told;
+        } = control;
         figures.extend([
             Figure::counter(
                 "kvorum_clock_refusals",
@@ -178,8 +178,8 @@ impl Sources {
                 dropped_hints,
             ),
         ]);
-        figures.extend(self.repair(&told));
-        figures.extend(self.membership(&told));
+        figures.extend(self.repair(&control));
+        figures.extend(self.membership(&control));
         figures.extend(self.connections());
         figures.extend(self.disk());
         if let Some(offset_ms) = clock_offset_ms {
@@ -243,7 +243,7 @@ impl Sources {
             )
             .with_unit(FigureUnit::Bytes),
         ];
-        if agreeing > 0 && in_step.len() <= MOST_SERIES {
+        if agreeing > 0 && in_step.len() <= MAX_SERIES {
             let seconds = in_step.iter().filter_map(|(partition, since)| {
                 Some((partition.to_string(), now_ms.saturating_sub((*since)?) / 1000))
             });
@@ -267,8 +267,8 @@ impl Sources {
             STATES.iter().zip(figures.members).map(|(state, count)| (state.to_string(), count));
         let events =
             EVENT_KINDS.iter().zip(figures.events).map(|(kind, count)| ((*kind).to_owned(), count));
-        let refused = self.traffic.refused().chain([("other_cluster", figures.foreign_messages)]);
-        let refused = refused.map(|(reason, count)| (reason.to_owned(), count));
+        let rejected = self.traffic.rejected().chain([("other_cluster", figures.foreign_messages)]);
+        let rejected = rejected.map(|(reason, count)| (reason.to_owned(), count));
         let ways = |sent, received| [("sent".to_owned(), sent), ("received".to_owned(), received)];
         vec![
             Figure::gauge(
@@ -299,7 +299,7 @@ impl Sources {
                 "Messages and connections rejected on the peer port",
                 0,
             )
-            .with_label("reason", refused),
+            .with_label("reason", rejected),
         ]
     }
 }
@@ -307,12 +307,12 @@ impl Sources {
 impl Sources {
     /// Disk space metrics; none if the store uses no disk.
     fn disk(&self) -> Vec<Figure> {
-        let Some((free, reserved)) = self.room.free_and_reserved() else { return Vec::new() };
+        let Some((free, reserved)) = self.disk_space.free_and_reserved() else { return Vec::new() };
         vec![
             Figure::gauge(
                 "kvorum_disk_low",
                 "Whether the disk is almost full, so that this node rejects writes",
-                self.room.is_low().into(),
+                self.disk_space.is_low().into(),
             ),
             Figure::gauge("kvorum_disk_free", "Free space on the store's disk", free)
                 .with_unit(FigureUnit::Bytes),
@@ -327,15 +327,17 @@ impl Sources {
 
     /// Rejected connections and file descriptor usage.
     fn connections(&self) -> Vec<Figure> {
-        let refused =
-            self.refusals.iter().map(|refusals| (refusals.port().to_owned(), refusals.count()));
+        let rejected = self
+            .rejections
+            .iter()
+            .map(|rejections| (rejections.port().to_owned(), rejections.count()));
         let mut figures = vec![
             Figure::counter(
                 "kvorum_connections_refused",
                 "Connections rejected because of the connection or open-file limit",
                 0,
             )
-            .with_label("port", refused),
+            .with_label("port", rejected),
             Figure::gauge(
                 "kvorum_files_limit",
                 "Limit on open file descriptors, including connections",

@@ -2,30 +2,30 @@ use super::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// A listener that allows one connection at a time.
-async fn listening() -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Refusals>) {
+async fn listening() -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Rejections>) {
     listening_within(Bound::NONE).await
 }
 
 async fn listening_within(
     descriptors: Bound,
-) -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Refusals>) {
+) -> (std::net::SocketAddr, mpsc::Receiver<Accepted>, Arc<Rejections>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (send, accepted) = mpsc::channel(1);
-    let refusals = Arc::new(Refusals::new("client"));
+    let rejections = Arc::new(Rejections::new("client"));
     tokio::spawn(accept(
         listener,
         kvorum_wire::plain::SESSION,
         vec![send],
         Limits { connections: 1, descriptors },
-        Arc::clone(&refusals),
+        Arc::clone(&rejections),
         StallWatch::start(),
     ));
-    (address, accepted, refusals)
+    (address, accepted, rejections)
 }
 
 #[tokio::test]
-async fn only_what_begins_as_http2_is_let_in_however_slowly_it_comes() {
+async fn only_http2_is_accepted_even_with_a_split_preface() {
     let (address, mut accepted, _) = listening().await;
     let mut browser = TcpStream::connect(address).await.unwrap();
     browser.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
@@ -46,7 +46,7 @@ async fn only_what_begins_as_http2_is_let_in_however_slowly_it_comes() {
 }
 
 #[tokio::test]
-async fn those_who_say_nothing_keep_nobody_out() {
+async fn idle_connections_do_not_lock_out_clients() {
     let (address, mut accepted, _) = listening().await;
     let silent = TcpStream::connect(address).await.unwrap();
     let mut client = TcpStream::connect(address).await.unwrap();
@@ -56,22 +56,26 @@ async fn those_who_say_nothing_keep_nobody_out() {
 }
 
 /// Checks the SETTINGS and GOAWAY frames of a rejection, and returns the reason.
-async fn farewell(mut client: TcpStream) -> String {
-    let mut told = Vec::new();
-    client.read_to_end(&mut told).await.ok();
-    assert_eq!(told[..9], [0, 0, 0, 4, 0, 0, 0, 0, 0], "settings come first");
+async fn goaway_reason(mut client: TcpStream) -> String {
+    let mut received = Vec::new();
+    client.read_to_end(&mut received).await.ok();
+    assert_eq!(received[..9], [0, 0, 0, 4, 0, 0, 0, 0, 0], "settings come first");
     assert_eq!(
-        (told[12], &told[22..26]),
+        (received[12], &received[22..26]),
         (7, &[0, 0, 0, 11][..]),
         "GOAWAY with ENHANCE_YOUR_CALM follows"
     );
-    assert_eq!(usize::from(told[11]), told.len() - 18, "the frame's length field is correct");
-    String::from_utf8(told.split_off(26)).unwrap()
+    assert_eq!(
+        usize::from(received[11]),
+        received.len() - 18,
+        "the frame's length field is correct"
+    );
+    String::from_utf8(received.split_off(26)).unwrap()
 }
 
 #[tokio::test]
-async fn beyond_the_limit_a_connection_is_refused_until_another_ends() {
-    let (address, mut accepted, refusals) = listening().await;
+async fn connections_over_the_limit_are_rejected_until_one_closes() {
+    let (address, mut accepted, rejections) = listening().await;
     let greeted = || async {
         let mut client = TcpStream::connect(address).await.unwrap();
         client.write_all(PREFACE).await.unwrap();
@@ -79,19 +83,21 @@ async fn beyond_the_limit_a_connection_is_refused_until_another_ends() {
     };
     let first = greeted().await;
     let held = accepted.recv().await.unwrap();
-    assert!(farewell(greeted().await).await.contains("too many connections"));
-    assert_eq!(refusals.count(), 1);
+    assert!(goaway_reason(greeted().await).await.contains("too many connections"));
+    assert_eq!(rejections.count(), 1);
     drop((first, held));
     let _third = greeted().await;
     assert!(accepted.recv().await.is_some());
 }
 
 #[tokio::test]
-async fn without_a_descriptor_for_it_a_connection_is_refused() {
-    let (address, _accepted, refusals) =
+async fn a_connection_without_a_free_descriptor_is_rejected() {
+    let (address, _accepted, rejections) =
         listening_within(crate::host::descriptors::Bounds::of(0).clients).await;
     assert!(
-        farewell(TcpStream::connect(address).await.unwrap()).await.contains("too many connections")
+        goaway_reason(TcpStream::connect(address).await.unwrap())
+            .await
+            .contains("too many connections")
     );
-    assert_eq!(refusals.count(), 1);
+    assert_eq!(rejections.count(), 1);
 }

@@ -97,7 +97,7 @@ pub(crate) struct Snapshot {
 
 impl Snapshot {
     /// The snapshot before the control plane has published any state.
-    pub(crate) fn of_nothing(view: &Arc<View>) -> Self {
+    pub(crate) fn initial(view: &Arc<View>) -> Self {
         let (serving, ready, not_ready_because) = (false, false, None);
         let (view, figures) = (Arc::clone(view), Figures::default());
         let in_step = Arc::default();

@@ -11,7 +11,7 @@ use crate::engine::Batch;
 
 /// The maximum time that a batch waits for the previous one. By the end of a slow sync it must
 /// already be in the log's queue, or it would miss the group commit with the other shards.
-const PATIENCE: Duration = Duration::from_millis(1);
+const MAX_DELAY: Duration = Duration::from_millis(1);
 
 pub(super) struct NextBatch {
     shard: ShardIndex,
@@ -20,7 +20,7 @@ pub(super) struct NextBatch {
     since: Instant,
     seq: LogSeq,
     /// The last submitted sequence number, until it is durable.
-    under_way: Option<LogSeq>,
+    in_flight: Option<LogSeq>,
     /// Notified when [`Self::wait`] may have become shorter.
     changed: Arc<Notify>,
 }
@@ -28,7 +28,7 @@ pub(super) struct NextBatch {
 impl NextBatch {
     pub(super) fn new(shard: ShardIndex, changed: Arc<Notify>) -> Self {
         let (since, seq) = (Instant::now(), LogSeq(0));
-        Self { shard, changes: Vec::new(), since, seq, under_way: None, changed }
+        Self { shard, changes: Vec::new(), since, seq, in_flight: None, changed }
     }
 
     /// Adds a record, or erases the key if `record` is `None`.
@@ -43,8 +43,8 @@ impl NextBatch {
 
     /// The time until the batch is due, or `None` while it is empty.
     pub(super) fn wait(&self, now: Instant) -> Option<Duration> {
-        let patience = self.under_way.map_or(Duration::ZERO, |_| PATIENCE);
-        (!self.changes.is_empty()).then(|| (self.since + patience).saturating_duration_since(now))
+        let delay = self.in_flight.map_or(Duration::ZERO, |_| MAX_DELAY);
+        (!self.changes.is_empty()).then(|| (self.since + delay).saturating_duration_since(now))
     }
 
     /// Takes the batch and marks it as in flight. Also returns how long it waited.
@@ -52,14 +52,14 @@ impl NextBatch {
         if self.changes.is_empty() {
             return None;
         }
-        self.under_way = Some(self.seq);
+        self.in_flight = Some(self.seq);
         let changes = std::mem::take(&mut self.changes);
         Some((Batch { shard: self.shard, seq: self.seq, changes }, self.since.elapsed()))
     }
 
     /// Records that the log is durable up to `seq`.
     pub(super) fn durable(&mut self, seq: LogSeq) {
-        if self.under_way.take_if(|last| *last <= seq).is_some() && !self.changes.is_empty() {
+        if self.in_flight.take_if(|last| *last <= seq).is_some() && !self.changes.is_empty() {
             self.changed.notify_one();
         }
     }
@@ -73,22 +73,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_comes_while_a_batch_is_under_way_waits_for_that_but_not_for_long() {
+    fn appends_wait_briefly_for_the_batch_in_flight() {
         let changed = Arc::new(Notify::new());
-        let is_told = || std::pin::pin!(changed.notified()).enable();
+        let is_notified = || std::pin::pin!(changed.notified()).enable();
         let key = || StoredKey::new(DEFAULT_KEYSPACE, PartitionId(0), b"k");
         let mut next = NextBatch::new(ShardIndex(0), Arc::clone(&changed));
         next.push(LogSeq(1), key(), None);
-        assert_eq!((is_told(), next.wait(next.since)), (true, Some(Duration::ZERO)));
+        assert_eq!((is_notified(), next.wait(next.since)), (true, Some(Duration::ZERO)));
         assert!(next.take().is_some());
         assert_eq!(next.wait(next.since), None);
 
         next.push(LogSeq(2), key(), None);
         next.push(LogSeq(3), key(), None);
-        assert_eq!((is_told(), next.wait(next.since)), (true, Some(PATIENCE)));
-        assert_eq!(next.wait(next.since + PATIENCE), Some(Duration::ZERO));
+        assert_eq!((is_notified(), next.wait(next.since)), (true, Some(MAX_DELAY)));
+        assert_eq!(next.wait(next.since + MAX_DELAY), Some(Duration::ZERO));
         next.durable(LogSeq(1));
-        assert_eq!((is_told(), next.wait(next.since)), (true, Some(Duration::ZERO)));
+        assert_eq!((is_notified(), next.wait(next.since)), (true, Some(Duration::ZERO)));
         let (batch, _) = next.take().unwrap();
         assert_eq!((batch.seq, batch.changes.len()), (LogSeq(3), 2));
     }

@@ -14,7 +14,7 @@ use crate::codec;
 use crate::codec::data::{BadFrame, Received, Unpacked};
 use crate::host::clock::Clock;
 use crate::net::transit::Transit;
-use crate::peer::lane::{Outgoing, PeerLanes, peer_metadata};
+use crate::peer::lane::{Outgoing, PeerConnections, peer_metadata};
 use crate::peer::seal::Seal;
 
 pub(super) struct Peers {
@@ -22,7 +22,7 @@ pub(super) struct Peers {
     clock: Clock,
     seal: Seal,
     protocols: RangeInclusive<u32>,
-    members: BTreeMap<NodeId, PeerLanes>,
+    members: BTreeMap<NodeId, PeerConnections>,
 }
 
 impl Peers {
@@ -37,8 +37,8 @@ impl Peers {
 
     /// Connects to the members of a new view at their current addresses.
     pub(super) fn connect(&mut self, view: &View) {
-        self.members.retain(|id, lanes| {
-            view.members.get(id).is_some_and(|member| member.peer == *lanes.address())
+        self.members.retain(|id, connections| {
+            view.members.get(id).is_some_and(|member| member.peer == *connections.address())
         });
         let Some(cluster) = view.cluster else { return };
         let PeerShard { node, shard } = self.me;
@@ -47,9 +47,11 @@ impl Peers {
                 let metadata =
                     peer_metadata(&self.protocols, &self.seal, Some(cluster), node, shard);
                 let address = Arc::clone(&member.peer);
-                let on_lost = |node, lane, unsent| with(|it| it.lane_lost(node, lane, unsent));
-                let lanes = PeerLanes::start(*id, address, metadata, self.clock, on_lost);
-                self.members.insert(*id, lanes);
+                let on_lost =
+                    |node, lane, unsent| with(|it| it.on_connection_lost(node, lane, unsent));
+                let connections =
+                    PeerConnections::start(*id, address, metadata, self.clock, on_lost);
+                self.members.insert(*id, connections);
             }
         }
     }
@@ -63,9 +65,9 @@ impl Peers {
         until: Duration,
         message: Message,
     ) -> bool {
-        let Some(lanes) = self.members.get(&to.node) else { return false };
+        let Some(connections) = self.members.get(&to.node) else { return false };
         let (weight, frame) = (message.weight(), codec::data::frame(to, row, message));
-        lanes.outbox(lane).push(weight, Outgoing { until, frame })
+        connections.outbox(lane).push(weight, Outgoing { until, frame })
     }
 }
 
@@ -104,7 +106,7 @@ impl ShardLoop {
 
     /// Handles a broken or failed connection. Queued frames are known to be unsent; sent ones may
     /// be lost.
-    fn lane_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
+    fn on_connection_lost(&mut self, node: NodeId, lane: Lane, unsent: Vec<Outgoing>) {
         let requests = unsent.iter().filter(|it| it.is_request());
         let ops = requests.map(|it| Op::from_bits(it.frame.op));
         self.inputs.extend(ops.map(|op| Input::Unsent { to: node, op }));

@@ -203,8 +203,8 @@ impl Sessions {
 
 impl Reply {
     fn reject_unread(&mut self) {
-        let why = "too many responses are waiting to be read; read them, or send fewer requests at a \
-             time";
+        let why = "too many responses are waiting to be read; read them, or send fewer requests at \
+                   a time";
         self.response = Response::Failed(Failure::new(FailureKind::Overloaded, why));
         self.weight = weight(&self.response);
     }

@@ -26,27 +26,29 @@ impl Run {
     }
 
     pub(crate) fn save_state(&self, state: &SavedState) -> io::Result<()> {
-        self.in_time(|directory| directory.save_state(state))?
+        self.if_current(|directory| directory.save_state(state))?
     }
 
     pub(crate) fn save_ceiling(&self, ceiling: Timestamp) -> io::Result<()> {
-        self.in_time(|directory| directory.save_ceiling(ceiling))?
+        self.if_current(|directory| directory.save_ceiling(ceiling))?
     }
 
     pub(crate) fn save_duplicate_of(&self, member: NodeId) -> io::Result<()> {
-        self.in_time(|directory| directory.replace(DUPLICATE_OF, format!("{member}\n").as_bytes()))?
+        self.if_current(|directory| {
+            directory.replace(DUPLICATE_OF, format!("{member}\n").as_bytes())
+        })?
     }
 
     pub(crate) fn change_identity(
         &self,
         change: impl FnOnce(&mut Identity),
     ) -> Result<(), DataDirError> {
-        let changed = self.in_time(|directory| directory.change_identity(change));
+        let changed = self.if_current(|directory| directory.change_identity(change));
         let path = || self.directory.path().to_owned();
         changed.map_err(|source| DataDirError::Io { what: "write", path: path(), source })?
     }
 
-    fn in_time<T>(&self, save: impl FnOnce(&DataDir) -> T) -> io::Result<T> {
+    fn if_current<T>(&self, save: impl FnOnce(&DataDir) -> T) -> io::Result<T> {
         let runs = self.directory.runs.lock().unwrap_or_else(PoisonError::into_inner);
         if *runs != self.number {
             return Err(io::Error::other("the node has restarted since this save was requested"));

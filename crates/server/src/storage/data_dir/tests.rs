@@ -4,7 +4,7 @@ use super::*;
 use crate::codec::cluster::tests::cluster;
 
 #[test]
-fn a_second_process_is_refused() {
+fn a_second_process_is_locked_out() {
     let temp = tempfile::tempdir().unwrap();
     let first = DataDir::open(temp.path()).unwrap();
     assert!(matches!(DataDir::open(temp.path()), Err(DataDirError::Locked(_))));
@@ -20,18 +20,18 @@ fn directory(names: &[&str]) -> tempfile::TempDir {
 }
 
 #[test]
-fn what_belongs_to_somebody_else_is_named_and_not_touched() {
+fn foreign_files_are_named_and_left_untouched() {
     for names in [
         &["thesis.tex"][..],
         &["LOCK", "CURRENT", "MANIFEST-000004"],
         &["lost+found", "thesis.tex"],
     ] {
         let theirs = directory(names);
-        let refused = DataDir::open(theirs.path()).unwrap_err().to_string();
+        let rejected = DataDir::open(theirs.path()).unwrap_err().to_string();
         let named = names.iter().find(|name| !["LOCK", "lost+found"].contains(name)).unwrap();
         assert!(
-            refused.contains("no Kvorum data") && refused.contains(&format!("`{named}`")),
-            "{refused}"
+            rejected.contains("no Kvorum data") && rejected.contains(&format!("`{named}`")),
+            "{rejected}"
         );
         assert_eq!(fs::read_dir(theirs.path()).unwrap().count(), names.len());
     }
@@ -41,12 +41,12 @@ fn what_belongs_to_somebody_else_is_named_and_not_touched() {
 }
 
 #[test]
-fn a_directory_called_as_a_store_is_somebody_elses() {
+fn an_engine_directory_without_an_identity_is_foreign() {
     for name in ["sled", "lsm"] {
         let theirs = directory(&["LOCK"]);
         fs::create_dir(theirs.path().join(name)).unwrap();
-        let refused = DataDir::open(theirs.path()).unwrap_err();
-        assert!(matches!(&refused, DataDirError::Foreign(it) if it.ends_with(name)), "{refused}");
+        let rejected = DataDir::open(theirs.path()).unwrap_err();
+        assert!(matches!(&rejected, DataDirError::Foreign(it) if it.ends_with(name)), "{rejected}");
     }
 }
 
@@ -54,15 +54,15 @@ fn a_directory_called_as_a_store_is_somebody_elses() {
 fn a_node_that_has_lost_its_identity_does_not_start_as_another() {
     let node = directory(&["LOCK", "clock.ceiling", "cluster.state"]);
     fs::create_dir(node.path().join("lsm")).unwrap();
-    let refused = DataDir::open(node.path()).unwrap_err().to_string();
+    let rejected = DataDir::open(node.path()).unwrap_err().to_string();
     assert!(
-        refused.contains("identity.toml is missing") && refused.contains("restore it"),
-        "{refused}"
+        rejected.contains("identity.toml is missing") && rejected.contains("restore it"),
+        "{rejected}"
     );
 }
 
 #[test]
-fn the_root_of_a_new_volume_is_as_good_as_empty_and_so_is_what_a_crash_left() {
+fn volume_entries_and_crash_leftovers_count_as_empty() {
     for names in
         [&["lost+found", ".snapshot"][..], &["LOCK"], &["LOCK", "identity.toml.new", "lost+found"]]
     {
@@ -71,7 +71,7 @@ fn the_root_of_a_new_volume_is_as_good_as_empty_and_so_is_what_a_crash_left() {
 }
 
 #[test]
-fn what_is_saved_is_found_again() {
+fn saved_state_round_trips() {
     let temp = tempfile::tempdir().unwrap();
     let dir = DataDir::open(temp.path()).unwrap();
     assert_eq!(dir.identity().unwrap(), None);
@@ -97,7 +97,7 @@ fn what_is_saved_is_found_again() {
 
 #[cfg(unix)]
 #[test]
-fn nobody_else_may_read_what_holds_the_secret() {
+fn the_state_file_is_readable_only_by_its_owner() {
     use std::os::unix::fs::PermissionsExt;
     let temp = tempfile::tempdir().unwrap();
     let dir = DataDir::open(temp.path()).unwrap();
@@ -131,8 +131,8 @@ fn any_flipped_or_missing_byte_is_noticed() {
 
 #[test]
 fn the_parents_of_a_new_directory_are_synced_and_a_failure_is_reported() {
-    let place = tempfile::tempdir().unwrap();
-    let top = place.path().canonicalize().unwrap();
+    let temp = tempfile::tempdir().unwrap();
+    let top = temp.path().canonicalize().unwrap();
     let mut synced = Vec::new();
     let record = |parent: &Path| {
         synced.push(parent.to_owned());

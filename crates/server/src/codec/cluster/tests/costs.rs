@@ -19,7 +19,7 @@ use crate::codec::control::{control_frame, gossip_config};
 const MEMBERS: u64 = 100;
 const LATENCY: Duration = Duration::from_millis(1);
 /// How often `run_until` checks its condition.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Net {
     nodes: Vec<Control>,
@@ -121,13 +121,13 @@ impl Net {
 
     /// Runs until `done` holds, and returns the elapsed virtual time.
     fn run_until(&mut self, done: impl Fn(&Self) -> bool) -> Duration {
-        let (begin, mut look_at) = (self.now, self.now);
+        let (begin, mut poll_at) = (self.now, self.now);
         loop {
-            if self.now >= look_at {
+            if self.now >= poll_at {
                 if done(self) {
                     return self.now - begin;
                 }
-                look_at = self.now + LOOK_EVERY;
+                poll_at = self.now + POLL_INTERVAL;
             }
             assert!(
                 self.now - begin < Duration::from_secs(60),

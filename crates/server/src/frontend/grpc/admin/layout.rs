@@ -54,7 +54,7 @@ pub(super) fn to_wire(admin: &Admin, report: LayoutReport) -> v1::ShowLayoutResp
     }
 }
 
-fn place(name: String) -> Result<Arc<str>, AdminError> {
+fn location_name(name: String) -> Result<Arc<str>, AdminError> {
     if is_name(&name) {
         return Ok(name.into());
     }
@@ -87,13 +87,13 @@ pub(super) fn request_from_wire(
             Change::Set(v1::SetNode { name, weight, dc, rack }) => NodeChange::Set {
                 name: name.into(),
                 weight,
-                dc: dc.map(place).transpose()?,
-                rack: rack.map(place).transpose()?,
+                dc: dc.map(location_name).transpose()?,
+                rack: rack.map(location_name).transpose()?,
             },
             Change::Replication(text) => {
                 let replication = text.parse();
-                let refuse = |error: kvorum_ring::Error| AdminError::invalid(error.to_string());
-                NodeChange::Replicate(replication.map_err(refuse)?)
+                let reject = |error: kvorum_ring::Error| AdminError::invalid(error.to_string());
+                NodeChange::Replicate(replication.map_err(reject)?)
             }
         },
     );

@@ -23,7 +23,7 @@ pub(super) async fn why(
     let names = Names {
         view,
         now: admin.unix_ms(),
-        tenures: view.members.values().map(|member| (member.actor, &*member.name)).collect(),
+        incarnations: view.members.values().map(|member| (member.actor, &*member.name)).collect(),
     };
     Ok(v1::WhyResponse {
         place: Some(place),
@@ -40,13 +40,13 @@ struct Names<'a> {
     view: &'a View,
     /// Milliseconds since the Unix epoch.
     now: u64,
-    tenures: BTreeMap<ActorId, &'a str>,
+    incarnations: BTreeMap<ActorId, &'a str>,
 }
 
 impl Names<'_> {
     /// The name of the node whose current incarnation is `actor`; empty if no longer known.
     fn node(&self, actor: ActorId) -> String {
-        self.tenures.get(&actor).map(|name| (*name).to_owned()).unwrap_or_default()
+        self.incarnations.get(&actor).map(|name| (*name).to_owned()).unwrap_or_default()
     }
 
     fn version(&self, version: Outline) -> v1::WhyVersion {

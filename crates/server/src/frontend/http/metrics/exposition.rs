@@ -18,18 +18,18 @@ pub(crate) enum Format {
 impl Format {
     /// Negotiates the format. OpenMetrics is used only if it is requested by name, with at least
     /// the quality value of `text/plain`.
-    pub(crate) fn asked_for(headers: &HeaderMap) -> Self {
+    pub(crate) fn negotiate(headers: &HeaderMap) -> Self {
         let ranges = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
         let (mut open_metrics, mut plain) = (0.0_f32, 0.0_f32);
         for range in ranges.flat_map(|value| value.split(',')) {
-            let (name, version, liking) = parse(range);
+            let (name, version, quality) = parse(range);
             match name.to_ascii_lowercase().as_str() {
                 "application/openmetrics-text"
                     if version.is_none_or(|version| version.starts_with("1.")) =>
                 {
-                    open_metrics = open_metrics.max(liking);
+                    open_metrics = open_metrics.max(quality);
                 }
-                "text/plain" => plain = plain.max(liking),
+                "text/plain" => plain = plain.max(quality),
                 _ => {}
             }
         }
@@ -52,15 +52,15 @@ impl Format {
 fn parse(range: &str) -> (&str, Option<&str>, f32) {
     let mut parts = range.split(';').map(str::trim);
     let name = parts.next().unwrap_or_default();
-    let (mut version, mut liking) = (None, 1.0);
+    let (mut version, mut quality) = (None, 1.0);
     for (key, value) in parts.filter_map(|part| part.split_once('=')) {
         match key.trim().to_ascii_lowercase().as_str() {
             "version" => version = Some(value.trim().trim_matches('"')),
-            "q" => liking = value.trim().parse().unwrap_or(0.0),
+            "q" => quality = value.trim().parse().unwrap_or(0.0),
             _ => {}
         }
     }
-    (name, version, liking)
+    (name, version, quality)
 }
 
 /// Converts OpenMetrics to the Prometheus text format. That format describes samples rather than
@@ -94,13 +94,13 @@ pub(super) fn prometheus(open_metrics: &str) -> String {
 mod tests {
     use super::*;
 
-    fn asked_for(accept: &str) -> Format {
-        Format::asked_for(&HeaderMap::from_iter([(ACCEPT, accept.parse().unwrap())]))
+    fn negotiate(accept: &str) -> Format {
+        Format::negotiate(&HeaderMap::from_iter([(ACCEPT, accept.parse().unwrap())]))
     }
 
     #[test]
-    fn open_metrics_is_for_those_who_ask_for_it() {
-        assert_eq!(Format::asked_for(&HeaderMap::new()), Format::Prometheus);
+    fn open_metrics_is_used_only_on_request() {
+        assert_eq!(Format::negotiate(&HeaderMap::new()), Format::Prometheus);
         for accept in [
             "*/*",
             "text/html,application/xhtml+xml,*/*;q=0.8",
@@ -109,7 +109,7 @@ mod tests {
             "application/openmetrics-text; Version=2.0.0",
             "text/plain;version=0.0.4;q=0.9,application/openmetrics-text;q=0.5",
         ] {
-            assert_eq!(asked_for(accept), Format::Prometheus, "{accept}");
+            assert_eq!(negotiate(accept), Format::Prometheus, "{accept}");
         }
         for accept in [
             "application/openmetrics-text",
@@ -119,7 +119,7 @@ mod tests {
              application/openmetrics-text;version=0.0.1;q=0.4,\
              text/plain;version=0.0.4;q=0.3,*/*;q=0.2",
         ] {
-            assert_eq!(asked_for(accept), Format::OpenMetrics, "{accept}");
+            assert_eq!(negotiate(accept), Format::OpenMetrics, "{accept}");
         }
     }
 

@@ -8,26 +8,26 @@ use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 
 /// The minimum interval between warnings.
-const TOLD_EVERY: Duration = Duration::from_secs(30);
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// An empty HTTP/2 SETTINGS frame, then a GOAWAY frame with `ENHANCE_YOUR_CALM` and the reason as
 /// debug data (RFC 9113, sections 6.5 and 6.8).
-const FAREWELL: &[u8; 64] = b"\0\0\0\x04\0\0\0\0\0\
+const GOAWAY: &[u8; 64] = b"\0\0\0\x04\0\0\0\0\0\
     \0\0\x2e\x07\0\0\0\0\0\0\0\0\0\0\0\0\x0b\
     too many connections; ask another node";
 
 /// Counts the rejected connections of one port.
 #[derive(Debug)]
-pub(crate) struct Refusals {
+pub(crate) struct Rejections {
     /// The port's name, for logs and metrics.
     port: &'static str,
     count: AtomicU64,
-    told: Mutex<Option<Instant>>,
+    logged: Mutex<Option<Instant>>,
 }
 
-impl Refusals {
+impl Rejections {
     pub(crate) fn new(port: &'static str) -> Self {
-        Self { port, count: AtomicU64::new(0), told: Mutex::default() }
+        Self { port, count: AtomicU64::new(0), logged: Mutex::default() }
     }
 
     pub(crate) fn port(&self) -> &'static str {
@@ -39,24 +39,24 @@ impl Refusals {
     }
 
     /// Rejects a connection. It is closed when the stream is dropped.
-    pub(crate) fn refuse(&self, stream: &TcpStream) {
+    pub(crate) fn reject(&self, stream: &TcpStream) {
         // Best effort: never block on a rejected client.
-        let _ = stream.try_write(FAREWELL);
+        let _ = stream.try_write(GOAWAY);
         let count = self.count.fetch_add(1, Ordering::Relaxed) + 1;
-        if self.is_due() {
+        if self.should_log() {
             let (port, files) = (self.port, crate::host::descriptors::limit());
             tracing::warn!(
                 count,
                 files,
-                "connections to the {port} port are refused: this node is at its connection limit; \
-                 close some, or raise the open-file limit (nofile)"
+                "connections to the {port} port are rejected: this node is at its connection \
+                 limit; close some, or raise the open-file limit (nofile)"
             );
         }
     }
 
     /// Logs a failure of `accept`.
     pub(crate) fn cannot_accept(&self, error: &io::Error) {
-        if self.is_due() {
+        if self.should_log() {
             tracing::warn!(
                 "cannot accept a connection to the {} port: {error}; trying again",
                 self.port
@@ -64,12 +64,12 @@ impl Refusals {
         }
     }
 
-    fn is_due(&self) -> bool {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_due = told.is_none_or(|told| told.elapsed() >= TOLD_EVERY);
-        if is_due {
-            *told = Some(Instant::now());
+    fn should_log(&self) -> bool {
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let should_log = logged.is_none_or(|logged| logged.elapsed() >= LOG_INTERVAL);
+        if should_log {
+            *logged = Some(Instant::now());
         }
-        is_due
+        should_log
     }
 }
