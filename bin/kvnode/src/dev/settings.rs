@@ -118,7 +118,10 @@ mod tests {
         assert!(check_stopped(dir).is_ok(), "the cluster has not started");
         let running = DataDir::open(&dir.join("n3")).unwrap();
         let refused = check_stopped(dir).unwrap_err().to_string();
-        assert!(refused.starts_with("n3 runs in ") && refused.contains("--dir"), "{refused}");
+        assert!(
+            refused.starts_with("n3 is already running in ") && refused.contains("--dir"),
+            "{refused}"
+        );
         drop(running);
         assert!(check_stopped(dir).is_ok());
     }
