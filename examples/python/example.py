@@ -1,4 +1,4 @@
-"""Kvorum from Python. README.md beside this file says how to run it."""
+"""Kvorum from Python. See README.md for how to run it."""
 
 import os
 
@@ -12,21 +12,21 @@ kv.Put(kv_pb2.PutRequest(key=b"user:1", value=b"Ada"))
 found = kv.Get(kv_pb2.GetRequest(key=b"user:1"))
 print("get:", found.versions[0].value.decode())
 
-# A key that does not exist is an answer without versions, not an error.
+# A missing key gives a response without versions, not an error.
 print("absent:", not kv.Get(kv_pb2.GetRequest(key=b"user:2")).versions)
 
-# All keys that begin so, page by page, in no order over the whole.
+# Scan a prefix, page by page. Keys are ordered only within a partition.
 kv.Put(kv_pb2.PutRequest(key=b"user:3", value=b"Grace"))
 pages = kv.Scan(kv_pb2.ScanRequest(prefix=b"user:"))
 rows = {row.key.decode(): row.versions[0].value.decode() for page in pages for row in page.rows}
 print("scan:", sorted(rows.items()))
 
-# A context says what a write has seen: it replaces that, and wins over it whatever the nodes'
-# clocks say.
+# With the causal context of a read, a write replaces the versions that the read returned,
+# regardless of clock skew.
 kv.Put(kv_pb2.PutRequest(key=b"user:1", value=b"Ada Lovelace", context=found.context))
 print("replaced:", kv.Get(kv_pb2.GetRequest(key=b"user:1")).versions[0].value.decode())
 
-# An error tells whether the write may have taken effect: `rejected` (certainly not) or
+# An error reports whether the write may have taken effect: `rejected` (definitely not) or
 # `indeterminate`.
 try:
     kv.Put(kv_pb2.PutRequest(keyspace="nowhere", key=b"user:1", value=b"Ada"))

@@ -1,5 +1,5 @@
-//! Owns the command line: names, help, and what holds for every command. The flags of each are in
-//! `args/options.rs`; what a command does with them is in the command's own file.
+//! The command line: command names, help text and global flags. Per-command flags are in
+//! `args/options.rs`; each command is implemented in its own module.
 
 pub(crate) mod completions;
 mod options;
@@ -23,7 +23,7 @@ use crate::cluster::layout::LayoutCommand;
 use crate::cluster::metadata::ClusterCommand;
 use crate::cluster::node::NodeCommand;
 
-/// Reads and writes keys, imports and exports, and shows a cluster to its operators.
+/// Read and write keys, import and export data, and operate a Kvorum cluster.
 #[derive(Debug, Parser)]
 #[command(
     name = "kvctl",
@@ -34,8 +34,8 @@ use crate::cluster::node::NodeCommand;
   kvctl -e 127.0.0.1:7410 status
   KVORUM_ENDPOINT=n1:7400,n2:7400 kvctl import packages.tsv
 
-Exit codes: 0 done, 1 not found, 2 usage, 3 unavailable, timed out or in
-doubt, 4 refused, 5 anything else."
+Exit codes: 0 success, 1 not found, 2 usage error, 3 unavailable, timed out or
+indeterminate, 4 rejected, 5 any other error."
 )]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -44,12 +44,13 @@ pub(crate) struct Args {
     pub(crate) command: Command,
 }
 
-/// What every command takes, before or after its name.
+/// Flags that every command accepts, before or after its name.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Global {
     #[arg(
-        help = "Nodes to try in order, as HOST, HOST:PORT or http://HOST:PORT; with CLUSTER@ in \
-                front, a node of another cluster is rejected",
+        help =
+            "Nodes to try in order, as HOST, HOST:PORT or http://HOST:PORT; prefix with CLUSTER@ \
+             to reject nodes of other clusters",
         short,
         long = "endpoint",
         value_name = "HOST:PORT",
@@ -60,10 +61,10 @@ pub(crate) struct Global {
         global = true
     )]
     pub(crate) endpoints: Vec<String>,
-    /// The keyspace
+    /// Keyspace to use
     #[arg(short, long, value_name = "NAME", default_value = "default", global = true)]
     pub(crate) keyspace: String,
-    /// text for people, json for programs
+    /// Output format
     #[arg(
         short,
         long,
@@ -73,7 +74,7 @@ pub(crate) struct Global {
         global = true
     )]
     pub(crate) output: Output,
-    /// How long each request may take, retries included
+    /// Timeout for each request, including retries
     #[arg(
         long,
         value_name = "DURATION",
@@ -92,19 +93,19 @@ pub(crate) enum Output {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Repair {
-    /// Wait until all replicas are compared, and show how far it is
+    /// Wait until all replicas have been compared, and show progress
     #[arg(long)]
     pub(crate) watch: bool,
-    /// What each node reads and fetches in a second, or `auto`
+    /// Set the repair rate per node in bytes per second, or `auto`
     #[arg(long, value_name = "SIZE", conflicts_with = "watch", value_parser = pace)]
     pub(crate) rate: Option<u64>,
 }
 
-/// A size such as `16MiB`, or `auto`, which is 0.
+/// Parses a rate: a size such as `16MiB`, or `auto`, which is returned as 0.
 pub(crate) fn pace(text: &str) -> Result<u64, String> {
     let size = text.parse::<bytesize::ByteSize>().map(|size| size.as_u64());
     let size = size.ok().filter(|bytes| *bytes >= 1024);
-    let allowed = || "it is a size of at least 1KiB, such as 16MiB, or `auto`".to_owned();
+    let allowed = || "expected a size of at least 1KiB, such as 16MiB, or `auto`".to_owned();
     size.or((text == "auto").then_some(0)).ok_or_else(allowed)
 }
 
@@ -114,54 +115,57 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:
   kvctl put user:1 Ada
   kvctl put code:17 839201 --ttl 10m
-  kvctl put config - -w all < config.json      the value from standard input
-  kvctl put balance:1 500 --strict             only the key's own replicas count
-  kvctl put balance:1 500 --retry              again if it may not be applied
-  kvctl put cart milk -k carts --context AQAAAAIB...   replaces what that get saw
-  kvctl put -- -key -value                     what begins with a dash
+  kvctl put config - -w all < config.json      read the value from stdin
+  kvctl put balance:1 500 --strict             strict quorum: no fallback nodes
+  kvctl put balance:1 500 --retry              retry an indeterminate write
+  kvctl put cart milk -k carts --context AQAAAAIB...   replace the versions read
+  kvctl put -- -key -value                     arguments that start with a dash
 
---sloppy, which holds unless the keyspace says otherwise: where too few replicas
-can be reached, other nodes stand in for them. So writes are taken whatever
-fails, and what R + W > N promises does not hold meanwhile; a note tells when a
-stand-in answered. --strict: only replicas count, and a read returns only what
-as many replicas as a write needs durably hold.
+--sloppy (the default, unless the keyspace is strict) uses a sloppy quorum: if
+too few replicas are reachable, fallback nodes accept the write. Writes stay
+available during failures, but R + W > N no longer guarantees that reads see
+them. A note is printed when a fallback node responded. With --strict, only
+replicas count, and a read returns only values that are durable on a write
+quorum.
 
-A write that the node may or may not have finished is an error, unless --retry
-is given: then it is asked for again, under one number, so that it takes effect
-at most once. When the nodes cannot tell, it stays an error.")]
+An indeterminate write (one that may or may not have been applied) is an error.
+With --retry it is resent with the same request ID, so it takes effect at most
+once. If the nodes cannot determine the outcome, it is still an error.")]
     Put(PutArgs),
     /// Read a key
     #[command(after_help = "Examples:
   kvctl get user:1
   kvctl get user:1 -r all -o json
-  kvctl get user:1 user:2                      a line for each: key<TAB>value
-  kvctl get photo --raw > photo.jpg            the value alone, no newline added
-  kvctl get balance:1 --strict                 what replicas hold, or an error
-  kvctl get cart --sloppy                      what can be had, of stand-ins too
+  kvctl get user:1 user:2                      one key<TAB>value line per key
+  kvctl get photo --raw > photo.jpg            value only, no trailing newline
+  kvctl get balance:1 --strict                 strict quorum: no fallback nodes
+  kvctl get cart --sloppy                      use fallback nodes if necessary
   kvctl put cart milk -k carts --context \"$(kvctl get cart -k carts --show-context)\"
 
-Concurrent values of a causal keyspace are printed one to a line. A put with the
-context of this get replaces them. Exits with 1 when the key does not exist.
+Siblings (concurrent values in a causal keyspace) are printed one per line. A
+put with the context of this get replaces them. Exits with 1 if the key does not
+exist.
 
---sloppy, which holds unless the keyspace says otherwise: where too few replicas
-can be reached, other nodes that stand in for them tell what they keep, and what
-R + W > N promises does not hold meanwhile; a note tells when one answered.
---strict: only replicas count, and a read returns only what as many replicas as
-a write needs durably hold.")]
+--sloppy (the default, unless the keyspace is strict) uses a sloppy quorum: if
+too few replicas are reachable, fallback nodes respond with the data they have,
+and R + W > N no longer guarantees the latest value. A note is printed when a
+fallback node responded. With --strict, only replicas count, and a read returns
+only values that are durable on a write quorum.")]
     Get(GetArgs),
     /// Delete a key
     #[command(after_help = "Examples:
   kvctl del user:1
   kvctl del user:1 user:2 -w all
-  kvctl del --prefix session:                  all that begin so; asks first
+  kvctl del --prefix session:                  all keys with this prefix
   kvctl del user:1 --strict --retry
-  kvctl del cart -k carts --context AQAAAAIB...        deletes what that get saw
+  kvctl del cart -k carts --context AQAAAAIB...        delete the versions read
 
-It says so when there was no such key; that is no failure. --prefix asks only on
-a terminal, and not with --yes; it says how many keys were deleted.
+Deleting a key that does not exist is reported, but is not an error. --prefix
+asks for confirmation on a terminal, unless --yes is given, and prints the
+number of keys deleted.
 
-In a causal keyspace, without --context, the key is read first, and what that
-read has seen is deleted. --strict, --sloppy and --retry are those of put.")]
+In a causal keyspace, without --context, the key is read first, and the versions
+returned are deleted. For --strict, --sloppy and --retry, see kvctl put --help.")]
     Del(DelArgs),
     /// List keys and values
     #[command(after_help = "Examples:
@@ -170,240 +174,255 @@ read has seen is deleted. --strict, --sloppy and --retry are those of put.")]
   kvctl scan --prefix user: --keys-only -r one
   kvctl scan -o json
 
-A line is key<TAB>value, as import reads it; of concurrent values the newest.
-The order is by partition, then by key. It is no snapshot: what is written
-meanwhile may or may not be in it. JSON is one document of all rows, and of
-the replicas of that page behind which the fewest stand. To find no key is no
-failure.")]
+Prints key<TAB>value lines, in the format that import reads. If a key has
+siblings, only the newest is printed. Keys are ordered by partition, then by
+key. A scan is not a snapshot: concurrent writes may or may not be included. An
+empty result is not an error.
+
+JSON output is one document with all entries (`rows`), and the replica counts of
+the page with the fewest responses (`replicas`).")]
     Scan(ScanArgs),
     /// Count keys
     #[command(after_help = "Examples:
   kvctl count
   kvctl count --prefix user:
 
-It reads every key that it counts, without the values.")]
+Counting scans every matching key, without its value.")]
     Count(CountArgs),
-    /// Write the pairs of a file
+    /// Import key-value pairs from a file
     #[command(after_help = "Examples:
   kvctl import packages.tsv
   kvctl import dump.jsonl.gz -w all
-  kvctl import customers.csv --key id          the other columns as JSON
+  kvctl import customers.csv --key id          store the other columns as JSON
   kvctl import customers.csv --key id --value name
-  kvctl import dump.tsv --from-line 40001      go on where an import stopped
+  kvctl import dump.tsv --from-line 40001      resume an interrupted import
 
-tsv: key<TAB>value; tab, newline, carriage return and backslash are written
-\\t \\n \\r \\\\; before anything else a backslash is a backslash.
-jsonl (also .ndjson, .json): objects {\"key\":..,\"value\":..}, one to a line or
-in an array, with \"key_encoding\":\"base64\" or \"encoding\":\"base64\" where it
-is no UTF-8, and \"expires_at\" in milliseconds since 1970; null is never.
-csv: the header names the columns; without one, two columns are key and value.
+tsv: key<TAB>value. Tab, newline, carriage return and backslash are escaped as
+\\t \\n \\r \\\\; any other backslash is literal.
+jsonl (also .ndjson, .json): objects {\"key\":..,\"value\":..}, one per line or
+in an array. Data that is not UTF-8 needs \"key_encoding\":\"base64\" or
+\"encoding\":\"base64\". \"expires_at\" is in milliseconds since 1970; null
+means no expiry.
+csv: the header names the columns. Without a header, the two columns are key and
+value.
 
-Byte-order marks, UTF-16, gzip and zstd are understood; --encoding bytes reads a
-file as it is. A value of which the file does not say when it ends lives as long
-as the keyspace says; but in a jsonl file that says it of others, for ever.
+Byte-order marks, UTF-16, gzip and zstd are detected; --encoding bytes disables
+decoding. A value without an expiry gets the keyspace's default TTL, except in a
+jsonl file in which other values specify one: there it never expires.
 
-Bad lines are reported with their number, the first ten, the rest goes on, and
-the exit code is 4. The last line of a key wins. A write in doubt is tried again
-within the timeout. When a pair cannot be stored, or after Ctrl-C or SIGTERM,
-the import stops and prints how to resume. In a causal keyspace it adds the
-values that are not there yet.")]
+Invalid lines are skipped, the first ten are reported with their line numbers,
+and the exit code is 4. If a key occurs more than once, the last line wins.
+Indeterminate writes are retried within the timeout. If an entry cannot be
+stored, or on Ctrl-C or SIGTERM, the import stops and prints how to resume. In a
+causal keyspace, it adds the values that are not present yet.")]
     Import(ImportArgs),
-    /// Read all pairs into a file or to standard output
+    /// Export all key-value pairs to a file or to standard output
     #[command(after_help = "Examples:
   kvctl export > dump.tsv
   kvctl export dump.jsonl
-  kvctl export dump.jsonl --resume             go on with an export that broke
+  kvctl export dump.jsonl --resume             resume an interrupted export
 
-A file takes its name when it is whole; until then it is FILE.partial. The
-order is by partition, then by key. It is no snapshot: what is written
-meanwhile may or may not be in it. tsv carries neither expiry nor concurrent
-values; jsonl does, and import restores them.")]
+The output is written to FILE.partial, and renamed to FILE when it is complete.
+Keys are ordered by partition, then by key. An export is not a snapshot:
+concurrent writes may or may not be included. tsv omits expiry times and
+siblings; jsonl includes both, and import restores them.")]
     Export(ExportArgs),
-    /// Make, list, alter and drop keyspaces
+    /// Create, list, alter and drop keyspaces
     #[command(after_help = "Examples:
   kvctl keyspace create sessions --ttl 30m
   kvctl put -k sessions user:1 token
   kvctl keyspace list
   kvctl keyspace drop sessions
 
-Any node takes the change. Most of the voters must be up for it: see kvctl cluster
-show. Keyspaces are used as ever without them.")]
+Any node accepts a change, but a majority of the voters must be up (see kvctl
+cluster show). Reads and writes do not depend on the voters.")]
     Keyspace {
         #[command(subcommand)]
         command: KeyspaceCommand,
     },
-    /// Show what the nodes have agreed on, and recover from the loss of most voters
+    /// Show the cluster metadata, and recover from loss of the metadata quorum
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
     },
-    /// Add, exchange and take away nodes
+    /// Add, replace, decommission and remove nodes
     #[command(after_help = "Examples:
   kvctl node leave n4 --wait
   kvctl node remove --lost n3
   kvctl node set n1 --weight 4
 
-A new node takes its share by itself: start it with --seeds. Several changes may be
-under way at once, and one is given up by another that changes it back. The data
-moves while requests go on; `kvctl layout show` tells how far it is.")]
+A new node joins automatically: start it with --seeds. Several changes can be in
+progress at the same time; to cancel one, make the opposite change. The cluster
+keeps serving requests during rebalancing; `kvctl layout show` shows progress.")]
     Node {
         #[command(subcommand)]
         command: NodeCommand,
-        /// Wait until the data is where it is wanted
+        /// Wait for rebalancing to finish
         #[arg(long, global = true)]
         wait: bool,
     },
-    /// Show who holds the data, and what a change would move
+    /// Show replica placement, plan changes, and set replication and transfer rate
     Layout {
         #[command(subcommand)]
         command: LayoutCommand,
     },
-    /// Watch how busy nodes are, and start and stop some by commands of yours
+    /// Monitor node load, and run your commands to start and stop nodes
     #[command(after_help = "Examples:
   kvctl autoscale --min 3 --max 9 --operations 20000 \\
         --add ./start-node --remove ./stop-node
   kvctl autoscale --min 3 --max 5 --operations 20000 --dry-run -o json
 
 Runs until Ctrl-C, and prints each decision with its time and reason. A node is
-added when one stays busy. With --operations, the node whose name sorts last is
-decommissioned when the others could do its work; then --remove is called with
-its name in KVORUM_NODE, also if autoscale was restarted meanwhile. Nothing is
-decided during rebalancing or for --pause after it. A dead node is reported, but
-never removed. JSON is one object per line, with at (milliseconds since 1970),
-action, node, reason and dry_run.")]
+added when any node stays busy. With --operations, the node whose name sorts
+last is decommissioned when the others can take its load; --remove is then run
+with its name in KVORUM_NODE, even if autoscale was restarted in between. No
+decisions are made during rebalancing, or for --pause after it. A dead node is
+reported, but never removed. JSON output is one object per line, with at
+(milliseconds since 1970), action, node, reason and dry_run.")]
     Autoscale(AutoscaleArgs),
-    /// Show the members of the cluster as a node sees them
+    /// Show the cluster members as one node sees them
     #[command(after_help = "Examples:
   kvctl status
   kvctl status -e n2:7400 -o json
-  kvctl status --wide                          with racks, addresses and ids
-  kvctl status --watch                         who is there, then every change
+  kvctl status --wide                          include racks, addresses and IDs
+  kvctl status --watch                         list members, then each change
   kvctl status --watch -o json | jq .to
 
-States: up; suspect: one node does not hear it, a second has yet to agree;
-unreachable: this node does not hear it, and there is no other to ask, so either
-of the two may be cut off; down: two nodes or more do not hear it; joining: it is
-about to get its share; leaving: it hands on what it holds; left: it holds nothing
-any more, and may be stopped.
+States:
+  up           the node is reachable
+  suspect      one node cannot reach it; a second has not confirmed this yet
+  unreachable  this node cannot reach it, and there is no other node to ask,
+               so either of the two may be partitioned
+  down         at least two nodes cannot reach it
+  joining      the node is about to receive its share of the data
+  leaving      the node is being decommissioned and is handing off its data
+  left         the node holds no data and can be stopped
 
-With --watch it goes on until Ctrl-C. On a terminal it prints the status, then
-`12:00:01 n3 up -> suspect (seen by n1)` for each change; in a pipe a line for
-each member, too. JSON is one object to a line, {\"at\",\"event\",\"name\",\"id\",
-\"from\",\"to\",\"seen_by\"}; the event is present, joined, changed, restarted or
-forgotten, and at is in milliseconds since 1970. Times of day are UTC. When the
-node that is watched goes away, another endpoint or member is watched instead,
-and a note says so. Changes are those of who is heard; for data on its way there
-is `kvctl layout show --watch`.")]
+--watch runs until Ctrl-C. On a terminal it prints the status table, then a line
+such as `12:00:01 n3 up -> suspect (seen by n1)` for each change; in a pipe it
+prints one line per member instead of the table. Times are UTC. JSON output is
+one object per line,
+{\"at\",\"event\",\"name\",\"id\",\"from\",\"to\",\"seen_by\"}: event is
+present, joined, changed, restarted or forgotten, and at is in milliseconds
+since 1970.
+
+If the watched node becomes unavailable, kvctl switches to another endpoint or
+member and prints a note. Only membership changes are shown; to follow
+rebalancing, use `kvctl layout show --watch`.")]
     Status(StatusArgs),
-    /// Tell whether all is well, for scripts and probes
+    /// Check cluster health, for scripts and probes
     #[command(after_help = "Examples:
   kvctl health
   kvctl health -o json --timeout 1s
 
-Exits with 0 if the cluster is healthy, also during orderly rebalancing. Exits
-with 1 if a node is down or takes no writes, replicas are missing, rebalancing
-is stuck, two nodes share a name, or the layout does not match the replication
-setting. Exits with 3 if no node answers.")]
+Exits with 0 if the cluster is healthy, including during normal rebalancing.
+Exits with 1 if a node is down or rejects writes, replicas are missing,
+rebalancing is stuck, two nodes share a name, or the layout does not match the
+replication factor. Exits with 3 if no node responds.")]
     Health,
-    /// Show the versions of kvctl and of the node that answers
+    /// Show the versions of kvctl and of the node it connects to
     #[command(after_help = "Examples:
   kvctl version
   kvctl version -o json | jq -r .node.version
 
-Exits with 3, and tells its own version, if no node answers.")]
+If no node responds, prints only the kvctl version and exits with 3.")]
     Version,
-    /// Show the balance of the layout, or where a key lives
+    /// Show how partitions are balanced across nodes, or the replicas of a key
     #[command(after_help = "Examples:
   kvctl ring
   kvctl ring user:1 -o json")]
     Ring {
-        /// The key; without it, the balance
+        /// Key to locate; omit it to show the balance
         key: Option<OsString>,
     },
-    /// Show what each replica of a key holds, and the hints that wait for it
+    /// Show each replica's versions of a key, and its pending hints
     #[command(after_help = "Examples:
   kvctl why user:1
   kvctl why cart -k carts -o json
 
-Shows each replica's versions with their dots (actor and timestamp), deletions
-and expired ones included, and its causal past: per actor, up to where it has
-absorbed everything; and what other members keep for it that it has missed. Who
-does not tell which hints it keeps is named on standard error, with -o json as
-`silent`. At most 64 members are asked, those first that are likely to keep any.")]
+For each replica, shows its versions with their dots (actor and timestamp),
+including tombstones and expired values; its causal context (per actor, the
+timestamp up to which it has seen every write); and the hints that other members
+hold for it.
+
+Members that do not report their hints are listed on standard error, or as
+`silent` with -o json. At most 64 members are queried, starting with those most
+likely to hold hints.")]
     Why {
-        /// The key
+        /// Key to read or write
         key: OsString,
     },
-    /// Read or write a key, and show where the time goes
+    /// Read or write a key, and show the timing of each step
     #[command(after_help = "Examples:
   kvctl trace user:1
   kvctl trace user:1 hello
   kvctl trace user:1 -o json | jq '.steps[] | {us, event, node}'
 
-Without a value the key is read, with one it is written like any other. Each line
-is one thing that happened to that request, and when, by the clock of the node
-that took it. A replica counts when its answer has come back. What is not waited
-for is not shown. For the times of all requests see `kvorum_phase_seconds` in a
-node's /metrics.")]
+Without a value, the key is read; with a value, a normal write is performed.
+Each line is one event of the request, timed by the node that received it. A
+replica's event is recorded when its response arrives. Responses that the
+request does not wait for are not shown. For the latencies of all requests, see
+`kvorum_phase_seconds` in a node's /metrics.")]
     Trace {
         /// The key
         key: OsString,
-        /// What to write; without it the key is read
+        /// Value to write; omit it to read the key
         value: Option<OsString>,
     },
-    /// Show what nodes keep for others that were away
+    /// Show the hints that are waiting for delivery (hinted handoff)
     #[command(after_help = "Examples:
   kvctl hints
   kvctl hints -o json
 
-A node that stands in for another keeps what that one missed, as hints, until it
-is back and has taken them. Every member is asked; who does not answer is named
-on standard error, and the exit code is 3 if the member is up.")]
+A node stores the writes that a replica missed as hints, and delivers them when
+the replica is back. All members are queried. Members that do not respond are
+listed on standard error, and the exit code is 3 if any of them is up.")]
     Hints,
-    /// Compare all replicas now, and show how far that is
+    /// Run anti-entropy repair now, and show its progress
     #[command(after_help = "Examples:
   kvctl repair --watch
   kvctl repair --rate 16MiB
   kvctl repair -o json | jq '.nodes[] | {name, waiting, keys}'
 
-Nodes compare their replicas all the time, and fetch what they lack. This command
-has them compare everything at once. With --watch it waits until that is done.
-With --rate it only changes how much each node reads and fetches in a second,
-until the node is started again. `auto` is as much as requests leave room for.
+Anti-entropy repair runs continuously: nodes compare their replicas and fetch
+missing writes. This command makes them compare all partitions immediately, and
+--watch waits for that to finish. --rate starts no repair; it only limits the
+bytes per second that each node reads and fetches, until the node restarts.
+`auto` uses the capacity that client requests leave free.
 
-Exits with 1 if --watch ends and some replicas still differ, which they do for a
-moment while they are written to, and with 3 if a member that is up did not
-answer.")]
+Exits with 1 if some replicas still differ when --watch finishes, which happens
+briefly while they are being written to. Exits with 3 if a member that is up did
+not respond.")]
     Repair(Repair),
-    /// Check all that nodes store for damage
+    /// Scrub the data of all nodes for corruption
     #[command(after_help = "Examples:
   kvctl verify
   kvctl verify -o json | jq '.nodes[] | select(.damage != [])'
 
-Every node reads all that it stores, at the same time and at a bounded pace, at
-most 64 MB a second; --timeout does not end it, Ctrl-C does. A node that finds
-damage goes on without the damaged table and fetches what that held, if others
-hold the same data. With --engine sled every record is read; with memory there
-is nothing to check.
+All nodes read all of their data in parallel, at up to 64 MB/s each. --timeout
+does not apply; press Ctrl-C to stop. A node that finds a corrupt table
+continues without it and resyncs its contents, provided that other replicas
+exist. With --engine sled, every record is read; with memory, there is nothing
+to check.
 
-Exits with 0 if all is sound, with 5 if damage was found, and with 3 if a member
-did not answer.")]
+Exits with 0 if all data is intact, with 5 if corruption was found, and with 3
+if a member did not respond.")]
     Verify,
-    /// Print the completion script of a shell
+    /// Print a shell completion script
     #[command(after_help = "Examples:
   kvctl completions bash > /etc/bash_completion.d/kvctl
   kvctl completions zsh > ~/.zfunc/_kvctl
 
-With bash, zsh and fish the names of keyspaces are completed, too: they are asked
-of the node that KVORUM_ENDPOINT names, or of the one on this machine.")]
+The bash, zsh and fish scripts also complete keyspace names. They query the node
+in KVORUM_ENDPOINT, or the local node if it is not set.")]
     Completions {
-        /// The shell
+        /// Shell to generate the script for
         shell: Shell,
     },
 }
 
 impl Command {
-    /// Somebody waits for a single request; a bulk command rather rides over a disturbance.
+    /// Interactive commands fail fast; bulk commands retry through transient failures.
     pub(crate) fn retry(&self) -> Retry {
         match self {
             Command::Import(_) | Command::Export(_) | Command::Count(_) => Retry::UntilTimeout,
@@ -412,7 +431,7 @@ impl Command {
         }
     }
 
-    /// Whether a write that may or may not be applied is asked for again.
+    /// Whether to retry indeterminate writes.
     pub(crate) fn retry_indeterminate(&self) -> bool {
         match self {
             Command::Put(put) => put.retry,
@@ -426,7 +445,7 @@ pub(crate) fn parse(args: impl Iterator<Item = OsString>) -> Result<Args, clap::
     Args::try_parse_from(args).map_err(|error| suggestions::improve(error, &definition()))
 }
 
-/// An argument as the bytes that were typed.
+/// Returns the raw bytes of an argument.
 pub(crate) fn bytes(argument: OsString) -> Bytes {
     argument.into_encoded_bytes().into()
 }

@@ -1,5 +1,5 @@
-//! `kvctl`, the command line of Kvorum. It owns the way from arguments to one command and from its
-//! result to an exit code; each command has a file in `data`, `transfer`, `cluster` or `inspect`.
+//! `kvctl`, Kvorum's command-line client. This file dispatches the arguments to a command, and maps
+//! its result to an exit code. The commands are in `data`, `transfer`, `cluster` and `inspect`.
 
 mod args;
 mod cluster;

@@ -1,5 +1,4 @@
-//! Owns how results look: bytes as text, sizes, tables, JSON. What is shown is each command's own
-//! matter.
+//! Formatting shared by the commands: keys, sizes, durations, tables and JSON.
 
 pub(crate) mod ask;
 mod table;
@@ -18,7 +17,7 @@ pub(crate) use table::{Align, Cell, Colour, Table};
 use crate::KVCTL;
 use crate::output::terminal::print_json_text;
 
-/// One JSON value on a line.
+/// Prints a JSON value on one line.
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
     let mut line = serde_json::to_string(value)
         .map_err(|error| Failure::other(format!("cannot write the result as JSON: {error}")))?;
@@ -37,19 +36,19 @@ pub(crate) fn actor(actor: u64) -> String {
     format!("{actor:016x}")
 }
 
-/// What a write did.
+/// The kind of a completed write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Write {
     Stored,
     Deleted {
-        /// Whether there was anything to delete, if that is known.
+        /// Whether the key existed, if known.
         existed: Option<bool>,
-        /// Whether the line must say which key it was.
+        /// Whether several keys were deleted, so that the output must name the key.
         are_several: bool,
     },
 }
 
-/// What is shown of a write.
+/// Prints the result of a write.
 pub(crate) fn print_written(
     json: bool,
     write: Write,
@@ -65,29 +64,30 @@ pub(crate) fn print_written(
     let Replicas { wanted, answered, sloppy, .. } = written.replicas;
     let done = match write {
         Write::Stored => "stored".to_owned(),
-        Write::Deleted { existed: Some(false), .. } => format!("{} was not there", quoted(key)),
+        Write::Deleted { existed: Some(false), .. } => format!("{} did not exist", quoted(key)),
         Write::Deleted { are_several: true, .. } => format!("deleted {}", quoted(key)),
         Write::Deleted { .. } => "deleted".to_owned(),
     };
-    let stand_in = if sloppy { ", a stand-in among them" } else { "" };
+    let stand_in = if sloppy { ", including a fallback node" } else { "" };
     let noun = if answered == 1 { "replica" } else { "replicas" };
     print(
-        format!("{} ({answered} {noun}{stand_in}, {wanted} wanted)\n", one_line(&done)).as_bytes(),
+        format!("{} ({answered} {noun}{stand_in}, {wanted} required)\n", one_line(&done))
+            .as_bytes(),
     )?;
     note_stand_in(&written.replicas);
     Ok(())
 }
 
-/// Tells people when an answer lies outside of what R + W > N promises.
+/// Prints a note if a fallback node responded, so that R + W > N does not apply.
 pub(crate) fn note_stand_in(replicas: &Replicas) {
     stand_in_note(replicas).into_iter().for_each(|note| KVCTL.complain(note));
 }
 
 fn stand_in_note(replicas: &Replicas) -> Option<&'static str> {
-    replicas.sloppy.then_some("note: a stand-in answered for a replica that is away")
+    replicas.sloppy.then_some("note: a fallback node responded for an unavailable replica")
 }
 
-/// The failure with a changed message and the same exit code.
+/// Changes the message of a failure, and keeps its exit code.
 pub(crate) fn amended(failure: Failure, amend: impl FnOnce(String) -> String) -> Failure {
     match failure {
         Failure::Said(exit, message) => Failure::Said(exit, amend(message)),
@@ -95,7 +95,7 @@ pub(crate) fn amended(failure: Failure, amend: impl FnOnce(String) -> String) ->
     }
 }
 
-/// A key in a sentence: what is not UTF-8 is escaped, and the long is cut.
+/// Quotes a key for a message. Invalid UTF-8 is escaped, and long keys are truncated.
 pub(crate) fn quoted(key: &[u8]) -> String {
     const LONGEST: usize = 60;
     let text = match str::from_utf8(key) {
@@ -107,7 +107,7 @@ pub(crate) fn quoted(key: &[u8]) -> String {
     format!("`{cut}`{dots}")
 }
 
-/// Bytes for people: `13.6 MB`.
+/// Formats a size: `13.6 MB`.
 pub(crate) fn size(bytes: u64) -> String {
     const UNITS: [&str; 6] = ["kB", "MB", "GB", "TB", "PB", "EB"];
     if bytes < 1000 {
@@ -115,7 +115,7 @@ pub(crate) fn size(bytes: u64) -> String {
     }
     let mut value = bytes as f64 / 1000.0;
     let mut unit = 0;
-    // What would be rounded to 1000.0 belongs to the next unit.
+    // A value that would round to 1000.0 moves to the next unit.
     while value >= 999.95 && unit + 1 < UNITS.len() {
         value /= 1000.0;
         unit += 1;
@@ -123,7 +123,7 @@ pub(crate) fn size(bytes: u64) -> String {
     format!("{value:.1} {}", UNITS[unit])
 }
 
-/// A span of time for people: `3 ms`, `2.1 s`, `5 min`.
+/// Formats a duration: `3 ms`, `2.1 s`, `5 min`.
 pub(crate) fn age(milliseconds: u64) -> String {
     match milliseconds {
         0..1000 => format!("{milliseconds} ms"),
@@ -133,7 +133,7 @@ pub(crate) fn age(milliseconds: u64) -> String {
     }
 }
 
-/// A sentence on lines of at most `width`, the later ones set in; a longer word stands alone.
+/// Wraps text at `width`, and indents continuation lines. A longer word gets its own line.
 pub(crate) fn wrapped(text: &str, width: usize) -> String {
     let mut lines = String::new();
     let mut length = 0;
@@ -153,14 +153,14 @@ pub(crate) fn wrapped(text: &str, width: usize) -> String {
     lines + "\n"
 }
 
-/// Whether standard output takes colours.
+/// Whether standard output supports colour.
 pub(crate) fn takes_colour() -> bool {
     let unset = |name| std::env::var_os(name).is_none_or(|value| value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     io::stdout().is_terminal() && unset("NO_COLOR") && !dumb
 }
 
-/// So many keys, in words.
+/// Formats a count of keys: `1 key`, `2 keys`.
 pub(crate) fn number_of_keys(count: u64) -> String {
     format!("{count} {}", if count == 1 { "key" } else { "keys" })
 }

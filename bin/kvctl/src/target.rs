@@ -1,4 +1,4 @@
-//! Owns what every command works on: the client, and how the nodes and the output were named.
+//! The context that every command runs in: the client, the endpoints and the output format.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,10 +10,10 @@ use tokio::task::JoinSet;
 use crate::args::{Global, Output};
 use crate::output::quoted;
 
-/// How long nodes are waited for when another one has told which cluster it belongs to.
+/// How long to wait for the remaining nodes once one has confirmed the cluster ID.
 const PATIENCE: Duration = Duration::from_millis(300);
 
-/// The cluster, and how to speak of it.
+/// The client, and the global flags that it was built from.
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) client: Client,
@@ -24,11 +24,11 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Only the named nodes are used, so that what is said to come from a node does. If a cluster
-    /// was named, they are asked whether they belong to it.
+    /// Builds a client that uses only the given endpoints, so that results come from the nodes the
+    /// user named. If a cluster ID was given, first checks that they belong to that cluster.
     ///
     /// # Errors
-    /// If one belongs to another cluster, or none tells.
+    /// If an endpoint belongs to another cluster, or none responds.
     pub(crate) async fn new(
         global: Global,
         retry: Retry,
@@ -53,11 +53,12 @@ impl Target {
         Ok(Target { client, endpoints: endpoints.join(","), keyspace, output, timeout })
     }
 
-    /// The keyspace that is worked on. Asks for it as long as a request may take: a bulk command
-    /// rides over a disturbance.
+    /// Fetches the settings of the selected keyspace, retrying transient failures until the
+    /// timeout.
     ///
     /// # Errors
-    /// When no node tells, or there is none of that name; `what` was to be done: "import a.tsv".
+    /// If no node responds, or the keyspace does not exist. `what` names the action for the
+    /// message, such as "import a.tsv".
     pub(crate) async fn keyspace(&self, what: &str) -> Result<Keyspace, Failure> {
         let found = kvorum_bulk::find_keyspace(&self.client).await;
         let name = &self.keyspace;
@@ -74,8 +75,8 @@ impl Target {
     }
 }
 
-/// The nodes that say that they belong to this cluster. One that says nothing is left out, since
-/// nobody knows where a request would come to that it takes later.
+/// Returns the endpoints that confirm membership of the cluster `meant`. Unresponsive ones are
+/// dropped, because a later request to them could reach another cluster.
 async fn belonging(
     meant: &str,
     endpoints: Vec<String>,
@@ -88,7 +89,7 @@ async fn belonging(
     }
     let (mut there, mut silent) = (BTreeMap::new(), Vec::new());
     loop {
-        // When one has answered, the others have had about as long.
+        // By the time one node responds, the others have had about as long.
         let patience = if there.is_empty() { Duration::MAX } else { PATIENCE };
         let Ok(Some(told)) = tokio::time::timeout(patience, asked.join_next()).await else { break };
         let (place, endpoint, status) =
@@ -109,12 +110,12 @@ async fn belonging(
         }
     }
     match silent.into_iter().reduce(both) {
-        Some(error) if there.is_empty() => Err(Failure::of("look which cluster it is", &error)),
+        Some(error) if there.is_empty() => Err(Failure::of("check the cluster ID", &error)),
         _ => Ok(there.into_values().collect()),
     }
 }
 
-/// Two failures as one, which names all nodes that cannot be reached.
+/// Merges two errors, so that the result lists all unreachable nodes.
 fn both(first: Error, second: Error) -> Error {
     match (first, second) {
         (Error::Connect { mut attempts, source }, Error::Connect { attempts: more, .. }) => {
@@ -125,7 +126,7 @@ fn both(first: Error, second: Error) -> Error {
     }
 }
 
-/// Takes the cluster off endpoints such as `4f2a@10.0.0.1:7400`.
+/// Splits the cluster ID off endpoints such as `4f2a@10.0.0.1:7400`.
 fn named_cluster(endpoints: Vec<String>) -> Result<(Option<String>, Vec<String>), Failure> {
     let mut named: Option<String> = None;
     let mut addresses = Vec::new();
@@ -137,7 +138,8 @@ fn named_cluster(endpoints: Vec<String>) -> Result<(Option<String>, Vec<String>)
         let is_id = cluster.len() >= 4 && cluster.chars().all(|digit| digit.is_ascii_hexdigit());
         let cluster = cluster.to_ascii_lowercase();
         if !is_id || named.as_ref().is_some_and(|named| *named != cluster) {
-            let what = "before the @ stands one cluster's id, or at least four digits of it";
+            let what =
+                "expected a single cluster's ID, or at least its first four digits, before the @";
             return Err(Failure::new(Exit::Usage, format!("endpoint `{endpoint}`: {what}")));
         }
         named = Some(cluster);
@@ -146,7 +148,7 @@ fn named_cluster(endpoints: Vec<String>) -> Result<(Option<String>, Vec<String>)
     Ok((named, addresses))
 }
 
-/// "read `key`", for errors.
+/// Describes an action on a key for error messages: "read `key`".
 pub(crate) fn doing(verb: &str, key: &[u8]) -> String {
     format!("{verb} {}", quoted(key))
 }

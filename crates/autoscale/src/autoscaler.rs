@@ -8,8 +8,8 @@ use crate::departures::Departures;
 use crate::policy::{History, dead_nodes, is_serving};
 use crate::{Decision, Policy};
 
-/// Decides from successive statuses of one cluster. Every `now` is the time since a fixed instant
-/// of the caller's choice.
+/// Makes scaling decisions from successive statuses of one cluster. Every `now` is the time since a
+/// fixed instant of the caller's choice.
 #[derive(Debug)]
 pub struct Autoscaler {
     policy: Policy,
@@ -23,7 +23,7 @@ pub struct Autoscaler {
 pub struct UnusableStatus(String);
 
 impl Autoscaler {
-    /// An autoscaler that has seen no status yet.
+    /// Creates an autoscaler that has seen no status yet.
     #[must_use]
     pub fn new(policy: Policy) -> Self {
         Self { policy, history: History::default(), departures: Departures::default() }
@@ -42,8 +42,8 @@ impl Autoscaler {
         self.departures.observe(now, status).map_err(UnusableStatus)
     }
 
-    /// The next step. `problems` come from a health check and only add to the reason; they matter
-    /// only while the cluster [`is_rebalancing`].
+    /// Decides the next step. `problems` come from a health check and only add to the reason; they
+    /// matter only while the cluster [`is_rebalancing`].
     pub fn decide(&mut self, now: Duration, status: &Status, problems: &[Problem]) -> Decision {
         let stalls = problems.iter().filter(|problem| problem.blocks_rebalancing());
         let stalls =

@@ -1,4 +1,4 @@
-//! Which decommissioned nodes are to be stopped, derived from the members' states.
+//! Derives from the members' states which decommissioned nodes to stop.
 //!
 //! Nothing is stored between runs. The policy always decommissions the node whose name sorts last,
 //! so a new run adopts a decommission that it finds if the node sorts after all serving ones. Any
@@ -11,13 +11,13 @@ use kvorum_client::{Member, Status};
 
 use crate::policy::{is_serving, rank};
 
-/// How long an unanswered request to decommission a node may still take effect, and how long
-/// statuses with an older layout are ignored: `cluster recover` can go back to one.
+/// How long an unacknowledged decommission request may still take effect. Also how long statuses
+/// with an older layout are ignored: `cluster recover` can revert to one.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
-    /// The cluster, once its layout was seen.
+    /// The cluster's ID, once its layout has been seen.
     cluster: Option<String>,
     /// The highest epoch seen.
     epoch: u64,
@@ -30,23 +30,23 @@ pub(crate) struct Departures {
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Stage {
     Serving,
-    /// This run asked it to leave at that time.
+    /// This run requested the node's decommission at the given time.
     Requested(Duration),
-    /// It is to be stopped when it has left.
+    /// The node is to be stopped once it has left.
     Leaving,
-    /// It was stopped, or an operator decommissioned it.
+    /// The node was stopped, or an operator decommissioned it.
     Ignored,
 }
 
 impl Departures {
-    /// This run is about to decommission a node.
+    /// Records that this run is about to decommission a node.
     pub(crate) fn request(&mut self, id: &str, now: Duration) {
         if let Some((_, stage)) = self.nodes.get_mut(id) {
             *stage = Stage::Requested(now);
         }
     }
 
-    /// The cluster has accepted that in this epoch.
+    /// Records that the cluster accepted the decommission in `epoch`.
     pub(crate) fn confirm(&mut self, id: &str, epoch: u64) {
         self.epoch = self.epoch.max(epoch);
         if let Some((_, stage)) = self.nodes.get_mut(id) {
@@ -57,7 +57,7 @@ impl Departures {
     /// Returns the names of the nodes to stop now, each once per decommission.
     ///
     /// # Errors
-    /// Why nothing may be concluded from this status.
+    /// The reason why this status is unusable.
     pub(crate) fn observe(
         &mut self,
         now: Duration,
@@ -73,7 +73,7 @@ impl Departures {
             let stage = match (stage, is_decommissioned(member)) {
                 (Some(Stage::Requested(at)), false) if now < at + PATIENCE => Stage::Requested(at),
                 (_, false) => Stage::Serving,
-                // It is stopped at the next look at the earliest: it may be about to rejoin.
+                // Stop it at the next poll at the earliest: it may be about to rejoin.
                 (None, true) if Some(rank(member)) > last_serving => Stage::Leaving,
                 (Some(Stage::Requested(_) | Stage::Leaving), true) if has_left(member) => {
                     to_stop.push(member.name.clone());
@@ -84,10 +84,10 @@ impl Departures {
             };
             self.nodes.insert(member.id.clone(), (member.name.clone(), stage));
         }
-        // The process ended between two looks, but its machine may still have to be released.
+        // The process exited between two polls, but its machine may still have to be released.
         let vanished = before.into_values().filter(|(_, stage)| *stage == Stage::Leaving);
         to_stop.extend(vanished.map(|(name, _)| name));
-        // The command gets only a name, and would stop a namesake too.
+        // The command gets only a name, so it would also stop another node with that name.
         let is_in_use = |name: &String| {
             status.members.iter().any(|member| member.name == *name && !has_left(member))
         };
@@ -136,7 +136,7 @@ mod tests {
         Member { id: name.into(), partitions, ..member(name, state, weight) }
     }
 
-    /// n3 serves beside these members.
+    /// A status with a serving node n3 and these members.
     fn status(epoch: u64, members: &[Member]) -> Status {
         Status {
             cluster: "c".into(),
@@ -152,7 +152,7 @@ mod tests {
         }
     }
 
-    /// For each look at one member, how many nodes are stopped.
+    /// Observes one member in successive states, and returns the number of nodes stopped each time.
     fn stops(departures: &mut Departures, name: &str, looks: &[(&str, u32)]) -> Vec<usize> {
         let look = |(state, weight): &(&str, u32)| {
             let status = status(8, &[node(name, state, *weight)]);

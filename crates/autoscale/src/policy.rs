@@ -1,11 +1,11 @@
-//! When a cluster grows or shrinks, by what its nodes say of themselves. It knows no clock and runs
-//! no command.
+//! Decides when a cluster grows or shrinks, from the load that its nodes report. It reads no clock
+//! and runs no command.
 
 use std::time::Duration;
 
 use kvorum_client::Member;
 
-/// How long a node that was started may take to appear before another one is started.
+/// How long a newly started node may take to appear before another one is started.
 const ARRIVES_WITHIN: Duration = Duration::from_secs(300);
 
 /// The limits within which a cluster is scaled.
@@ -28,7 +28,7 @@ pub struct Policy {
     pub cooldown: Duration,
 }
 
-/// The next step, with its reason in words.
+/// The next step, with a human-readable reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Decision {
@@ -40,30 +40,31 @@ pub enum Decision {
     Decommission {
         /// The node's name.
         name: String,
-        /// Why it is not needed.
+        /// The reason why the node is not needed.
         reason: String,
     },
 }
 
-/// What was seen before.
+/// State carried over from earlier polls.
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    /// Since when nodes have been busy, and since when there have been more than are needed.
+    /// Since when the cluster has been busy, below its minimum size, and idle, respectively.
     busy_since: Option<Duration>,
     short_since: Option<Duration>,
     idle_since: Option<Duration>,
-    /// When a node was last added or taken away, and when data last moved.
+    /// When a node was last added or decommissioned, and when rebalancing was last seen.
     changed: Option<Duration>,
     moved: Option<Duration>,
-    /// How many nodes were up, and how many were started since that rose because they are too few.
+    /// The number of nodes up at the last poll, and the number started to reach the minimum since
+    /// that last increased.
     up: usize,
     started: usize,
-    /// While a node that was started has not appeared: how many nodes ran before.
+    /// While a started node has not appeared: the number of nodes running before it.
     awaited_after: Option<usize>,
 }
 
 impl History {
-    /// Judges what nodes say at this moment.
+    /// Decides the next step from the members' current states and load.
     pub(crate) fn judge(
         &mut self,
         policy: &Policy,
@@ -86,7 +87,7 @@ impl History {
         let short = format!("{} nodes are up, fewer than --min", nodes.len());
         set(&mut self.short_since, is_short, now);
         if is_moving {
-            // Nodes are busy with that, too.
+            // Rebalancing distorts the load.
             (self.moved, self.busy_since, self.idle_since) = (Some(now), None, None);
         }
         if nodes.len() > self.up {
@@ -118,7 +119,8 @@ impl History {
             _ if is_awaited && rests.is_zero() => {
                 Decision::Wait("the node that was started has not appeared yet".to_owned())
             }
-            // One may just be starting again. And what moves may wait for one that is gone.
+            // Wait for the shortage to persist, since a node may just be restarting. Do not wait
+            // for rebalancing, which may be blocked on the missing node.
             _ if is_short && rest(self.changed).is_zero() && lasts(self.short_since) => {
                 Decision::Add(short)
             }
@@ -152,7 +154,7 @@ impl History {
                 Decision::Wait("nodes are idle, not for long yet".to_owned())
             }
             None => {
-                // Who came last goes first.
+                // Last in, first out.
                 let last = nodes.iter().max_by_key(|node| rank(node));
                 let name = last.map(|node| node.name.clone()).unwrap_or_default();
                 let why = format!("{} nodes could do what {} do", nodes.len() - 1, nodes.len());
@@ -168,13 +170,13 @@ impl History {
         decision
     }
 
-    /// The node that was to be started was not.
+    /// Records that the requested node failed to start.
     pub(crate) fn has_not_started(&mut self) {
         self.started = self.started.saturating_sub(1);
         self.awaited_after = None;
     }
 
-    /// What was decided last is carried out, or has failed.
+    /// Records that the last decision was carried out, or failed.
     pub(crate) fn has_changed(&mut self, now: Duration) {
         self.changed = Some(now);
     }
@@ -190,7 +192,7 @@ pub(crate) fn rank(member: &Member) -> (usize, &str) {
     (member.name.len(), &member.name)
 }
 
-/// Names the members that are down, with the remedy. No data moves to or from them.
+/// Lists the members that are down, with the remedy. No data moves to or from them.
 pub(crate) fn dead_nodes(members: &[Member]) -> Option<String> {
     let dead = members.iter().filter(|it| matches!(&*it.state, "down" | "unreachable"));
     let describe = |Member { name, state, .. }: &Member| {
@@ -235,12 +237,13 @@ impl Policy {
         operations.map(|_| format!("{name} does {} operations a second", load.operations))
     }
 
-    /// Why all nodes are needed, unless this one would be well below all bounds with one less.
+    /// Returns why the cluster cannot shrink, or `None` if this node would stay well below all
+    /// limits with one node fewer.
     fn why_needed(&self, node: &Member, nodes: usize) -> Option<String> {
         let load = node.load;
-        // What one node does is shared by the others, and a fifth of the bound stays free.
+        // The remaining nodes share the removed node's load, and must keep 20% headroom.
         let fits = |now: u64, most: u64| now * nodes as u64 * 5 <= most * (nodes as u64 - 1) * 4;
-        // Of what fills a disk, only the store moves. All of it may be the store's.
+        // Only the store's share of the disk usage moves. If unknown, assume that is all of it.
         let disk = u64::from(load.disk_permille);
         let store = node.bytes.saturating_mul(1000).checked_div(load.disk_bytes).unwrap_or(disk);
         let store = store.min(disk);
@@ -258,7 +261,7 @@ impl Policy {
     }
 }
 
-/// A member, as a node tells of it.
+/// Builds a member as a status would report it.
 #[cfg(test)]
 pub(crate) fn member(name: &str, state: &str, weight: u32) -> Member {
     Member {
@@ -407,7 +410,7 @@ mod tests {
         for minute in 0..60 {
             waits(&at(&mut history, 60 * minute, &cut_off), "may be cut off");
         }
-        // They are started, and cannot join.
+        // Nodes are started, but cannot join.
         let mut history = History::default();
         let added = (0..60)
             .filter(|it| matches!(at(&mut history, 60 * it, &nodes(1, 1)), Decision::Add(_)));

@@ -14,10 +14,10 @@ use crate::{StopSignal, Totals};
 pub use sink::Destination;
 use sink::{Sink, write_stream};
 
-/// Attempts for each page but the first: an export that cannot start fails at once.
+/// Attempts for each page but the first: an export that cannot start fails immediately.
 const PAGE_ATTEMPTS: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The output between two checkpoints, and so the most that is read again after a crash.
+/// Bytes of output between checkpoints, and thus the most that is read again after a crash.
 const CHECKPOINT_BYTES: u64 = 8 * 1024 * 1024;
 
 /// An export whose destination is open. It is not a snapshot.
@@ -77,8 +77,8 @@ pub enum ExportError {
     },
 }
 
-/// Converts a scanned row. If the keyspace has a default TTL, values without an expiry are marked
-/// as permanent, so that an import does not apply that TTL to them.
+/// Converts a scanned entry to a dump record. If the keyspace has a default TTL, values without an
+/// expiry are marked as permanent, so that an import does not apply that TTL to them.
 #[must_use]
 pub fn to_record(row: &Row, has_default_ttl: bool) -> Record {
     let permanent = if has_default_ttl { Expiry::Never } else { Expiry::Unspecified };

@@ -29,9 +29,9 @@ pub enum Ttl {
     /// The keyspace's TTL, or none if the dump [has expiries](kvorum_dump::Reader::has_expiries).
     #[default]
     Auto,
-    /// They expire this long after they are written.
+    /// The values expire this long after they are written.
     After(Duration),
-    /// They never expire.
+    /// The values never expire.
     Never,
 }
 
@@ -43,7 +43,7 @@ pub enum ImportEvent<'a> {
     Read(u64),
     /// Another record was stored.
     Stored(Totals),
-    /// The reader warns that the input may not mean what was read.
+    /// The reader warns that it may have misinterpreted the input.
     Note {
         /// The line number.
         line: u64,

@@ -44,7 +44,7 @@ pub async fn delete_keys(
 ) -> Result<u64, Box<DeleteError>> {
     let mut deletes = Deletes::default();
     let mut result = deletes.start_all(client, scan, options).await;
-    // Deletes in flight may take effect whatever has failed, so they are awaited and counted.
+    // Deletes in flight may take effect despite the failure, so they are awaited and counted.
     while !deletes.in_flight.is_empty() {
         result = result.and(deletes.finish_one().await);
     }

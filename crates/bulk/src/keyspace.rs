@@ -1,4 +1,4 @@
-//! Looks up the keyspace of a bulk operation, across a short outage.
+//! Looks up the keyspace of a bulk operation, retrying through a short outage.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use kvorum_client::{Client, Error, Keyspace};
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// The settings of the keyspace that the client is configured for; none if it does not exist.
+/// Returns the settings of the client's keyspace, or `None` if it does not exist.
 ///
 /// # Errors
 /// If no node responds within the client's timeout, retries included.

@@ -18,7 +18,7 @@ impl StopHandle {
 }
 
 impl StopSignal {
-    /// A signal and its handle.
+    /// Creates a signal and its handle.
     #[must_use]
     pub fn channel() -> (StopHandle, StopSignal) {
         let (sender, receiver) = watch::channel(());

@@ -1,27 +1,30 @@
-//! Which durations are accepted on the command line: `500ms 30s 5m 2h`, and what else humantime
-//! reads.
+//! Durations on the command line: `500ms`, `30s`, `5m`, `2h`, and any other humantime syntax.
 
 use std::time::Duration;
 
-/// Reads a duration.
+/// Parses a duration of whole milliseconds.
 ///
 /// # Errors
-/// How it should be written.
+/// Returns a message that describes the expected format.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let duration =
-        humantime::parse_duration(text).map_err(|_| "write it like 500ms, 30s, 5m or 2h")?;
-    // Timeouts and expiry travel as whole milliseconds.
+    let duration = humantime::parse_duration(text)
+        .map_err(|_| "expected a duration such as 500ms, 30s, 5m or 2h")?;
+    // Timeouts and TTLs are sent as whole milliseconds.
     let is_whole = duration.subsec_nanos().is_multiple_of(1_000_000);
     if is_whole { Ok(duration) } else { Err("1ms is the smallest unit".into()) }
 }
 
-/// Reads one that is longer than nothing.
+/// Parses a duration that is greater than zero.
 ///
 /// # Errors
-/// How it should be written.
+/// Returns a message that describes the expected format.
 pub fn parse_positive(text: &str) -> Result<Duration, String> {
     let duration = parse(text)?;
-    if duration.is_zero() { Err("it must be longer than nothing".into()) } else { Ok(duration) }
+    if duration.is_zero() {
+        Err("the duration must be greater than zero".into())
+    } else {
+        Ok(duration)
+    }
 }
 
 #[cfg(test)]

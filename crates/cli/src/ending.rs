@@ -1,34 +1,34 @@
-//! How a command ends: exit codes, and the one line that an error is.
+//! Exit codes, and single-line error messages.
 
 use std::io::{self, Write};
 use std::process::ExitCode;
 
 use kvorum_client::{Attempt, Error};
 
-/// What helps when somebody answers who is no kvorum node, or not on its port for clients.
-const RIGHT_ONE: &str = "name the right one with -e or KVORUM_ENDPOINT";
+/// Advice for an endpoint that is not a Kvorum node, or not its client port.
+const RIGHT_ONE: &str = "specify the right endpoint with -e or KVORUM_ENDPOINT";
 
-/// What the exit code tells; 0 is done.
+/// The exit code of a failed command. Success is 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// What was asked for does not exist; of a load test, not one operation was done.
+    /// The requested item does not exist, or a load test completed no operation.
     Nothing = 1,
-    /// A wrong command line, or a file that cannot be read.
+    /// An invalid command line, or a file that cannot be read.
     Usage = 2,
-    /// Unavailable, timed out, in doubt, or not to be reached.
+    /// Unavailable, timed out, indeterminate or unreachable.
     Unavailable = 3,
-    /// Limits, permissions, bad lines of an import.
+    /// Rejected: limits, permissions, or bad lines in an import.
     Refused = 4,
-    /// It failed in any other way.
+    /// Any other failure.
     Other = 5,
 }
 
-/// The name of a program, which begins each line that it complains in.
+/// The name of a program, used as the prefix of its diagnostics.
 #[derive(Debug, Clone, Copy)]
 pub struct Program(pub &'static str);
 
 impl Program {
-    /// The exit code that the result says; a failure is told.
+    /// Prints the failure, if any, and returns the exit code.
     #[must_use]
     pub fn end(self, result: Result<(), Failure>) -> ExitCode {
         match result {
@@ -40,52 +40,52 @@ impl Program {
         }
     }
 
-    /// One line on standard error, whatever the message holds.
+    /// Prints a message to standard error as a single line, with control characters escaped.
     pub fn complain(self, message: &str) {
-        // When nobody reads our complaints there is nobody to tell.
+        // There is nowhere to report a failure to write to standard error.
         let _ = writeln!(io::stderr(), "{}: {}", self.0, one_line(message));
     }
 }
 
-/// Control characters would break the line, or the terminal.
+/// Escapes control characters, which would break the line or affect the terminal.
 #[must_use]
 pub fn one_line(text: &str) -> String {
     let escape = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.into() };
     text.chars().map(escape).collect()
 }
 
-/// Writes to standard output, all of it.
+/// Writes all of `text` to standard output, and flushes it.
 ///
 /// # Errors
-/// It cannot be written, or nobody reads it any more.
+/// If the write fails, or the reader has closed the pipe.
 pub fn print(text: impl AsRef<[u8]>) -> Result<(), Failure> {
     let mut stdout = io::stdout().lock();
     let written = stdout.write_all(text.as_ref()).and_then(|()| stdout.flush());
     written.map_err(|error| Failure::writing("standard output", &error))
 }
 
-/// Why a command did not do what it should.
+/// The reason why a command failed.
 #[derive(Debug)]
 pub enum Failure {
-    /// What failed, on what, what to do about it.
+    /// An exit code, and a message that states what failed, on what, and how to fix it.
     Said(Exit, String),
-    /// Who reads our output has gone away, as `head` does: that is no failure of ours.
+    /// The reader closed the pipe, as `head` does. This is not treated as an error.
     BrokenPipe,
 }
 
 impl Failure {
-    /// What failed, on what, what to do about it.
+    /// Creates a failure. The message should state what failed, on what, and how to fix it.
     pub fn new(exit: Exit, message: impl Into<String>) -> Failure {
         Failure::Said(exit, message.into())
     }
 
-    /// A failure with the exit code for everything else.
+    /// Creates a failure with the exit code [`Exit::Other`].
     pub fn other(message: impl Into<String>) -> Failure {
         Failure::new(Exit::Other, message)
     }
 
-    /// `what` failed like this: "write `key`". What to do is mostly in the node's own words, and
-    /// then said once.
+    /// Describes a client error. `what` names the action, such as "write `key`". Advice is added
+    /// only where the node's message does not usually include it.
     pub fn of(what: &str, error: &Error) -> Failure {
         let (exit, advice) = verdict(error);
         let message = match error {
@@ -111,7 +111,7 @@ impl Failure {
         Failure::new(exit, format!("{message}{separator}{advice}"))
     }
 
-    /// Nodes offer a lower level by its name; this is the flag that sets it.
+    /// Rewrites a node's suggestion of a lower consistency level to use the command-line `flag`.
     pub fn offering(self, flag: &str) -> Failure {
         match self {
             Failure::Said(exit, message) => {
@@ -121,19 +121,19 @@ impl Failure {
         }
     }
 
-    /// Standard output, or a file in its place, cannot be written.
+    /// Describes a failed write to standard output or to an output file.
     pub fn writing(what: &str, error: &io::Error) -> Failure {
         if error.kind() == io::ErrorKind::BrokenPipe {
             Failure::BrokenPipe
         } else {
             Failure::other(format!(
-                "cannot write {what}: {error}; is there space, and the permission?"
+                "cannot write {what}: {error}; check free space and permissions"
             ))
         }
     }
 }
 
-/// The exit code of an error, and what to do about it where the error itself does not say.
+/// Returns the exit code for an error, and advice if the error's message has none.
 pub fn verdict(error: &Error) -> (Exit, &'static str) {
     match error {
         Error::Config(_) => (Exit::Usage, "see --help"),
@@ -147,10 +147,11 @@ pub fn verdict(error: &Error) -> (Exit, &'static str) {
         Error::Connect { attempts, .. } if attempts.iter().all(Attempt::is_wrong_port) => {
             (Exit::Unavailable, RIGHT_ONE)
         }
-        Error::Connect { .. } => {
-            (Exit::Unavailable, "is the node running? -e or KVORUM_ENDPOINT names another one")
-        }
-        Error::DataLoss { .. } => (Exit::Other, "look into the logs of the nodes"),
+        Error::Connect { .. } => (
+            Exit::Unavailable,
+            "is the node running? Use -e or KVORUM_ENDPOINT to specify another one",
+        ),
+        Error::DataLoss { .. } => (Exit::Other, "check the nodes' logs"),
         Error::Protocol { .. } => (Exit::Other, RIGHT_ONE),
         _ => (Exit::Other, "see kvctl status"),
     }

@@ -1,4 +1,4 @@
-//! Endpoints as people type them, turned into `HOST:PORT`.
+//! Normalises user-supplied endpoints to `HOST:PORT`.
 
 use std::net::Ipv6Addr;
 

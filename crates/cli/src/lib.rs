@@ -1,4 +1,4 @@
-//! What the command lines of Kvorum's programs have in common.
+//! Command-line support shared by Kvorum's programs.
 
 #![forbid(unsafe_code)]
 

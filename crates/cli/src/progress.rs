@@ -1,4 +1,4 @@
-//! The line that shows progress, on a terminal only.
+//! A progress line, shown only on a terminal.
 
 use std::time::Duration;
 
@@ -6,8 +6,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::Program;
 
-/// A line on standard error that changes; nothing where that is no terminal. Clones show the same
-/// one.
+/// A progress line on standard error, hidden if that is not a terminal. Clones share the line.
 #[derive(Clone, Debug)]
 pub struct ProgressLine {
     program: Program,
@@ -15,7 +14,7 @@ pub struct ProgressLine {
 }
 
 impl ProgressLine {
-    /// `length` is how much there is to do, where that is known.
+    /// Creates a progress bar if the total `length` is known, and a spinner otherwise.
     #[must_use]
     pub fn new(program: Program, length: Option<u64>) -> Self {
         let template = match length {
@@ -30,26 +29,26 @@ impl ProgressLine {
         Self { program, bar }
     }
 
-    /// So much is done, in all; where it is known how much there is, the bar grows.
+    /// Sets the total amount of work done. Has no effect if the length is unknown.
     pub fn reached(&self, position: u64) {
         if self.bar.length().is_some() {
             self.bar.set_position(position);
         }
     }
 
-    /// The text beside it, made only if somebody can see it.
+    /// Sets the text next to the bar. `message` is called only if the line is visible.
     pub fn say(&self, message: impl FnOnce() -> String) {
         if !self.bar.is_hidden() {
             self.bar.set_message(message());
         }
     }
 
-    /// A complaint above it, also where there is no terminal.
+    /// Prints a diagnostic above the line, even if the line is hidden.
     pub fn complain(&self, message: &str) {
         self.bar.suspend(|| self.program.complain(message));
     }
 
-    /// Takes the line away.
+    /// Removes the line.
     pub fn clear(&self) {
         self.bar.finish_and_clear();
     }

@@ -1,5 +1,5 @@
-//! What a wrong command line is answered with: one line that says what is wrong, or the help where
-//! nothing was asked.
+//! Reports an invalid command line as a single-line error, or prints the help if no command was
+//! given.
 
 use std::ffi::OsString;
 use std::io::Write as _;
@@ -11,7 +11,7 @@ use clap::error::ErrorKind;
 use crate::{Exit, Program};
 
 impl Program {
-    /// The exit code after a wrong command line, or after `--help` and `--version`.
+    /// Prints a clap error, or the output of `--help` or `--version`, and returns the exit code.
     #[must_use]
     pub fn usage(self, error: &clap::Error, line: &[OsString], definition: Command) -> ExitCode {
         use ErrorKind::{
@@ -20,11 +20,11 @@ impl Program {
         };
         match error.kind() {
             DisplayHelp | DisplayVersion | DisplayHelpOnMissingArgumentOrSubcommand => {
-                // A reader that has gone away is no failure of ours.
+                // A closed pipe is not an error.
                 let _ = error.print();
                 return ExitCode::from(error.exit_code() as u8);
             }
-            // Nothing is wrong yet: who types no command wants to know which there are.
+            // Without a command, list the available ones.
             MissingSubcommand => {
                 let _ = write!(std::io::stderr(), "{}", named(definition, line).render_help());
             }
@@ -38,7 +38,7 @@ impl Program {
     }
 }
 
-/// The command that the line names, as deep as it goes.
+/// Returns the innermost subcommand on the command line.
 fn named(mut command: Command, line: &[OsString]) -> Command {
     command.build();
     for word in line.iter().skip(1) {
@@ -49,8 +49,7 @@ fn named(mut command: Command, line: &[OsString]) -> Command {
     command
 }
 
-/// What is wrong, without the usage that clap adds. What it sets apart by lines and paragraphs is
-/// set apart by punctuation.
+/// Joins clap's error message into one line, without the usage section.
 fn told(error: &clap::Error) -> String {
     let text = error.to_string();
     let is_told = |part: &&str| !part.starts_with("Usage:") && !part.starts_with("For more");

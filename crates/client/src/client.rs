@@ -1,5 +1,5 @@
-//! Owns the client as its users see it: what they call, turned into requests. How a request finds
-//! its node, and what is tried again, is in `route.rs` and `perform.rs`.
+//! The public client API, which turns calls into requests. Routing is in `routing/route.rs`, and
+//! retries are in `retry/perform.rs`.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -26,19 +26,19 @@ use crate::{
     Status, Trace, Why, Written,
 };
 
-const ANSWERS_FIT: &str = "an answer to something else is an error already";
+const ANSWERS_FIT: &str = "a mismatched response has already been turned into an error";
 
-/// A client of one cluster. Clones share its sessions; calls of many tasks travel together.
+/// A client of one cluster. Clones share its sessions, and concurrent calls are batched.
 ///
-/// A call whose future is dropped is given up: a write may then be applied or not.
+/// Dropping a call's future cancels the call. A cancelled write may or may not be applied.
 #[derive(Debug, Clone)]
 pub struct Client {
     core: Arc<Core>,
-    /// Lives in the clones, not in the core, which the task itself holds now and then.
+    /// Not part of `core`, because the refresh task itself holds `core` at times.
     _refreshing: Option<Arc<Refreshing>>,
 }
 
-/// What all clones share.
+/// State shared by all clones of a client.
 #[derive(Debug)]
 pub(crate) struct Core {
     pub(crate) config: Config,
@@ -55,7 +55,7 @@ impl Core {
     }
 }
 
-/// Ends the task that keeps the topology fresh when dropped.
+/// Aborts the topology refresh task when dropped.
 #[derive(Debug)]
 struct Refreshing(AbortHandle);
 
@@ -66,12 +66,12 @@ impl Drop for Refreshing {
 }
 
 impl Client {
-    /// A client that has reached a node: with [`Route::Replicas`] it knows the topology, with
-    /// the other routes it has a session with one endpoint.
+    /// Creates a client and connects it. With [`Route::Replicas`] this fetches the topology; with
+    /// the other routes it opens a session with one endpoint.
     ///
     /// # Errors
-    /// [`Error::Config`], or when no endpoint can be reached [`Error::Connect`] with the reason of
-    /// each. Every endpoint is tried once.
+    /// [`Error::Config`], or [`Error::Connect`] with the failure of each endpoint if none is
+    /// reachable. Every endpoint is tried once.
     pub async fn connect(config: Config) -> Result<Client, Error> {
         let core = Core::new(config)?;
         match core.config.route {
@@ -81,7 +81,7 @@ impl Client {
         Ok(Client::of(core))
     }
 
-    /// A client that connects when it is first used. It must be made within a tokio runtime.
+    /// Creates a client that connects on first use. Must be called within a tokio runtime.
     ///
     /// # Errors
     /// [`Error::Config`].
@@ -101,8 +101,8 @@ impl Client {
         Client { core, _refreshing: refreshing }
     }
 
-    /// The cluster that this client stays with: the value of [`Config::cluster`], or else the id
-    /// that the first node reported. None until then; nodes of older versions report none.
+    /// The ID of the cluster that this client is pinned to: [`Config::cluster`], or else the ID
+    /// that the first node reported. `None` until then, and with older nodes, which report no ID.
     #[must_use]
     pub fn cluster_id(&self) -> Option<&str> {
         self.core.routes.cluster.id()
@@ -111,12 +111,12 @@ impl Client {
     /// Reads a key.
     ///
     /// # Errors
-    /// Any but [`Error::Indeterminate`]; nothing is changed by a read.
+    /// Any error except [`Error::Indeterminate`].
     pub async fn get(&self, key: impl Into<Bytes>) -> Result<Got, Error> {
         self.get_with(key, &GetOptions::new()).await
     }
 
-    /// Reads a key with options of its own.
+    /// Reads a key with the given options.
     ///
     /// # Errors
     /// As [`Client::get`].
@@ -141,10 +141,11 @@ impl Client {
         }
     }
 
-    /// Writes a key. It is durable on as many replicas as the level asks for when this returns.
+    /// Writes a key. On success, the write is durable on as many replicas as the consistency level
+    /// requires.
     ///
     /// # Errors
-    /// Whether it may be applied all the same: [`Error::outcome`].
+    /// [`Error::outcome`] indicates whether a failed write may still have been applied.
     pub async fn put(
         &self,
         key: impl Into<Bytes>,
@@ -153,7 +154,7 @@ impl Client {
         self.put_with(key, value, &PutOptions::new()).await
     }
 
-    /// Writes a key with options of its own.
+    /// Writes a key with the given options.
     ///
     /// # Errors
     /// As [`Client::put`].
@@ -187,8 +188,8 @@ impl Client {
         }
     }
 
-    /// Deletes a key, whether it exists or not. In a `causal` keyspace the key is read first, at
-    /// the level of the deletion, and what that read has seen is deleted.
+    /// Deletes a key, whether or not it exists. In a `causal` keyspace, the key is first read at
+    /// the delete's consistency level, and the versions returned are deleted.
     ///
     /// # Errors
     /// As [`Client::put`].
@@ -196,7 +197,7 @@ impl Client {
         self.delete_with(key, &DeleteOptions::new()).await
     }
 
-    /// Deletes a key with options of its own.
+    /// Deletes a key with the given options.
     ///
     /// # Errors
     /// As [`Client::put`].
@@ -209,7 +210,7 @@ impl Client {
         let timeout = self.timeout_of(options.timeout)?;
         let key = key.into();
         match self.delete_seen(&key, options, options.context.clone(), timeout).await {
-            // Where siblings are kept, what is to be deleted must be read first.
+            // A causal keyspace requires a context, so read the key first.
             Err(Error::Precondition { .. }) if options.context.is_empty() => {
                 let left = || timeout.saturating_sub(begin.elapsed()).max(SHORTEST_TIMEOUT);
                 let read = GetOptions::new().level(options.level).consistency(options.consistency);
@@ -244,22 +245,22 @@ impl Client {
         }
     }
 
-    /// Reads many keys, page by page.
+    /// Starts a scan, which reads keys page by page.
     #[must_use]
     pub fn scan(&self, options: ScanOptions) -> Scan {
         Scan::new(self.clone(), options)
     }
 
-    /// The cluster as one of the endpoints sees it.
+    /// Returns the cluster's status, as seen by one of the endpoints.
     ///
     /// # Errors
-    /// As [`Client::get`]. Every endpoint is asked once.
+    /// As [`Client::get`]. Every endpoint is tried once.
     pub async fn status(&self) -> Result<Status, Error> {
         let core = &self.core;
         calls::status(&core.routes, core.config.timeout).await.map(Status::from)
     }
 
-    /// Where a key lives or, without a key, the balance of the layout.
+    /// Returns the placement of a key or, without a key, the balance of the layout.
     ///
     /// # Errors
     /// As [`Client::status`].
@@ -268,12 +269,12 @@ impl Client {
         calls::ring(&core.routes, core.config.timeout, key).await.map(Ring::from)
     }
 
-    /// What each replica of a key holds: its versions, tombstones and expired ones included, and
-    /// its causal past; and the hints that members keep for it.
+    /// Returns each replica's state for a key: its versions, including tombstones and expired
+    /// values, its causal context, and the hints that members hold for it.
     ///
     /// # Errors
-    /// As [`Client::status`]. That a replica does not answer is no error but said in its place, and
-    /// that a member does not tell which hints it keeps is said in [`Why::silent`].
+    /// As [`Client::status`]. An unresponsive replica is not an error, and is reported in its own
+    /// entry. Members that do not report their hints are listed in [`Why::silent`].
     pub async fn why(&self, key: impl Into<Bytes>) -> Result<Why, Error> {
         let core = &self.core;
         calls::why(&core.routes, core.config.timeout, self.keyspace(), key.into())
@@ -281,11 +282,11 @@ impl Client {
             .map(Why::from)
     }
 
-    /// Reads a key, or writes a value, and tells what happened to that request at which moment. A
-    /// write is made like any other, and never repeated.
+    /// Reads a key, or writes `value`, and returns the timeline of the request. A traced write is a
+    /// normal write, and is never retried.
     ///
     /// # Errors
-    /// As [`Client::status`]. That the request itself failed is no error, but said in
+    /// As [`Client::status`]. A failure of the traced request itself is reported in
     /// [`Trace::error`].
     pub async fn trace(&self, key: impl Into<Bytes>, value: Option<Bytes>) -> Result<Trace, Error> {
         let (core, keyspace) = (&self.core, self.keyspace());
@@ -329,14 +330,12 @@ impl Client {
         own.map_or(Ok(self.core.config.timeout), |own| check_timeout(own).map(|()| own))
     }
 
-    /// What a write carries so that it can be asked for again when nobody knows what became of it.
+    /// Returns the attempt ID that makes it safe to retry an indeterminate write, if that is
+    /// enabled.
     fn attempt(&self) -> Result<Option<v1::Attempt>, Error> {
         let id = || {
             let why = |error| {
-                format!(
-                    "a write that is to be tried again needs a random id, and there is none: \
-                     {error}"
-                )
+                format!("cannot generate the random ID that a retryable write needs: {error}")
             };
             getrandom::u64().map_err(|error| Error::Config(why(error)))
         };
@@ -345,13 +344,12 @@ impl Client {
     }
 }
 
-/// 0 is for ever.
+/// Returns the TTL for the wire, where 0 means no expiry.
 fn ttl_ms(ttl: Ttl) -> u64 {
     let left = match ttl {
         Ttl::Of(ttl) => ttl,
         Ttl::Forever => return 0,
-        // For nodes of an earlier version, which do not know when a value ends but how long it
-        // lives.
+        // For older nodes, which understand a TTL but not an absolute expiry time.
         Ttl::Until(unix_ms) => {
             let now = std::time::SystemTime::now()
                 .duration_since(std::time::UNIX_EPOCH)

@@ -1,18 +1,18 @@
-//! Owns what a client is told when it is made, and what is wrong with it. Options of one call are
-//! in `options.rs`.
+//! Client configuration and its validation. Per-call options are in `data/options.rs`.
 
 use core::time::Duration;
 
 use crate::Error;
 
-/// How many retries a client makes that it has not earned.
+/// Default capacity of the retry budget.
 const DEFAULT_RETRY_RESERVE: u16 = 64;
-/// How long a call may take unless it says otherwise.
+/// Default timeout of a call.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The wire counts milliseconds.
+/// Timeouts are sent in milliseconds.
 pub(crate) const SHORTEST_TIMEOUT: Duration = Duration::from_millis(1);
 
-/// What a client needs to know. Made by [`Config::new`], changed by its methods.
+/// The configuration of a client. Create it with [`Config::new`], and adjust it with the builder
+/// methods.
 ///
 /// ```
 /// use std::time::Duration;
@@ -40,39 +40,39 @@ pub struct Config {
 /// Which nodes a request may be sent to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Route {
-    /// To a replica of its key that is up: no node has to forward it. The client learns the
-    /// topology from any endpoint and refreshes it when partitions have moved, when a session
-    /// breaks, and every 30 seconds. To hear of moves it keeps one more connection, to one node.
-    /// Other nodes and the endpoints are where it turns when the replicas fail it.
+    /// Token-aware routing: to a live replica of the key, so that no node has to forward the
+    /// request. If the replicas fail, the client falls back to other nodes and to the endpoints.
+    ///
+    /// The client fetches the topology from any endpoint, and refreshes it when partitions move,
+    /// when a session breaks, and every 30 seconds. It keeps one extra connection, to one node, to
+    /// be notified of moves.
     #[default]
     Replicas,
-    /// Only to the given endpoints, in turn: one call begins at the first, the next at the second,
-    /// and so on.
+    /// Only to the given endpoints, round-robin: each call starts at the next endpoint.
     Endpoints,
-    /// Only to the given endpoints: every call begins at the first, and goes to the next while that
-    /// cannot be reached or is silent.
+    /// Only to the given endpoints, in order: every call starts at the first, and fails over to the
+    /// next if that one is unreachable or unresponsive.
     InOrder,
 }
 
-/// How long a call goes on with what is safe to try again.
+/// How long a call keeps retrying failures that are safe to retry.
 ///
-/// However long that is, all calls of a client together make no more retries than 64 and a tenth of
-/// their number, so that a cluster in trouble is not kept there by those who ask it. Beyond that a
-/// call returns its last error at once. Connections that could not be made are not counted.
+/// All calls of a client share a retry budget of 64 retries plus 10% of the number of calls, so
+/// that retries do not prolong an overload. Once it is exhausted, a call returns its last error
+/// immediately. Failed connection attempts are not counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Retry {
-    /// Until its timeout, with growing, jittered pauses: rides over a restart of the cluster.
+    /// Retry until the timeout, with exponential backoff and jitter. Survives a cluster restart.
     #[default]
     UntilTimeout,
-    /// Every node once: for somebody who waits in front of a screen. Only an overloaded node is
-    /// asked again, after a pause, and a write in doubt asked for again under
-    /// [`Config::retry_indeterminate`].
+    /// Try each node once, for interactive use. The only repeated attempts are to an overloaded
+    /// node, after a delay, and for an indeterminate write under [`Config::retry_indeterminate`].
     OnceAround,
 }
 
 impl Config {
-    /// A client of the cluster to which these nodes belong: `HOST:PORT` each, at least one. The
-    /// other settings are as their methods describe.
+    /// Creates a configuration for the cluster that these nodes belong to. Requires at least one
+    /// endpoint, each as `HOST:PORT`. The methods document the defaults of the other settings.
     pub fn new(endpoints: impl IntoIterator<Item = impl Into<String>>) -> Config {
         Config {
             endpoints: endpoints.into_iter().map(Into::into).collect(),
@@ -88,78 +88,80 @@ impl Config {
         }
     }
 
-    /// Which nodes are used; [`Route::Replicas`] by default.
+    /// Sets the routing policy. The default is [`Route::Replicas`].
     #[must_use]
     pub fn route(mut self, route: Route) -> Config {
         self.route = route;
         self
     }
 
-    /// How long is tried again; [`Retry::UntilTimeout`] by default.
+    /// Sets the retry policy. The default is [`Retry::UntilTimeout`].
     #[must_use]
     pub fn retry(mut self, retry: Retry) -> Config {
         self.retry = retry;
         self
     }
 
-    /// Whether a put or delete is tried again when it may or may not be applied: when the node says
-    /// so, leaves it without an answer, or the connection breaks. Off by default: then that is an
-    /// [`Error::Indeterminate`].
+    /// Sets whether to retry an indeterminate put or delete: one that the node reports as
+    /// indeterminate, that gets no response, or whose connection breaks. Off by default, in which
+    /// case the call fails with [`Error::Indeterminate`].
     ///
-    /// Each write then carries a random id, the same in every try, by which the nodes see to it
-    /// that it takes effect at most once, and not after a later write that it did not know of.
-    /// Where they cannot tell, the call ends with [`Error::Indeterminate`] all the same, at its
-    /// timeout at the latest; so it does while the node that was asked first is down, unless its
-    /// peers have the write. Each write costs its coordinator a read more. A node older than such
-    /// ids ignores them: leave it off with those.
+    /// When enabled, every attempt of a write carries the same random ID. The nodes use it to apply
+    /// the write at most once, and never on top of a later write that it did not know about. If
+    /// they cannot determine the outcome, the call still fails with [`Error::Indeterminate`], at
+    /// its timeout at the latest. That includes the case where the first coordinator is down and
+    /// its peers do not have the write.
+    ///
+    /// Each write costs its coordinator an extra read. Nodes that predate these IDs ignore them, so
+    /// leave this off with such nodes.
     #[must_use]
     pub fn retry_indeterminate(mut self, retry_indeterminate: bool) -> Config {
         self.retry_indeterminate = retry_indeterminate;
         self
     }
 
-    /// How many retries all calls together may make before each has to be earned by ten calls; 64
-    /// by default. A node that stops answering makes one retry of each call under way with it.
+    /// Sets the capacity of the retry budget that all calls share; 64 by default. Once it is spent,
+    /// ten calls earn one retry. A node that stops responding costs one retry for each call in
+    /// flight to it.
     #[must_use]
     pub fn retry_reserve(mut self, retry_reserve: u16) -> Config {
         self.retry_reserve = retry_reserve;
         self
     }
 
-    /// The time a call has, retries included, unless its options say otherwise: 5 seconds by
-    /// default. From 1 ms to 2^32 - 1 ms.
+    /// Sets the default timeout of a call, including retries: from 1 ms to 2^32 - 1 ms. The default
+    /// is 5 seconds.
     #[must_use]
     pub fn timeout(mut self, timeout: Duration) -> Config {
         self.timeout = timeout;
         self
     }
 
-    /// Connections to each node, 1 by default; each carries one session. More help only where one
-    /// connection's thread on the node is the bottleneck.
+    /// Sets the number of connections to each node; 1 by default. Each carries one session. More
+    /// connections help only if the node's thread for one connection is the bottleneck.
     #[must_use]
     pub fn connections_per_node(mut self, connections: usize) -> Config {
         self.connections = connections;
         self
     }
 
-    /// The keyspace of all calls; the cluster's `default` unless set.
+    /// Sets the keyspace of all calls. The default is the keyspace `default`.
     #[must_use]
     pub fn keyspace(mut self, keyspace: impl Into<String>) -> Config {
         self.keyspace = keyspace.into();
         self
     }
 
-    /// The data centre this client stands in: with [`Route::Replicas`], replicas there are
-    /// preferred.
+    /// Sets the client's data centre. With [`Route::Replicas`], replicas in it are preferred.
     #[must_use]
     pub fn dc(mut self, dc: impl Into<String>) -> Config {
         self.dc = Some(dc.into());
         self
     }
 
-    /// The id of the cluster, as `kvctl status` shows it, or at least its first four digits. Nodes
-    /// of other clusters count as unreachable. By default the client stays with the cluster of the
-    /// first node that responds.
+    /// Pins the client to a cluster ID, as shown by `kvctl status`, or to at least its first four
+    /// digits. Nodes of other clusters count as unreachable. By default the client is pinned to the
+    /// cluster of the first node that responds.
     #[must_use]
     pub fn cluster(mut self, id: impl Into<String>) -> Config {
         self.cluster = Some(id.into().to_ascii_lowercase());
@@ -174,7 +176,7 @@ impl Config {
             return Err(Error::Config(why));
         }
         if self.endpoints.is_empty() {
-            return Err(Error::Config("there is no endpoint".into()));
+            return Err(Error::Config("no endpoint is configured".into()));
         }
         if self.connections == 0 {
             return Err(Error::Config("a node needs at least one connection".into()));
@@ -184,12 +186,15 @@ impl Config {
     }
 }
 
-/// That a timeout can be said on the wire, in whole milliseconds.
+/// Checks that a timeout can be encoded on the wire, in whole milliseconds.
 pub(crate) fn check_timeout(timeout: Duration) -> Result<(), Error> {
     if (1..=u128::from(u32::MAX)).contains(&timeout.as_millis()) {
         Ok(())
     } else {
-        Err(Error::Config(format!("a timeout lasts from 1 ms to {} ms, not {timeout:?}", u32::MAX)))
+        Err(Error::Config(format!(
+            "the timeout must be from 1 ms to {} ms, not {timeout:?}",
+            u32::MAX
+        )))
     }
 }
 

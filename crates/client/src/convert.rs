@@ -1,4 +1,4 @@
-//! Owns the way from the protocol's messages to this crate's types. It decides nothing.
+//! Conversions between protobuf messages and this crate's types.
 
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -11,12 +11,12 @@ use crate::{
     Version, Written,
 };
 
-/// A duration in whole milliseconds, upwards, so that something short never becomes nothing.
+/// Converts a duration to milliseconds, rounding up so that a short duration never becomes zero.
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
-/// A timeout as the wire says it; 0 would mean "the node's default".
+/// Encodes a timeout for the wire. Never returns 0, which would select the node's default.
 pub(crate) fn timeout_ms(timeout: Duration) -> u32 {
     u32::try_from(millis(timeout)).unwrap_or(u32::MAX).max(1)
 }

@@ -1,5 +1,4 @@
-//! Owns what can go wrong with a call, and for each what it means for the data. Which failure is
-//! tried again is decided in `perform.rs`.
+//! Errors, and whether each may have changed data. `retry/perform.rs` decides which are retried.
 
 use core::fmt;
 use std::error::Error as StdError;
@@ -7,134 +6,132 @@ use std::sync::Arc;
 
 use crate::transport::session::Failure;
 
-/// What lies beneath a broken or refused connection.
+/// The underlying cause of a broken or refused connection.
 pub type Cause = Arc<dyn StdError + Send + Sync>;
 
-/// Why a call failed. [`Error::outcome`] says whether it may have changed anything.
+/// The reason why a call failed. [`Error::outcome`] indicates whether it may have changed data.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// Found before anything was sent: a setting or an option makes no sense, or cannot be had on
-    /// this system.
+    /// A setting or an option is invalid, or unsupported on this system. Nothing was sent.
     #[error("{0}")]
     Config(String),
 
-    /// The caller's fault: the request breaks a limit or a rule of the cluster. Nothing changed.
-    #[error("{endpoint} refuses it: {message}")]
+    /// The request violates a limit or a rule of the cluster. Nothing changed.
+    #[error("{endpoint} rejected the request: {message}")]
     Invalid {
-        /// The node that said so.
+        /// The node that reported the error.
         endpoint: String,
-        /// Its reason.
+        /// The node's message.
         message: String,
     },
 
-    /// The state of the key, or the mode of its keyspace, does not allow it: read it again, and say
-    /// what is to be replaced. Nothing changed.
-    #[error("{endpoint} refuses it: {message}")]
+    /// The state of the key, or the mode of its keyspace, does not allow the request. Read the key
+    /// again, and pass its context. Nothing changed.
+    #[error("{endpoint} rejected the request: {message}")]
     Precondition {
-        /// The node that said so.
+        /// The node that reported the error.
         endpoint: String,
-        /// Its reason.
+        /// The node's message.
         message: String,
     },
 
-    /// What was asked for does not exist: no keyspace has the name. Nothing changed.
-    #[error("{message} (says {endpoint})")]
+    /// The named keyspace does not exist. Nothing changed.
+    #[error("{message} (reported by {endpoint})")]
     NotFound {
-        /// The node that said so.
+        /// The node that reported the error.
         endpoint: String,
-        /// What is not there.
+        /// The node's message.
         message: String,
     },
 
-    /// The cluster's fault: too few replicas can be reached. Certainly nothing changed.
-    #[error("{endpoint} rejected it, nothing changed: {message}")]
+    /// Too few replicas are reachable. Nothing changed.
+    #[error("{endpoint} rejected the request, nothing changed: {message}")]
     Rejected {
-        /// The node that said so last.
+        /// The last node that reported the error.
         endpoint: String,
-        /// Its reason.
+        /// The node's message.
         message: String,
     },
 
-    /// There is more work than the node or the connection to it can carry. Certainly nothing
-    /// changed.
+    /// The node, or the connection to it, is overloaded. Nothing changed.
     #[error("{endpoint} is overloaded, nothing changed: {message}")]
     Overloaded {
-        /// The node that said so last.
+        /// The last node that reported the error.
         endpoint: String,
-        /// Its reason.
+        /// The reason for the overload.
         message: String,
     },
 
-    /// A write that may or may not be applied, now or later. Whether to repeat it, to read first,
-    /// or to give up is the caller's decision.
-    #[error("it may or may not be applied: {message}")]
+    /// The write may or may not be applied, now or later. The caller decides whether to retry, to
+    /// read first, or to give up.
+    #[error("the write may or may not be applied: {message}")]
     Indeterminate {
-        /// The node to which it was sent.
+        /// The node that the write was sent to.
         endpoint: String,
-        /// What happened.
+        /// A description of the failure.
         message: String,
     },
 
-    /// A read that too few replicas, or no node, answered in time.
-    #[error("no answer in time: {message}")]
+    /// A read timed out: too few replicas, or no node at all, responded in time.
+    #[error("timed out: {message}")]
     TimedOut {
-        /// The node that was asked last.
+        /// The last node that was tried.
         endpoint: String,
-        /// What happened.
+        /// A description of the failure.
         message: String,
     },
 
-    /// A replica found damaged data. A write may or may not be applied.
-    #[error("{endpoint} found damaged data: {message}")]
+    /// A replica found corrupt data. A write may or may not be applied.
+    #[error("{endpoint} found corrupt data: {message}")]
     DataLoss {
-        /// The node that said so.
+        /// The node that reported the error.
         endpoint: String,
-        /// What is damaged.
+        /// A description of the corruption.
         message: String,
-        /// Nothing changes by a read; of a write it is unknown.
+        /// [`Outcome::NotApplied`] for a read, [`Outcome::Unknown`] for a write.
         outcome: Outcome,
     },
 
-    /// No node could be reached. Certainly nothing changed.
+    /// No node could be reached. Nothing changed.
     #[error("{}", Listed(attempts))]
     Connect {
         /// Every endpoint that was tried, and its last failure; never empty.
         attempts: Vec<Attempt>,
-        /// What lies beneath the last of them.
+        /// The cause of the last failure.
         source: Cause,
     },
 
-    /// A node answered a read with something that this version of the client does not understand.
-    #[error("{endpoint} answered what this client does not understand: {message}")]
+    /// A node sent a response to a read that this version of the client cannot interpret.
+    #[error("unexpected response from {endpoint}: {message}")]
     Protocol {
-        /// The node that said so.
+        /// The node that sent the response.
         endpoint: String,
-        /// What was odd.
+        /// A description of the problem.
         message: String,
     },
 }
 
-/// What a failed call means for the data.
+/// The effect of a failed call on the data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// It certainly changed nothing, and will not.
+    /// The call was not applied, and never will be.
     NotApplied,
-    /// It may have changed what was asked, or may yet.
+    /// Indeterminate: the call may have been applied, or may still be.
     Unknown,
 }
 
-/// One endpoint that could not be used.
+/// A failed attempt to connect to one endpoint.
 #[derive(Debug, Clone)]
 pub struct Attempt {
-    /// Its address.
+    /// The endpoint's address.
     pub endpoint: String,
-    /// Why it could not be used.
+    /// The cause of the failure.
     pub cause: Cause,
 }
 
 impl Error {
-    /// Whether anything may have changed.
+    /// Returns whether the call may have changed data.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
         match self {
@@ -154,14 +151,15 @@ impl Error {
 }
 
 impl Attempt {
-    /// Whether a node answered there, on a port that is not for clients. The cause then says which
-    /// is.
+    /// Whether a node responded on a port other than its client port. The cause then names the
+    /// right port.
     #[must_use]
     pub fn is_wrong_port(&self) -> bool {
         self.cause.downcast_ref().is_some_and(Failure::is_wrong_port)
     }
 
-    /// The innermost cause in words: what wraps a refused connection only says "transport error".
+    /// Returns the message of the innermost cause, which is more specific than the outer "transport
+    /// error".
     #[must_use]
     pub fn reason(&self) -> String {
         Root(&*self.cause).to_string()
@@ -174,7 +172,7 @@ impl fmt::Display for Attempt {
     }
 }
 
-/// The attempts on one line.
+/// Displays the attempts on one line.
 struct Listed<'a>(&'a [Attempt]);
 
 impl fmt::Display for Listed<'_> {
@@ -188,7 +186,7 @@ impl fmt::Display for Listed<'_> {
     }
 }
 
-/// The innermost cause: what wraps a refused connection only says "transport error".
+/// Displays the innermost cause, which is more specific than the outer "transport error".
 pub(crate) struct Root<'a>(pub(crate) &'a (dyn StdError + 'static));
 
 impl fmt::Display for Root<'_> {
@@ -201,12 +199,12 @@ impl fmt::Display for Root<'_> {
     }
 }
 
-/// What the system or a library says, as far as it tells people anything.
+/// Replaces obscure OS and library messages, and strips OS error numbers.
 fn plain_words(text: &str) -> &str {
     match text {
-        _ if text.starts_with("failed to lookup address information") => "no host has that name",
-        // The beginning of an answer in HTTP/1 makes no frame of HTTP/2.
-        _ if text.ends_with("frame with invalid size") => "who answers there is no kvorum node",
+        _ if text.starts_with("failed to lookup address information") => "unknown host",
+        // An HTTP/1 response is not a valid HTTP/2 frame.
+        _ if text.ends_with("frame with invalid size") => "the endpoint is not a Kvorum node",
         _ => text.split(" (os error ").next().unwrap_or(text),
     }
 }
@@ -222,7 +220,7 @@ mod tests {
         let refused = io::Error::from_raw_os_error(111).to_string();
         assert_eq!(plain_words(&refused), refused.split(" (").next().unwrap());
         let unknown = "failed to lookup address information: Name or service not known";
-        assert_eq!(plain_words(unknown), "no host has that name");
+        assert_eq!(plain_words(unknown), "unknown host");
         assert_eq!(plain_words("gone away"), "gone away");
     }
 

@@ -39,6 +39,5 @@ pub use kvorum_quorum::Level;
 
 pub use kvorum_ring::Token;
 
-/// Values and keys are [`Bytes`]: cheap to clone, and an answer's are slices of the
-/// message it came in.
+/// Keys and values are [`Bytes`]: cheap to clone, and sliced from the response without copying.
 pub use bytes::Bytes;

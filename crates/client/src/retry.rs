@@ -1,4 +1,4 @@
-//! Runs one request to its end: which failures are retried, how soon, and within which budget.
+//! Runs one request to completion: which failures are retried, how soon, and within which budget.
 
 pub(crate) mod backoff;
 pub(crate) mod budget;

@@ -1,6 +1,6 @@
-//! CSV as spreadsheets write it: commas, semicolons, tabs or bars between the cells, quotes around
-//! what holds any of these or a line break, and a header that names the columns. Where a row ends
-//! is `csv/rows.rs`'s matter, and which column is what `csv/header.rs`'s.
+//! CSV as spreadsheets write it: cells separated by commas, semicolons, tabs or bars, quoted if
+//! they contain a separator or a line break, with a header that names the columns. `csv/rows.rs`
+//! finds row boundaries, and `csv/header.rs` maps the columns.
 
 mod header;
 mod rows;
@@ -19,14 +19,14 @@ use crate::limits::MAX_HEADER;
 use crate::read::Parser;
 use crate::{BadLine, Entry, Expiry, Record, Value, expiry};
 
-/// Titles stand above a header, but no more lines than these.
+/// The header must be within this many rows of the start, after any title rows.
 const HEADER_WITHIN: usize = 10;
 
 /// Reads a file row by row.
 pub(crate) struct CsvReader<R> {
     rows: ::csv::Reader<Rows<R>>,
     header: Header,
-    /// Rows that were read while the header was looked for, the last first.
+    /// Rows read ahead while searching for the header, in reverse order.
     read: Vec<(u64, ByteRecord)>,
     note: Option<String>,
     has_told_old_text: bool,
@@ -34,10 +34,10 @@ pub(crate) struct CsvReader<R> {
 
 impl<R: BufRead> CsvReader<R> {
     /// # Errors
-    /// When nobody can tell which columns hold keys and values.
+    /// If the key and value columns cannot be determined.
     pub(crate) fn open(text: R, head: &[u8], columns: Columns) -> io::Result<CsvReader<R>> {
         let separator = rows::separator(head);
-        // Rows come one by one, each without a blank line before it.
+        // `Rows` yields one row at a time, without preceding blank lines.
         let mut builder = ReaderBuilder::new();
         let builder = builder.has_headers(false).flexible(true).delimiter(separator);
         let mut rows = builder.from_reader(Rows::new(text, separator));
@@ -67,7 +67,7 @@ fn next_row<R: BufRead>(
 ) -> io::Result<Option<(u64, ByteRecord)>> {
     let mut row = ByteRecord::new();
     let is_there = rows.read_byte_record(&mut row).map_err(|error| match error.into_kind() {
-        // Its own conversion would hide what kind of error it is.
+        // The csv crate's own conversion would hide the error kind.
         ::csv::ErrorKind::Io(error) => error,
         other => io::Error::new(io::ErrorKind::InvalidData, format!("{other:?}")),
     })?;
@@ -99,8 +99,8 @@ impl Header {
         if filled > self.width || row.len() < self.width {
             let cells = row.len();
             let told = format!(
-                "it has {cells} cells, and there are {} columns; a cell that holds the separator \
-                 or a quote needs quotes",
+                "the row has {cells} cells, but there are {} columns; quote cells that contain the \
+                 separator or a quote",
                 self.width
             );
             return Err(BadLine(told));
@@ -115,7 +115,7 @@ impl Header {
         let cell = |column: usize| row.get(column).unwrap_or_default();
         let key = Bytes::copy_from_slice(cell(self.key));
         if key.is_empty() {
-            return Err(BadLine("the cell of its key is empty".into()));
+            return Err(BadLine("the key is empty".into()));
         }
         let (bytes, expiry) = match &self.layout {
             Layout::Value { value, end } => {
@@ -128,7 +128,7 @@ impl Header {
     }
 }
 
-/// A cell behind a blank, which hid its quotes from the parser.
+/// Strips a cell's leading space, and the quotes that the space hid from the parser.
 fn without_blank(cell: &[u8]) -> Vec<u8> {
     let cell = cell.strip_prefix(b" ").unwrap_or(cell);
     let Some(inner) = cell.strip_prefix(b"\"").and_then(|cell| cell.strip_suffix(b"\"")) else {
@@ -136,7 +136,7 @@ fn without_blank(cell: &[u8]) -> Vec<u8> {
     };
     let mut after_quote = false;
     let is_kept = |byte: &u8| {
-        // Of two quotes the second is left away.
+        // Collapse doubled quotes.
         after_quote = *byte == b'"' && !after_quote;
         *byte != b'"' || after_quote
     };
@@ -151,8 +151,8 @@ fn spelled(cell: &[u8]) -> Result<Expiry, BadLine> {
     }
 }
 
-/// A row as JSON, in the order of its columns. Every cell is a text: what looks like a number may
-/// be a postcode.
+/// Converts a row to a JSON object, in column order. Every cell becomes a string, because an
+/// apparent number may be a postcode.
 fn object<'a>(
     names: &[(usize, String)],
     cell: impl Fn(usize) -> &'a [u8],
@@ -161,15 +161,15 @@ fn object<'a>(
     for (column, name) in names {
         let text = str::from_utf8(cell(*column)).map_err(|_| {
             BadLine(format!(
-                "its `{name}` is no UTF-8 text; --encoding windows-1252 would convert an old code \
-                 page"
+                "column `{name}` is not valid UTF-8; --encoding windows-1252 would convert a \
+                 legacy code page"
             ))
         })?;
         if object.len() > 1 {
             object.push(b',');
         }
         for (text, behind) in [(name.as_str(), &b":"[..]), (text, b"")] {
-            serde_json::to_writer(&mut object, text).expect("a text always makes JSON");
+            serde_json::to_writer(&mut object, text).expect("a string always serialises");
             object.extend(behind);
         }
     }

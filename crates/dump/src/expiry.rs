@@ -1,10 +1,11 @@
-//! When a value ends, in the spellings that people and spreadsheets use, and mistaken for seconds.
+//! Parses expiry times in the formats that people and spreadsheets use, and detects seconds given
+//! instead of milliseconds.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use crate::{BadLine, Expiry};
 
-/// In March 1973: before it nothing ends that is stored here, and what is meant are seconds.
+/// March 1973. No real expiry is earlier, so a smaller number is assumed to be in seconds.
 const FIRST_MS: u64 = 100_000_000_000;
 
 const MONTHS: [&str; 12] = [
@@ -22,7 +23,7 @@ const MONTHS: [&str; 12] = [
     "December",
 ];
 
-/// Milliseconds since 1970, unless they are something else.
+/// Validates an expiry in milliseconds since 1970.
 pub(crate) fn checked(unix_ms: u64) -> Result<Expiry, BadLine> {
     if unix_ms >= FIRST_MS {
         return Ok(Expiry::At(unix_ms));
@@ -35,14 +36,13 @@ pub(crate) fn checked(unix_ms: u64) -> Result<Expiry, BadLine> {
     Err(BadLine(format!("expires_at is in milliseconds; {unix_ms} is in {month} {year}{never}")))
 }
 
-/// A number of milliseconds, as digits or as a spreadsheet writes large numbers; or an RFC 3339
-/// time.
+/// Parses milliseconds, as an integer or in a spreadsheet's float notation, or an RFC 3339 time.
 pub(crate) fn parse(text: &str) -> Result<Expiry, BadLine> {
     let text = text.trim();
     if let Ok(unix_ms) = text.parse::<u64>() {
         return checked(unix_ms);
     }
-    // Beyond this a float skips whole numbers.
+    // Above this limit, a float cannot represent every integer.
     let whole = text
         .parse::<f64>()
         .ok()
@@ -50,7 +50,7 @@ pub(crate) fn parse(text: &str) -> Result<Expiry, BadLine> {
     if let Some(number) = whole {
         return checked(number as u64);
     }
-    // A date is not mistaken for seconds, and an early one has simply passed.
+    // A date cannot be mistaken for seconds, so an early one has simply expired.
     rfc3339(text).map(|unix_ms| Expiry::At(unix_ms.max(FIRST_MS))).ok_or_else(|| {
         BadLine(format!(
             "expires_at is `{text}`; write milliseconds since 1970, such as 4102444800000, or \
@@ -59,7 +59,8 @@ pub(crate) fn parse(text: &str) -> Result<Expiry, BadLine> {
     })
 }
 
-/// Milliseconds since 1970, and 0 for earlier times. `humantime` reads only UTC.
+/// Returns milliseconds since 1970, or 0 for earlier times. Applies the offset itself, because
+/// `humantime` parses only UTC.
 fn rfc3339(text: &str) -> Option<u64> {
     if !text.is_ascii() || !matches!(text.get(10..11)?, "T" | "t" | " ") {
         return None;
@@ -76,7 +77,7 @@ fn rfc3339(text: &str) -> Option<u64> {
         let minutes = number(hours, 23)? * 60 + number(minutes, 59)?;
         (local, if offset.starts_with('-') { -minutes } else { minutes })
     };
-    // The rest of an early date is checked as that of a leap year.
+    // Validate the rest of a pre-1970 date against a leap year.
     let is_early = number(local.get(..4)?, 9999)? < 1970;
     let year = if is_early { "1972" } else { &local[..4] };
     let utc = format!("{year}{}T{}Z", local.get(4..10)?, local.get(11..)?);

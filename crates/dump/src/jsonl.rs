@@ -1,6 +1,6 @@
-//! One JSON object to a line. It carries any bytes, expiry and concurrent values. Files that hold
-//! the same objects in an array, or spread over lines, are taken apart in `jsonl/document.rs`;
-//! what is not quite such an object is `jsonl/loose.rs`'s.
+//! JSON Lines: one object per line. It can represent any bytes, expiry times and siblings.
+//! `jsonl/document.rs` splits arrays and multi-line objects, and `jsonl/loose.rs` parses objects
+//! that deviate from the export format.
 
 mod document;
 mod loose;
@@ -19,7 +19,7 @@ use crate::{BadLine, Entry, Expiry, Loss, Record, expiry};
 use document::Documents;
 use text::Text;
 
-/// A line. With one value its fields stand beside the key, with several in `values`.
+/// One line. A single value's fields are next to the key; siblings are in `values`.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Object {
@@ -61,14 +61,14 @@ pub(crate) struct JsonReader<R> {
 }
 
 enum Objects<R> {
-    /// Whose first line has not been read.
+    /// The first line has not been read yet.
     Unread(Option<R>),
     Lines(Lines<Again<R>>),
     /// In an array, or spread over lines.
     Spread(Documents<Again<R>>),
 }
 
-/// A text whose first line is read once more.
+/// The input, with its already consumed first line put back.
 type Again<R> = io::Chain<Cursor<Vec<u8>>, R>;
 
 impl<R: BufRead> JsonReader<R> {
@@ -76,12 +76,12 @@ impl<R: BufRead> JsonReader<R> {
         JsonReader { objects: Objects::Unread(Some(text)), has_told_fields: false }
     }
 
-    /// The line and the text of the next object, or of what stands in its place.
+    /// Returns the line number and text of the next object, or of the invalid input in its place.
     fn next_text(&mut self) -> io::Result<Option<(u64, Option<Vec<u8>>)>> {
         loop {
             match &mut self.objects {
                 Objects::Unread(text) => {
-                    self.objects = Objects::begin(text.take().expect("it is begun once"))?;
+                    self.objects = Objects::begin(text.take().expect("the input is taken once"))?;
                 }
                 Objects::Spread(documents) => return documents.next(),
                 Objects::Lines(lines) => {
@@ -96,7 +96,7 @@ impl<R: BufRead> JsonReader<R> {
 }
 
 impl<R: BufRead> Objects<R> {
-    /// Looks at the first line that is not blank.
+    /// Chooses the layout from the first non-blank line.
     fn begin(mut text: R) -> io::Result<Objects<R>> {
         let mut first = Vec::new();
         let mut blank = 0;
@@ -117,12 +117,12 @@ impl<R: BufRead> Objects<R> {
     }
 }
 
-/// Whether a first line begins an array, or an object that goes on behind it. One that is merely
-/// broken ends within a text.
+/// Whether the first line starts an array or a multi-line object. A merely truncated line typically
+/// ends inside a string.
 fn is_spread(first: &[u8]) -> bool {
     let is_cut_off = first.len() == HEAD;
     let first = first.trim_ascii();
-    // An object so long has its line for itself: nobody sees how that ends.
+    // The end of such a long line is not visible, so assume one object per line.
     if is_cut_off {
         return first.starts_with(b"[");
     }
@@ -152,18 +152,18 @@ impl<R: BufRead + Send> Parser for JsonReader<R> {
     }
 }
 
-/// The pair, and a note of fields that are ignored.
+/// Returns the record, and a note about ignored fields.
 fn parse(text: &[u8]) -> Result<(Record, Option<String>), BadLine> {
     check_json(text)?;
     match serde_json::from_slice::<Object>(text) {
-        // The value is missing or null, and only the loose parser can say which.
+        // The value is missing or null, and only the loose parser can distinguish the two.
         Ok(Object { value: None, values: None, .. }) => loose::parse(text, ""),
         Ok(object) => Ok((pair(object)?, None)),
         Err(error) => loose::parse(text, &error.to_string()),
     }
 }
 
-/// What an object says, once it is one.
+/// Converts a parsed object to a record.
 fn pair(object: Object) -> Result<Record, BadLine> {
     let key = bytes("key", object.key, object.key_encoding)?;
     let values = match (object.value, object.values) {
@@ -175,7 +175,7 @@ fn pair(object: Object) -> Result<Record, BadLine> {
         (None, None) => return Err(BadLine("there is no \"value\"".into())),
         (_, Some(_)) => {
             return Err(BadLine(
-                "\"values\" and the fields of one value exclude each other".into(),
+                "\"values\" and the fields of a single value exclude each other".into(),
             ));
         }
     };
@@ -196,7 +196,7 @@ fn pair(object: Object) -> Result<Record, BadLine> {
     Ok(Record { key, values: values.into_iter().map(value).collect::<Result<_, _>>()? })
 }
 
-/// Nothing for a key without any value. Nothing is left away.
+/// Writes a record losslessly. Writes nothing for a key without values.
 pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> Loss {
     let (key, key_encoding) = text(&record.key);
     let mut object =
@@ -213,7 +213,7 @@ pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> Loss {
             object.values = Some(values.iter().map(Value::of).collect());
         }
     }
-    serde_json::to_writer(&mut *out, &object).expect("texts and numbers always make JSON");
+    serde_json::to_writer(&mut *out, &object).expect("strings and numbers always serialise");
     out.push(b'\n');
     Loss::default()
 }
@@ -237,7 +237,7 @@ impl Encoding {
     }
 }
 
-/// A `null` says something else than nothing.
+/// Distinguishes an explicit `null` from a missing field.
 fn even_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<u64>>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
 }
@@ -249,7 +249,8 @@ fn text(bytes: &[u8]) -> (String, Encoding) {
 
 fn bytes(what: &str, text: String, encoding: Encoding) -> Result<Bytes, BadLine> {
     let text = Text { text, is_base64: encoding == Encoding::Base64 };
-    let bytes = text.into_bytes().ok_or_else(|| BadLine(format!("the {what} is no base64")))?;
+    let bytes =
+        text.into_bytes().ok_or_else(|| BadLine(format!("the {what} is not valid base64")))?;
     Ok(bytes.into())
 }
 

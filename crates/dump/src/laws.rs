@@ -1,5 +1,5 @@
-//! What holds for any input of the readers. The property tests here and the targets in
-//! `fuzz/` call the same functions, which panic on a violation.
+//! Properties that hold for any input. The property tests here and the targets in `fuzz/` call the
+//! same functions, which panic on a violation.
 
 use std::io::Cursor;
 
@@ -10,7 +10,7 @@ use crate::{
     add_bom_if_ambiguous,
 };
 
-/// Any file is read without a panic, in the order of its lines, and its pairs survive an export.
+/// Any file is read without a panic, in line order, and its records survive an export.
 pub fn any_file(dump: OutputFormat, file: &[u8]) {
     let Ok(entries) = read(dump, file.to_vec(), Encoding::Bytes) else { return };
     assert!(entries.iter().all(|entry| entry.line <= entry.next_line));
@@ -20,7 +20,7 @@ pub fn any_file(dump: OutputFormat, file: &[u8]) {
     round_trip(dump, &pairs);
 }
 
-/// What an export writes is imported exactly. Empty keys are left out: no cluster has one.
+/// An export is imported exactly. Empty keys are excluded, because no cluster has one.
 pub fn round_trip(dump: OutputFormat, pairs: &[(Bytes, Bytes)]) {
     let pairs: Vec<_> = pairs.iter().filter(|(key, _)| !key.is_empty()).cloned().collect();
     let mut file = Vec::new();
@@ -46,7 +46,7 @@ mod tests {
 
     use super::*;
 
-    /// Pieces that mean something to a reader, separated by bars.
+    /// Tokens that are significant to a reader, separated by bars.
     const PIECES: &[u8] = b"\t|\n|\r|\\|t|\"|,| |[|]|{|}|:|\0|null|id|7|\xef\xbb\xbf|\xff\xfe|\
         P*M\x18|\x1f\x8b\x08|\"key\":\"k\"|\"values\":[|{\"key\":\"k\",\"value\":\"v\"}\n|\
         {\"key\":\"k\",\"value\":\"v\",\"expires_at\":|\"2100-01-01T00:00:00|+05:30\"}|Z\"}";

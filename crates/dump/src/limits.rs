@@ -1,22 +1,22 @@
-//! The limits on the shape of an imported file. Each is checked before anything is built from the
-//! input. The limits on the length of a line are in `lines.rs`.
+//! Limits on the structure of an imported file. Each is checked before the input is parsed into
+//! memory. The limits on line length are in `lines.rs`.
 
 use crate::BadLine;
 
-/// Levels of JSON arrays and objects: as many as the parser accepts.
+/// Maximum nesting of JSON arrays and objects; the same as the parser's limit.
 pub(crate) const MAX_DEPTH: usize = 127;
-/// Fields and array elements of one JSON object, at all levels together.
+/// Maximum number of fields and array elements in one JSON object, across all levels.
 const MAX_ELEMENTS: usize = 65_536;
-/// Concurrent values of one key; ten times what a node accepts.
+/// Maximum number of siblings of one key; ten times the limit of a node.
 pub(crate) const MAX_VALUES: usize = 1000;
-/// Cells of a CSV row: as many as a spreadsheet has columns.
+/// Maximum number of cells in a CSV row; the column limit of a spreadsheet.
 pub(crate) const MAX_COLUMNS: usize = 16_384;
-/// Bytes of a CSV header.
+/// Maximum size of a CSV header, in bytes.
 pub(crate) const MAX_HEADER: usize = 1024 * 1024;
-/// Bytes that are kept of each end of a message that quotes the file.
+/// Bytes kept at each end of a long message that quotes the file.
 const MESSAGE_END: usize = 400;
 
-/// Refuses JSON that would take far more memory as a tree than as text.
+/// Rejects JSON that would take far more memory as a tree than as text.
 pub(crate) fn check_json(text: &[u8]) -> Result<(), BadLine> {
     let (mut depth, mut elements, mut is_in_string) = (0_usize, 0, false);
     let mut bytes = text.iter();
@@ -31,19 +31,19 @@ pub(crate) fn check_json(text: &[u8]) -> Result<(), BadLine> {
             _ => {}
         }
         if depth > MAX_DEPTH {
-            return Err(BadLine(format!("it is nested more than {MAX_DEPTH} levels deep")));
+            return Err(BadLine(format!("the JSON is nested more than {MAX_DEPTH} levels deep")));
         }
         if elements > MAX_ELEMENTS {
             return Err(BadLine(format!(
-                "it has more than {MAX_ELEMENTS} fields and elements; remove those that an import \
-                 does not use"
+                "the JSON has more than {MAX_ELEMENTS} fields and elements; remove those that an \
+                 import does not use"
             )));
         }
     }
     Ok(())
 }
 
-/// A message without its middle, if it quotes too much. Its end says what to do.
+/// Elides the middle of a long message. The end is kept, because it contains the advice.
 pub(crate) fn shortened(message: String) -> String {
     if message.len() <= 2 * MESSAGE_END {
         return message;

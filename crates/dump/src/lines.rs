@@ -1,18 +1,17 @@
-//! Owns cutting an input into numbered lines, none longer than a bound. The parsers
-//! interpret them.
+//! Splits an input into numbered lines of bounded length, for the parsers.
 
 use std::io::{self, BufRead, Read};
 
-/// No pair that a cluster takes needs a longer line, whatever is escaped in it.
+/// Maximum line length. It fits any entry that a cluster accepts, even fully escaped.
 pub(crate) const LONGEST: usize = 16 * 1024 * 1024;
 
-/// A longer line is skipped, but only up to this length: the input may have no end.
+/// Longer lines are skipped, but only up to this length, because the input may be infinite.
 pub(crate) const ENDLESS: u64 = 256 * 1024 * 1024;
 
-/// The error for what begins on this line and exceeds [`ENDLESS`].
+/// Returns the error for an entry that starts on `line` and exceeds [`ENDLESS`].
 pub(crate) fn endless(line: u64) -> io::Error {
     let message = format!(
-        "what begins on line {line} has no end within {} MiB; is it the right file?",
+        "the entry that starts on line {line} has no end within {} MiB; is it the right file?",
         ENDLESS >> 20
     );
     io::Error::new(io::ErrorKind::InvalidData, message)
@@ -26,19 +25,19 @@ pub(crate) struct Lines<R> {
     longest: usize,
 }
 
-/// One line, without its end.
+/// One line, without its terminator.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Line {
     /// The line's number, from 1.
     pub(crate) number: u64,
-    /// How many bytes of the input it is, its end included.
+    /// The line's length in bytes, including its terminator.
     pub(crate) length: u64,
-    /// Nothing if it is too long.
+    /// `None` if the line is too long.
     pub(crate) text: Option<Vec<u8>>,
 }
 
 impl<R: BufRead> Lines<R> {
-    /// `lines` are already read.
+    /// `lines` is the number of lines already consumed.
     pub(crate) fn new(input: R, lines: u64) -> Lines<R> {
         Lines { input, number: lines, longest: LONGEST }
     }
@@ -60,7 +59,7 @@ impl<R: BufRead> Lines<R> {
         }
         if text.last() == Some(&b'\n') {
             text.pop();
-            // A carriage return within a value is escaped, so this one came with the line's end.
+            // Carriage returns in values are escaped, so this one is part of the terminator.
             if text.last() == Some(&b'\r') {
                 text.pop();
             }

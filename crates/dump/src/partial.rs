@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::OutputFormat;
 
-/// No more is read of a cursor file, which holds one key and a few names.
+/// Maximum bytes read from a cursor file, which holds only one key and a few names.
 const MAX_CHECKPOINT_BYTES: u64 = 64 * 1024;
 
 /// An output file that gets its name only when it is complete. A lock excludes a second writer.
@@ -81,25 +81,26 @@ impl PartialFile {
         name: &Path,
         find: impl FnOnce(&PartialFile) -> io::Result<Option<Checkpoint>>,
     ) -> io::Result<(PartialFile, Option<Checkpoint>)> {
-        // A link stays a link: its target is replaced.
+        // Resolve symlinks, so that the target is replaced and the link is preserved.
         let name = if name.exists() { fs::canonicalize(name)? } else { name.to_owned() };
         let path = with_suffix(&name, ".partial");
         let file =
             OpenOptions::new().create(true).truncate(false).read(true).write(true).open(&path)?;
         file.try_lock().map_err(|error| match error {
-            TryLockError::WouldBlock => {
-                io::Error::new(io::ErrorKind::ResourceBusy, "another export to it is under way")
-            }
+            TryLockError::WouldBlock => io::Error::new(
+                io::ErrorKind::ResourceBusy,
+                "another export to this file is in progress",
+            ),
             TryLockError::Error(error) => error,
         })?;
-        // Who may not read the old one may not read the new one either.
+        // The new file must not be more widely readable than the one it replaces.
         if let Ok(old) = fs::metadata(&name) {
             restrict(&file, old.permissions())?;
         }
         let mut partial = PartialFile { name, path, file, written: 0 };
         let checkpoint = find(&partial)?;
         if checkpoint.is_none() {
-            // Before the content goes, so that a checkpoint never stands without what it tells of.
+            // Remove the checkpoint before truncating, so that it never outlives its data.
             remove(&partial.checkpoint_path())?;
         }
         partial.written = checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.length);
@@ -114,7 +115,7 @@ impl PartialFile {
         &self.path
     }
 
-    /// Its length in bytes, without the remains of a failed write.
+    /// The file's length in bytes, excluding the remains of a failed write.
     #[must_use]
     pub fn written(&self) -> u64 {
         self.written
@@ -147,7 +148,7 @@ impl PartialFile {
     /// # Panics
     /// If the checkpoint's length is not [`PartialFile::written`].
     pub fn checkpoint(&self, checkpoint: &Checkpoint) -> io::Result<()> {
-        assert_eq!(checkpoint.length, self.written, "a checkpoint tells of all that is written");
+        assert_eq!(checkpoint.length, self.written, "a checkpoint covers all written bytes");
         self.file.sync_data()?;
         let path = self.checkpoint_path();
         let new = with_suffix(&path, ".new");
@@ -169,7 +170,7 @@ impl PartialFile {
         File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
     }
 
-    /// The checkpoint, if there is one and the file has what it tells of.
+    /// Returns the checkpoint, if there is one and the file is at least as long as it records.
     fn read_checkpoint(&self) -> io::Result<Option<Checkpoint>> {
         let mut text = Vec::new();
         match File::open(self.checkpoint_path()) {
@@ -187,12 +188,12 @@ impl PartialFile {
     }
 }
 
-/// Lets others do with a file what they may do with an older one. Its owner goes on writing it.
+/// Copies the permissions of an older file, but keeps the file writable by its owner.
 #[cfg(unix)]
 fn restrict(file: &File, like: fs::Permissions) -> io::Result<()> {
     use std::os::unix::fs::PermissionsExt;
     let mode = like.mode() & 0o777 | 0o200;
-    // Some file systems have one mode for all files, and refuse to set any.
+    // Some file systems have one mode for all files, and reject any change.
     if file.metadata()?.permissions().mode() & 0o777 == mode {
         return Ok(());
     }

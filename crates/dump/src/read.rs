@@ -35,13 +35,13 @@ pub struct ReadOptions {
 #[derive(Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Entry {
-    /// The line on which it starts, from 1.
+    /// The line on which the entry starts, from 1.
     pub line: u64,
-    /// The line to resume from after it; the same line if that may hold further entries.
+    /// The line to resume from after the entry; the same line if that may hold further entries.
     pub next_line: u64,
-    /// The record, or why there is none.
+    /// The record, or the reason why the line is invalid.
     pub record: Result<Record, BadLine>,
-    /// A warning that the input may not mean what was read. Each kind is given once.
+    /// A warning that the input may have been misinterpreted. Each kind is given once.
     pub note: Option<String>,
 }
 
@@ -189,7 +189,7 @@ impl fmt::Debug for Reader {
 
 impl BadLine {
     pub(crate) fn too_long() -> BadLine {
-        BadLine("it is too long for any pair".into())
+        BadLine("the line is too long for any entry".into())
     }
 }
 

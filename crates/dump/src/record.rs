@@ -26,7 +26,7 @@ pub struct Value {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Expiry {
-    /// The dump does not say; the importer chooses a TTL.
+    /// The dump does not specify an expiry; the importer chooses a TTL.
     Unspecified,
     /// The value never expires.
     Never,

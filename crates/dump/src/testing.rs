@@ -24,7 +24,7 @@ pub(crate) fn pair(key: &[u8], value: &[u8], expiry: Expiry) -> Record {
     Record { key: Bytes::copy_from_slice(key), values: vec![Value { bytes, expiry }] }
 }
 
-/// All that a file holds, with the numbers of its lines.
+/// Reads all entries of a file.
 pub(crate) fn read(format: Format, file: &[u8], columns: Columns) -> io::Result<Vec<Entry>> {
     let text =
         TextFile::new(io::Cursor::new(file.to_vec()), kvorum_textfile::Encoding::Bytes).unwrap();
@@ -33,7 +33,7 @@ pub(crate) fn read(format: Format, file: &[u8], columns: Columns) -> io::Result<
     std::iter::from_fn(|| reader.next().transpose()).collect()
 }
 
-/// The lines, keys and first values of all pairs; a bad line is told in the place of its value.
+/// Returns each entry's line, key and first value. For a bad line, the error replaces the value.
 pub(crate) fn shown(format: Format, file: &[u8], columns: Columns) -> Vec<(u64, String, String)> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let show = |entry: Entry| match entry.record {

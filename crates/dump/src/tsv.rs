@@ -1,6 +1,6 @@
-//! `key<TAB>value`, with tab, newline, carriage return and backslash as `\t`, `\n`, `\r` and `\\`,
-//! and every other byte as it is. A backslash before anything else is a backslash, and is written
-//! as one: so a file of JSON values, say, is read as it is meant, and comes out as it went in.
+//! `key<TAB>value`. Tab, newline, carriage return and backslash are escaped as `\t`, `\n`, `\r` and
+//! `\\`; all other bytes are literal. A backslash before any other byte is literal too, in both
+//! directions, so that a file of JSON values round-trips unchanged.
 
 mod notes;
 
@@ -15,7 +15,7 @@ use notes::Notes;
 /// How TSV is read.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct TsvOptions {
-    /// Without them, every backslash is a backslash.
+    /// If false, every backslash is literal.
     pub(crate) has_escapes: bool,
     /// Earlier lines are not imported, and get no notes.
     pub(crate) from_line: u64,
@@ -63,14 +63,14 @@ impl<R: BufRead + Send> Parser for TsvReader<R> {
     }
 }
 
-/// Whether nothing stands there: blanks, or the empty cells of a spreadsheet. A key may be a blank,
-/// but not empty.
+/// Whether a line has only whitespace, or a spreadsheet's empty cells. A key may be a space, but
+/// not empty.
 fn is_blank(line: &[u8]) -> bool {
     line.trim_ascii().is_empty() && (line.starts_with(b"\t") || !line.contains(&b'\t'))
 }
 
-/// Whether carriage returns alone end the lines, and do not stand in values: what they part are
-/// pairs. The last part may be cut off.
+/// Whether lone carriage returns terminate lines, rather than occur in values: every part between
+/// them must contain a tab. The last part may be truncated.
 pub(crate) fn has_old_line_ends(head: &[u8]) -> bool {
     let mut parts = head.split(|byte| *byte == b'\r').rev().skip(1).filter(|part| !part.is_empty());
     let last = head.rsplit(|byte| *byte == b'\r').next().unwrap_or_default();
@@ -86,7 +86,7 @@ fn parse(line: &[u8], has_escapes: bool) -> Result<Record, BadLine> {
     Ok(Record { key: decode(key).into(), values: vec![value] })
 }
 
-/// The newest value; nothing for a key without any.
+/// Writes the newest value. Writes nothing for a key without values.
 pub(crate) fn write(record: &Record, out: &mut Vec<u8>) -> Loss {
     let Some(newest) = record.values.first() else { return Loss::default() };
     escape(&record.key, out);
@@ -102,7 +102,7 @@ fn split(line: &[u8]) -> Result<(&[u8], &[u8]), BadLine> {
     Ok((&line[..tab], &line[tab + 1..]))
 }
 
-/// The letter that stands for a byte behind a backslash.
+/// Returns the escape letter for a byte.
 fn letter(byte: u8) -> Option<u8> {
     match byte {
         b'\t' => Some(b't'),
@@ -116,7 +116,7 @@ fn letter(byte: u8) -> Option<u8> {
 pub(crate) fn escape(bytes: &[u8], out: &mut Vec<u8>) {
     for (at, &byte) in bytes.iter().enumerate() {
         let next = bytes.get(at + 1);
-        // A backslash may stand alone unless what follows would make an escape of it.
+        // A backslash needs no escaping unless the following output would turn it into an escape.
         let alone = byte == b'\\'
             && !next.is_some_and(|&next| unescaped(next).is_some() || letter(next).is_some());
         match letter(byte) {
@@ -126,7 +126,7 @@ pub(crate) fn escape(bytes: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// The byte that a letter behind a backslash stands for.
+/// Returns the byte that an escape letter represents.
 fn unescaped(letter: u8) -> Option<u8> {
     match letter {
         b't' => Some(b'\t'),
@@ -164,7 +164,7 @@ mod tests {
         super::parse(line, true)
     }
 
-    /// Bytes among which those that matter are common.
+    /// Random bytes, biased towards those that need escaping.
     fn bytes() -> impl Strategy<Value = Vec<u8>> {
         prop::collection::vec(
             prop_oneof![Just(b'\\'), Just(b't'), Just(b'n'), Just(b'\t'), Just(b'\r'), any::<u8>()],
@@ -213,16 +213,20 @@ mod tests {
         let pair = |line, key: &str, value: &str| (line, key.to_owned(), value.to_owned());
         assert_eq!(tsv("a\tb\n\n  \r\nc\td"), [pair(1, "a", "b"), pair(4, "c", "d")]);
         assert_eq!(tsv("a\tb\rc\td\r"), [pair(1, "a", "b"), pair(2, "c", "d")]);
-        assert_eq!(tsv("a\tb\rc"), [pair(1, "a", "b\rc")], "this one stands in a value");
+        assert_eq!(
+            tsv("a\tb\rc"),
+            [pair(1, "a", "b\rc")],
+            "this carriage return is part of a value"
+        );
         assert_eq!(
             tsv("\t\t\n \t\n"),
             [pair(2, " ", "")],
-            "a row of empty cells is none, and a blank is a key"
+            "a row of empty cells is skipped, but a space is a key"
         );
         assert_eq!(
             tsv("a\t\n\tb"),
             [pair(1, "a", ""), pair(2, "", "b")],
-            "the nodes refuse an empty key"
+            "the nodes reject an empty key"
         );
     }
 

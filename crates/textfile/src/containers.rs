@@ -1,12 +1,11 @@
-//! Recognizes archives and binary formats that are refused, because reading them as text would
-//! give garbage.
+//! Recognises and rejects archives and binary formats, which would be garbage if read as text.
 
 use crate::Error;
 
 /// The length of a tar header.
 pub(crate) const TAR_HEADER: usize = 512;
 
-/// The first bytes, the name of the compression, and the command that unpacks it.
+/// The magic bytes, the name of the compression, and the command that decompresses it.
 const COMPRESSED: [(&[u8], &str, &str); 8] = [
     (b"\xfd7zXZ\0", "xz", "xz -d"),
     (b"\x04\x22\x4d\x18", "lz4", "lz4 -d"),
@@ -18,7 +17,7 @@ const COMPRESSED: [(&[u8], &str, &str); 8] = [
     (b"\xff\x06\0\0sNaPpY", "Snappy", "snzip -d"),
 ];
 
-/// The first bytes, what the file is, and what to do.
+/// The magic bytes, the kind of file, and advice.
 const CONTAINERS: [(&[u8], &str, &str); 6] = [
     (b"Rar!\x1a\x07", "a RAR archive", "extract the file first, with `unrar x`"),
     (b"!<arch>\n", "an ar archive", "extract the file first, with `ar x`"),
@@ -28,7 +27,7 @@ const CONTAINERS: [(&[u8], &str, &str); 6] = [
     (b"PAR1\x15", "a Parquet file", "convert it to CSV or JSON lines"),
 ];
 
-/// Why a file that begins with these bytes is refused, if it is.
+/// Returns the error for a file that starts with these bytes, if it is rejected.
 pub(crate) fn refusal(first: &[u8]) -> Option<Error> {
     let compressed = |with, unpack| Some(Error::Compressed { with, unpack });
     let container = |kind, advice| Some(Error::Container { kind, advice });
@@ -54,12 +53,12 @@ pub(crate) fn refusal(first: &[u8]) -> Option<Error> {
     }
 }
 
-/// Whether these bytes may begin a tar header: its first field is a file name, which has no tab.
+/// Whether these bytes may start a tar header, whose first field is a file name without tabs.
 pub(crate) fn may_be_tar(first: &[u8]) -> bool {
     !first.iter().take(100).any(|byte| *byte == b'\t')
 }
 
-/// Decided by the header's checksum, which every dialect has. Text may contain `ustar` anywhere.
+/// Checks the header's checksum, which every tar variant has. Text may contain `ustar` anywhere.
 fn is_tar(first: &[u8]) -> bool {
     let Some(header) = first.get(..TAR_HEADER) else { return false };
     let field = &header[148..156];
@@ -67,13 +66,13 @@ fn is_tar(first: &[u8]) -> bool {
     let stated = str::from_utf8(field)
         .ok()
         .and_then(|digits| u32::from_str_radix(digits.trim_matches([' ', '\0']), 8).ok());
-    // The checksum's own field counts as blanks.
+    // The checksum field itself counts as spaces.
     may_be_tar(header)
         && header.contains(&0)
         && stated == Some(sum(header) - sum(field) + sum(&[b' '; 8]))
 }
 
-/// A header of digits, then a file name that ends with a zero.
+/// Checks for a header of hex digits, followed by a NUL-terminated file name.
 fn is_cpio(first: &[u8]) -> bool {
     let name = first.iter().position(|byte| *byte == 0);
     matches!(first, [b'0', b'7', b'0', b'7', b'0', b'1' | b'2' | b'7', ..])

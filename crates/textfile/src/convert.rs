@@ -1,18 +1,18 @@
-//! From another encoding to UTF-8, piece by piece.
+//! Streaming conversion from another encoding to UTF-8.
 
 use std::io::{self, BufRead, Read};
 
 use encoding_rs::{Decoder, DecoderResult, Encoding};
 
-/// The text of `source` as UTF-8. What does not fit the encoding is an error that names the place,
-/// never another letter.
+/// Decodes `source` to UTF-8. Invalid input is an error with its byte offset, never a replacement
+/// character.
 pub(crate) struct Converted<R> {
     source: R,
     decoder: Decoder,
     encoding: &'static Encoding,
-    /// How many bytes of the source are converted.
+    /// The number of source bytes converted.
     position: u64,
-    /// What is converted and not yet read, from `at` on.
+    /// Converted output, unread from `at` on.
     text: Vec<u8>,
     at: usize,
     is_done: bool,
@@ -27,7 +27,7 @@ impl<R: BufRead> Converted<R> {
     fn convert(&mut self) -> io::Result<()> {
         let bytes = self.source.fill_buf()?;
         let is_last = bytes.is_empty();
-        // Enough that each turn gets on, and no more than a buffer's multiple.
+        // Large enough to make progress, and bounded by a multiple of the input buffer.
         let most =
             self.decoder.max_utf8_buffer_length_without_replacement(bytes.len()).unwrap_or(1 << 16);
         self.text.resize(most, 0);
@@ -42,8 +42,10 @@ impl<R: BufRead> Converted<R> {
             DecoderResult::OutputFull => {}
             DecoderResult::Malformed(..) => {
                 let (place, name) = (self.position, self.encoding.name());
-                let told =
-                    format!("what ends at byte {place} is no {name}; is that the file's encoding?");
+                let told = format!(
+                    "the sequence that ends at byte {place} is not valid {name}; is that the \
+                     file's encoding?"
+                );
                 return Err(io::Error::new(io::ErrorKind::InvalidData, told));
             }
         }

@@ -1,21 +1,22 @@
-//! How bytes become text, and its names.
+//! Text encodings and their names.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// How the bytes of a file become text.
+/// How the bytes of a file are decoded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Encoding {
-    /// As the file itself tells; what tells nothing stays as it is.
+    /// Detect compression and encoding. A file with neither is read unchanged.
     #[default]
     Detect,
-    /// Every byte as it is: no mark is taken away, nothing is unpacked.
+    /// Read the bytes unchanged: keep any byte-order mark, and do not decompress.
     Bytes,
-    /// This one, unless a byte-order mark tells another. gzip and zstd are unpacked first.
+    /// Use this encoding, unless a byte-order mark indicates another. gzip and zstd are
+    /// decompressed first.
     Named(&'static encoding_rs::Encoding),
 }
 
-/// Nobody knows an encoding of that name.
+/// The name is not a known encoding.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "there is no encoding `{0}`; use auto, bytes, or a name such as utf-8, utf-16le, windows-1252 \
@@ -23,8 +24,8 @@ pub enum Encoding {
 )]
 pub struct UnknownEncoding(pub String);
 
-/// `auto`, `bytes`, or a [label of the web](https://encoding.spec.whatwg.org/#names-and-labels), in
-/// any letter case.
+/// Parses `auto`, `bytes`, or a [WHATWG label](https://encoding.spec.whatwg.org/#names-and-labels),
+/// ignoring case.
 impl FromStr for Encoding {
     type Err = UnknownEncoding;
 

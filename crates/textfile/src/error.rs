@@ -1,46 +1,46 @@
-//! Why a file cannot be read as text.
+//! Errors that prevent reading a file as text.
 
 use std::io;
 
-/// Why a file cannot be read as text. The file's name is the caller's to say.
+/// The reason why a file cannot be read as text. The caller adds the file's name.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The system says so.
+    /// The operating system reported an error.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// It is compressed in a way that is not unpacked here.
+    /// The file uses an unsupported compression format.
     #[error("it is compressed with {with}; unpack it first, with `{unpack}`")]
     Compressed {
         /// The name of the compression.
         with: &'static str,
-        /// The command that unpacks it, without the file's name.
+        /// The command that decompresses it, without the file's name.
         unpack: &'static str,
     },
-    /// It is an archive of several files, as a workbook is.
+    /// The file is a ZIP archive, which includes spreadsheet workbooks.
     #[error("it is a ZIP archive or a workbook (xlsx, ods); unpack it, or save the sheet as CSV")]
     Archive,
-    /// It is another kind of archive, or a binary format.
+    /// The file is another kind of archive, or a binary format.
     #[error("it is {kind}; {advice}")]
     Container {
-        /// What it is, such as "a tar archive".
+        /// The kind of file, such as "a tar archive".
         kind: &'static str,
-        /// How to get text out of it.
+        /// How to extract text from it.
         advice: &'static str,
     },
-    /// Nearly nothing writes it.
+    /// The file is UTF-32, which is too rare to support.
     #[error("it is UTF-32; save it as UTF-8, or convert it with `iconv -f UTF-32 -t UTF-8`")]
     Utf32,
-    /// It must be text to its last byte, and is not.
-    #[error("line {line} is no UTF-8 text; save the file as UTF-8")]
+    /// The file must be valid UTF-8 throughout, and is not.
+    #[error("line {line} is not valid UTF-8; save the file as UTF-8")]
     NotText {
         /// The line's number, from 1.
         line: usize,
     },
-    /// It is longer than the caller takes.
+    /// The file exceeds the caller's size limit.
     #[error("it is longer than {longest} bytes: is it the right file?")]
     TooLong {
-        /// In bytes, unpacked.
+        /// The limit, in decompressed bytes.
         longest: u64,
     },
 }

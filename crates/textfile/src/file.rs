@@ -1,5 +1,4 @@
-//! Opening: which layers a file has, and taking them off. What each looks like from outside is in
-//! `start.rs`.
+//! Opens a file, and strips its compression and encoding layers. `start.rs` detects them.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor, Read};
@@ -20,19 +19,19 @@ const LOOKAHEAD: usize = 16 << 20;
 
 type Source = Box<dyn BufRead + Send>;
 
-/// A file's text, unpacked and as UTF-8, without a byte-order mark.
+/// A file's text, decompressed and converted to UTF-8, without a byte-order mark.
 pub struct TextFile {
     text: Source,
     length: Option<u64>,
     position: Position,
 }
 
-/// How far a file has been read, for whoever shows it meanwhile.
+/// A shared count of the bytes read from a file, for progress displays.
 #[derive(Clone, Debug, Default)]
 pub struct Position(Arc<AtomicU64>);
 
 impl Position {
-    /// In bytes of the file itself, packed or not.
+    /// The number of bytes read from the file, before decompression.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
@@ -54,7 +53,7 @@ impl TextFile {
         Ok(Self { length, ..Self::new(file, encoding)? })
     }
 
-    /// Reads text from anywhere, such as standard input. Waits for the first few bytes.
+    /// Reads text from any source, such as standard input. Blocks until the first few bytes arrive.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Compressed`], [`Error::Archive`], [`Error::Container`] and
@@ -67,19 +66,19 @@ impl TextFile {
         Ok(Self { text, length: None, position })
     }
 
-    /// The first bytes of the text, at most so many. They are read again afterwards.
+    /// Peeks at up to `length` bytes at the start of the text, without consuming them.
     ///
     /// # Errors
-    /// Those of reading.
+    /// If the input cannot be read.
     pub fn head(&mut self, length: usize) -> io::Result<Vec<u8>> {
         self.head_until(length, |_| false)
     }
 
-    /// Like [`head`](Self::head), but waits for no more once what there is suffices: a pipe may be
-    /// slow.
+    /// Like [`head`](Self::head), but stops waiting as soon as `suffices` returns true, because a
+    /// pipe may be slow.
     ///
     /// # Errors
-    /// Those of reading.
+    /// If the input cannot be read.
     pub fn head_until(
         &mut self,
         length: usize,
@@ -92,34 +91,34 @@ impl TextFile {
         Ok(head)
     }
 
-    /// The same text with a newline for each carriage return: for lines that end with these alone
+    /// Converts each carriage return to a newline, for files with CR line endings
     /// ([`has_old_line_ends`]).
     #[must_use]
     pub fn with_newlines(self) -> Self {
         Self { text: buffered(Newlines(self.text)), ..self }
     }
 
-    /// How many bytes the file has, if it is one: as it lies there, packed or not.
+    /// The size of the file in bytes, before decompression; `None` unless it is a regular file.
     #[must_use]
     pub fn length(&self) -> Option<u64> {
         self.length
     }
 
-    /// How many of these have been read, now and later.
+    /// Returns a live count of the bytes read.
     #[must_use]
     pub fn position(&self) -> Position {
         self.position.clone()
     }
 }
 
-/// Whether lines end with a carriage return alone, as old Macs and some spreadsheets write them:
-/// there is one, and no newline.
+/// Whether lines end with a lone carriage return, as on classic Mac OS and in some spreadsheets:
+/// the text has a carriage return and no newline.
 #[must_use]
 pub fn has_old_line_ends(text: &[u8]) -> bool {
     text.contains(&b'\r') && !text.contains(&b'\n')
 }
 
-/// Reads a small file that must be text from beginning to end, such as one of settings.
+/// Reads a small file that must be valid text throughout, such as a configuration file.
 ///
 /// # Errors
 /// Those of [`TextFile::open`], [`Error::NotText`], and [`Error::TooLong`] if it has more than
@@ -138,7 +137,7 @@ pub fn read_to_string(path: &Path, longest: u64) -> Result<String, Error> {
     })
 }
 
-/// Takes off what a file is packed in, then its encoding.
+/// Decompresses the source, then decodes it.
 fn text(source: Source, encoding: Encoding) -> Result<Source, Error> {
     let (start, source) = started(source)?;
     let (start, source) = match start {
@@ -163,10 +162,10 @@ fn text(source: Source, encoding: Encoding) -> Result<Source, Error> {
     })
 }
 
-/// What the first bytes tell, and the source as it was.
+/// Classifies the first bytes, and returns the source with them unconsumed.
 fn started(mut source: Source) -> Result<(Start, Source), Error> {
-    // A whole line tells enough, unless it may be UTF-16: that has zeros, and may begin with an
-    // empty line.
+    // One complete line is enough, unless it may be UTF-16, which has NUL bytes and may start with
+    // an empty line.
     let is_line = |first: &[u8]| first.len() > 1 && first.ends_with(b"\n") && !first.contains(&0);
     let needed = |first: &[u8]| if may_be_tar(first) { TAR_HEADER } else { ENOUGH };
     let mut first = first(&mut source, |first| first.len() >= needed(first) || is_line(first))?;
@@ -177,8 +176,8 @@ fn started(mut source: Source) -> Result<(Start, Source), Error> {
     Ok((start, Box::new(Cursor::new(first).chain(source))))
 }
 
-/// Distinguishes zstd that begins with a skippable frame, as `pzstd` writes it, from text that
-/// begins with the same four bytes. What it reads is added to `head`.
+/// Distinguishes zstd that starts with a skippable frame, as `pzstd` writes it, from text that
+/// starts with the same four bytes. Appends the bytes that it reads to `head`.
 fn after_skippable(head: &mut Vec<u8>, source: &mut Source) -> Result<Start, Error> {
     let Some(&[a, b, c, d]) = head.get(4..8) else { return Ok(Start::Plain) };
     let end = (u32::from_le_bytes([a, b, c, d]) as usize).saturating_add(8);
@@ -194,7 +193,7 @@ fn after_skippable(head: &mut Vec<u8>, source: &mut Source) -> Result<Start, Err
     })
 }
 
-/// Reads until that suffices, or to the end; each time as much as there is.
+/// Reads the available bytes repeatedly, until `suffices` returns true or the input ends.
 fn first(source: &mut Source, suffices: impl Fn(&[u8]) -> bool) -> io::Result<Vec<u8>> {
     let mut first = Vec::new();
     while !suffices(&first) {
@@ -243,7 +242,7 @@ impl std::fmt::Debug for TextFile {
     }
 }
 
-/// Counts what is read.
+/// Counts the bytes read.
 struct Counted<R> {
     source: R,
     position: Position,

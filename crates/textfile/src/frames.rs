@@ -1,5 +1,5 @@
-//! Unpacks zstd: frames one after the other, as `cat` and parallel packers make them, until the
-//! source ends. What is checked by a sum is checked.
+//! Decompresses concatenated zstd frames, as `cat` and parallel compressors produce them. Checksums
+//! are verified where present.
 
 use std::io::{self, BufRead, Read};
 
@@ -8,13 +8,13 @@ use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 /// The window of `zstd --long=28`. The decoder keeps this much of the text in memory.
 const MOST_WINDOW: u64 = 256 << 20;
-/// What is said of damage, as of that of other packed files.
+/// The error kind for corruption, the same as the gzip decoder's.
 const DAMAGED: io::ErrorKind = io::ErrorKind::InvalidInput;
 
 pub(crate) struct Frames<R> {
     source: R,
     decoder: FrameDecoder,
-    /// A frame was begun, and not all of it has been read.
+    /// Whether a frame has been started and not yet fully read.
     is_within: bool,
 }
 
@@ -25,7 +25,7 @@ impl<R: BufRead> Frames<R> {
         Self { source, decoder, is_within: false }
     }
 
-    /// Begins the next frame that holds something; whether there is one.
+    /// Starts the next non-skippable frame, and returns whether there is one.
     fn begin(&mut self) -> io::Result<bool> {
         while !self.source.fill_buf()?.is_empty() {
             match self.decoder.init(&mut self.source) {
@@ -80,7 +80,7 @@ impl<R: BufRead> Read for Frames<R> {
             }
             let told = self.decoder.get_checksum_from_data();
             if told.is_some() && told != self.decoder.get_calculated_checksum() {
-                let why = "the sum of what was packed is not right";
+                let why = "the zstd checksum does not match";
                 return Err(io::Error::new(DAMAGED, why));
             }
             self.is_within = false;

@@ -1,13 +1,13 @@
-//! Text files as people save them.
+//! Reads text files regardless of their encoding and compression.
 //!
-//! An editor puts a byte-order mark in front, Windows writes UTF-16, a script compresses what it
-//! keeps: the text is the same. [`TextFile`] reads it as UTF-8, bounded in memory whatever the
-//! file's size. It owns opening and decoding, and neither lines nor formats.
+//! Editors add byte-order marks, Windows writes UTF-16, and scripts compress their output.
+//! [`TextFile`] reads all of these as UTF-8, in bounded memory. It handles opening and decoding,
+//! not lines or formats.
 //!
-//! - A byte-order mark is taken away, and UTF-16 is converted.
-//! - gzip and zstd are unpacked. Of other archives the error says how to unpack them.
-//! - Everything else stays as it is, byte for byte: what is no UTF-8 is not judged here. An old
-//!   code page cannot be told by its bytes, so it is converted only if it is named ([`Encoding`]).
+//! - A byte-order mark is removed, and UTF-16 is converted.
+//! - gzip and zstd are decompressed. For other archives, the error explains how to unpack them.
+//! - All other input is passed through unchanged, even if it is not valid UTF-8. A legacy code page
+//!   cannot be detected, so it is converted only if it is specified ([`Encoding`]).
 //!
 //! ```
 //! use std::io::Read;

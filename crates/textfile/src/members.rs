@@ -1,4 +1,4 @@
-//! Unpacks gzip: members one after the other, as `cat` makes them. Zeros after a member are
+//! Decompresses concatenated gzip members, as `cat` produces them. Zeros after a member are
 //! padding, which tapes and block devices add.
 
 use std::io::{self, BufRead, Read};
@@ -6,7 +6,7 @@ use std::io::{self, BufRead, Read};
 use flate2::bufread::GzDecoder;
 
 pub(crate) struct Members<R> {
-    /// Nothing after the last one.
+    /// `None` after the last member.
     member: Option<GzDecoder<R>>,
 }
 
@@ -31,7 +31,7 @@ impl<R: BufRead> Read for Members<R> {
     }
 }
 
-/// Returns whether anything follows the padding.
+/// Skips zero padding, and returns whether any input follows.
 fn skip_padding(source: &mut impl BufRead) -> io::Result<bool> {
     loop {
         let bytes = source.fill_buf()?;

@@ -1,24 +1,24 @@
-//! What the first bytes of a file tell of it. No file is read here.
+//! Detects a file's encoding or compression from its first bytes. It performs no I/O.
 
 use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::{Error, containers};
 
-/// The byte-order mark of UTF-8. What stands behind it is taken as it is.
+/// The UTF-8 byte-order mark. The bytes after it are read unchanged.
 pub const MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// How many bytes identify an encoding or a compression.
+/// The number of bytes that identify an encoding or a compression.
 pub(crate) const ENOUGH: usize = 64;
 
 const GZIP: &[u8] = b"\x1f\x8b\x08";
 const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
 
-/// What a file turns out to be by its first bytes.
+/// The kind of a file, according to its first bytes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Start {
-    /// Nothing is told: these bytes are the text.
+    /// No signature: the bytes are the text.
     Plain,
-    /// Text behind a mark of so many bytes.
+    /// Text in this encoding, after a byte-order mark of this length.
     Marked(&'static encoding_rs::Encoding, usize),
     Gzip,
     Zstd,
@@ -27,10 +27,11 @@ pub(crate) enum Start {
 }
 
 impl Start {
-    /// `first` holds at least [`ENOUGH`] bytes, a whole header if it may be tar, or all there are.
+    /// `first` holds at least [`ENOUGH`] bytes, a whole header if it may be tar, or the entire
+    /// input.
     pub(crate) fn of(first: &[u8]) -> Result<Self, Error> {
-        // Before the marks of UTF-16: the first of these begins with one. An empty UTF-16 file is
-        // no UTF-32.
+        // Check UTF-32 first: its little-endian mark starts with that of UTF-16. An empty UTF-16
+        // file does not match.
         if first.starts_with(b"\xff\xfe\0\0") || first.starts_with(b"\0\0\xfe\xff") {
             return Err(Error::Utf32);
         }
@@ -52,15 +53,15 @@ impl Start {
     }
 }
 
-/// Whether each second byte, from `zero` on, is 0, and no other: Latin letters in UTF-16. No text
-/// has that in UTF-8.
+/// Whether exactly every second byte, starting at `zero`, is 0, as for Latin letters in UTF-16. No
+/// UTF-8 text has that pattern.
 fn has_nothing_but(first: &[u8], zero: usize) -> bool {
     let alternate = |(at, byte): (usize, &u8)| (*byte == 0) == (at % 2 == zero);
     first.len() >= 4 && first.len().is_multiple_of(2) && first.iter().enumerate().all(alternate)
 }
 
-/// Whether a file that begins with these bytes must begin with a [`MARK`] to be read as it is. A
-/// few bytes suffice; with fewer than it might need, the answer is on the safe side.
+/// Whether a file that starts with these bytes needs a [`MARK`] to be read back unchanged. A few
+/// bytes suffice; with too few, the result errs on the safe side.
 ///
 /// ```
 /// use kvorum_textfile::needs_mark;
@@ -116,8 +117,7 @@ mod tests {
     }
 
     proptest! {
-        /// What is written after this question is read as it was, whatever comes behind the bytes
-        /// that were shown.
+        /// If a prefix needs no mark, it is read unchanged regardless of the bytes that follow.
         #[test]
         fn what_needs_no_mark_is_plain_with_anything_behind_it(
             first in prop::collection::vec(
@@ -127,7 +127,7 @@ mod tests {
             behind in prop::collection::vec(prop_oneof![Just(0), Just(b'a'), any::<u8>()], 0..44),
         ) {
             prop_assume!(!needs_mark(&first));
-            // What is known only by more than four bytes begins no row of text.
+            // Signatures longer than four bytes do not start a line of text.
             prop_assume!(
                 !first.starts_with(b"BZh")
                     && !first.starts_with(b"7z")

@@ -1,5 +1,5 @@
-//! `kvctl completions`: the scripts that clap writes, which also know levels and the names of
-//! keyspaces. The latter are asked of the cluster while somebody types.
+//! `kvctl completions`: clap's scripts, extended with consistency levels and keyspace names. The
+//! names are fetched from the cluster at completion time.
 
 use clap::builder::PossibleValuesParser;
 use clap_complete::Shell;
@@ -8,8 +8,7 @@ use kvorum_cli::Failure;
 use crate::args::{self, Output};
 use crate::output;
 
-/// Stands in a script where the names of keyspaces belong, until each shell gets its own way to ask
-/// for them.
+/// Placeholder for the keyspace names, replaced by a shell-specific command substitution.
 const NAMES: &str = "KVORUM_KEYSPACES";
 const ASK: &str = "kvctl --timeout 1s keyspace list --names 2>/dev/null";
 const LEVELS: [&str; 7] = ["one", "two", "three", "quorum", "all", "local_quorum", "each_quorum"];
@@ -38,7 +37,7 @@ fn script(shell: Shell) -> String {
     }
 }
 
-/// The command line with the values that its parsers take, for those who complete it.
+/// Adds the possible values of custom-parsed arguments, so that they can be completed.
 fn known(command: clap::Command) -> clap::Command {
     let is_keyspace = command.get_name() == "keyspace";
     command
@@ -67,7 +66,7 @@ mod tests {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = script(shell);
             for word in ["each_quorum", "jsonl", ASK] {
-                assert!(script.contains(word), "{shell} does not know {word}");
+                assert!(script.contains(word), "{shell} script does not contain {word}");
             }
         }
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish, Shell::Elvish, Shell::PowerShell] {

@@ -1,4 +1,4 @@
-//! Owns the arguments and flags of single commands, and their validated values.
+//! Arguments and flags of the individual commands.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -12,40 +12,40 @@ use crate::data::token;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct PutArgs {
-    /// The key
+    /// Key to write
     pub(crate) key: OsString,
-    /// The value; - reads it from standard input
+    /// Value to write; - reads it from standard input
     #[arg(allow_negative_numbers = true)]
     pub(crate) value: OsString,
-    /// How long it lives, such as 500ms 30s 5m 2h
+    /// Time to live, such as 500ms, 30s, 5m or 2h
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) ttl: Option<Duration>,
-    /// It lives for ever, whatever lifetime the keyspace gives
+    /// Never expire, even if the keyspace has a default TTL
     #[arg(long, conflicts_with = "ttl")]
     pub(crate) no_ttl: bool,
-    /// Replace what the get has seen that showed this
+    /// Causal context from an earlier `get`; the write replaces the versions that read returned
     #[arg(long, value_name = "CONTEXT", value_parser = token::parse)]
     pub(crate) context: Option<Bytes>,
-    /// How many replicas must hold it: one two three quorum all local_quorum each_quorum or a
-    /// number
+    /// Write consistency level: one, two, three, quorum, all, local_quorum, each_quorum or a number
+    /// of replicas
     #[arg(short, long = "write-level", value_name = "LEVEL")]
     pub(crate) write: Option<Level>,
     #[command(flatten)]
     pub(crate) counting: Counting,
-    /// Ask again, within --timeout, when it may or may not be applied
+    /// Retry an indeterminate write until --timeout
     #[arg(long)]
     pub(crate) retry: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct StatusArgs {
-    /// Everything about each member, however wide that is
+    /// Show all columns, regardless of width
     #[arg(long, conflicts_with = "watch")]
     pub(crate) wide: bool,
-    /// Go on with every change of a member as it happens
+    /// Keep running, and print each membership change
     #[arg(long)]
     pub(crate) watch: bool,
-    /// Show the whole status again each so often
+    /// With --watch, reprint the full status at this interval
     #[arg(
         long,
         value_name = "DURATION",
@@ -57,16 +57,17 @@ pub(crate) struct StatusArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct GetArgs {
-    /// The key, or several
+    /// Keys to read
     #[arg(value_name = "KEY", required = true)]
     pub(crate) keys: Vec<OsString>,
-    /// The value alone, to the byte: no newline behind it
+    /// Print only the value's bytes, without a trailing newline
     #[arg(long, conflicts_with = "show_context")]
     pub(crate) raw: bool,
-    /// Print what this get has seen, for the --context of a put or del, and not the values
+    /// Print the causal context instead of the values, for the --context of put or del
     #[arg(long)]
     pub(crate) show_context: bool,
-    /// How many replicas must answer: one two three quorum all local_quorum each_quorum or a number
+    /// Read consistency level: one, two, three, quorum, all, local_quorum, each_quorum or a number
+    /// of replicas
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
     #[command(flatten)]
@@ -75,61 +76,61 @@ pub(crate) struct GetArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DelArgs {
-    /// The key, or several
+    /// Keys to delete
     #[arg(value_name = "KEY", required_unless_present = "prefix")]
     pub(crate) keys: Vec<OsString>,
-    /// All keys that begin with this; on a terminal it asks first
+    /// Delete all keys with this prefix; asks for confirmation on a terminal
     #[arg(long, value_name = "PREFIX", conflicts_with_all = ["keys", "context"])]
     pub(crate) prefix: Option<OsString>,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Delete what the get has seen that showed this
+    /// Causal context from an earlier `get`; deletes the versions that read returned
     #[arg(long, value_name = "CONTEXT", value_parser = token::parse)]
     pub(crate) context: Option<Bytes>,
-    /// How many replicas must hold the deletion
+    /// Write consistency level
     #[arg(short, long = "write-level", value_name = "LEVEL")]
     pub(crate) write: Option<Level>,
     #[command(flatten)]
     pub(crate) counting: Counting,
-    /// Ask again, within --timeout, when it may or may not be applied
+    /// Retry an indeterminate delete until --timeout
     #[arg(long)]
     pub(crate) retry: bool,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ScanArgs {
-    /// Only keys that begin with this; any bytes
+    /// List only keys with this prefix (any bytes)
     #[arg(long, value_name = "PREFIX")]
     pub(crate) prefix: Option<OsString>,
-    /// At most so many keys
+    /// Maximum number of keys to list
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) limit: Option<u64>,
-    /// Leave the values away
+    /// Omit the values
     #[arg(long)]
     pub(crate) keys_only: bool,
-    /// How many replicas must answer for each partition
+    /// Read consistency level for each partition
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct CountArgs {
-    /// Only keys that begin with this; any bytes
+    /// Count only keys with this prefix (any bytes)
     #[arg(long, value_name = "PREFIX")]
     pub(crate) prefix: Option<OsString>,
-    /// How many replicas must answer for each partition
+    /// Read consistency level for each partition
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
 }
 
-/// Whose answers count; what the keyspace says unless either is given.
+/// Strict or sloppy quorum. Without either flag, the keyspace's setting applies.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub(crate) struct Counting {
-    /// Only the key's own replicas count, never stand-ins
+    /// Strict quorum: count only the key's replicas, never fallback nodes
     #[arg(long, conflicts_with = "sloppy")]
     pub(crate) strict: bool,
-    /// Other nodes stand in for replicas that cannot be reached
+    /// Sloppy quorum: use fallback nodes for unreachable replicas
     #[arg(long)]
     pub(crate) sloppy: bool,
 }
@@ -146,33 +147,33 @@ impl Counting {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ImportArgs {
-    /// The file; - is standard input
+    /// File to import; - reads standard input
     pub(crate) file: PathBuf,
-    /// How many replicas must hold each pair
+    /// Write consistency level for each entry
     #[arg(short, long = "write-level", value_name = "LEVEL")]
     pub(crate) write: Option<Level>,
-    /// By default what the file's name says, and tsv for other names
+    /// Input format [default: from the file extension, otherwise tsv]
     #[arg(long, value_enum, ignore_case = true)]
     pub(crate) format: Option<ImportFormat>,
-    /// auto, bytes for a file as it is, or a name such as windows-1252
+    /// Text encoding: auto, bytes (no decoding), or a name such as windows-1252
     #[arg(long, value_name = "NAME", default_value = "auto")]
     pub(crate) encoding: Encoding,
     /// csv: the column that holds the keys
     #[arg(long, value_name = "COLUMN")]
     pub(crate) key: Option<String>,
-    /// csv: the column that holds the values; without it, all others as one JSON object
+    /// csv: the column that holds the values [default: all other columns as a JSON object]
     #[arg(long, value_name = "COLUMN")]
     pub(crate) value: Option<String>,
-    /// tsv: read every backslash as a backslash, as in Windows paths
+    /// tsv: treat every backslash as literal, as in Windows paths
     #[arg(long)]
     pub(crate) no_escapes: bool,
-    /// How long values live of which the file does not say it
+    /// TTL for values that have no expiry in the file
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) ttl: Option<Duration>,
-    /// These values live for ever, whatever lifetime the keyspace gives
+    /// Never expire values that have no expiry in the file, even if the keyspace has a default TTL
     #[arg(long, conflicts_with = "ttl")]
     pub(crate) no_ttl: bool,
-    /// Skip the lines before this one
+    /// Start at this line, skipping earlier ones
     #[arg(
         long,
         value_name = "N",
@@ -184,15 +185,15 @@ pub(crate) struct ImportArgs {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ExportArgs {
-    /// The file; - or nothing is standard output
+    /// File to write; - or no argument writes to standard output
     pub(crate) file: Option<PathBuf>,
-    /// How many replicas must answer for each partition
+    /// Read consistency level for each partition
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
-    /// By default jsonl for files of that name, tsv for others
+    /// Output format [default: jsonl if the file extension indicates it, otherwise tsv]
     #[arg(long, value_enum, ignore_case = true)]
     pub(crate) format: Option<ExportFormat>,
-    /// Go on with an export to the same file that broke, if there is one
+    /// Resume an interrupted export to the same file, if there is one
     #[arg(long, requires = "file")]
     pub(crate) resume: bool,
 }

@@ -1,9 +1,9 @@
-//! Suggestions for commands and flags that people bring from redis-cli, etcdctl, nodetool and
-//! cqlsh. Similar spelling, which clap goes by, would turn `set` into `get`.
+//! Suggestions for commands and flags that users know from redis-cli, etcdctl, nodetool and cqlsh.
+//! clap suggests by spelling, which would turn `set` into `get`.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-/// Foreign commands, in lower case, and the command that does their job.
+/// Commands of other tools, in lower case, and their kvctl equivalents.
 const COMMANDS: &[(&[&str], &str)] = &[
     (&["set", "mset", "write", "insert", "update"], "kvctl put KEY VALUE"),
     (&["setex", "psetex", "expire", "lease"], "kvctl put KEY VALUE --ttl DURATION"),
@@ -31,7 +31,7 @@ const COMMANDS: &[(&[&str], &str)] = &[
     (&["keyspaces", "describe", "tablestats", "cfstats"], "kvctl keyspace list"),
 ];
 
-/// Foreign flags, and what to pass instead.
+/// Flags of other tools, and their kvctl equivalents.
 const FLAGS: &[(&[&str], &str)] = &[
     (
         &["--consistency", "--consistency-level", "--level", "--cl"],
@@ -70,7 +70,7 @@ fn command_for(word: &str, definition: &clap::Command, error: &clap::Error) -> O
     let group = usage.split_whitespace().find_map(|word| definition.find_subcommand(word));
     let known = look_up(COMMANDS, word).map(str::to_owned);
     match group {
-        // `kvctl keyspace ls` does not ask for keys.
+        // `kvctl keyspace ls` must not suggest `scan`.
         Some(group) => known.filter(|it| it.split(' ').nth(1) == Some(group.get_name())),
         None => known.or_else(|| definition.find_subcommand(word).map(|_| format!("kvctl {word}"))),
     }

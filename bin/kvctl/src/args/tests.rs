@@ -1,4 +1,4 @@
-//! Command lines that are understood, and those that are refused.
+//! Tests of valid and invalid command lines.
 
 use kvorum_client::{Consistency, Level};
 

@@ -1,5 +1,5 @@
 //! `kvctl autoscale`: polls the members' states and load, and runs the operator's commands to start
-//! and stop nodes. It never blocks on the cluster: every look decides from the current status.
+//! and stop nodes. It never blocks on the cluster: each poll decides from the current status.
 
 mod log;
 
@@ -16,53 +16,53 @@ use crate::output::print;
 use crate::target::Target;
 use log::{Action, Log};
 
-/// The time between two looks is `--lasting`, within these bounds.
+/// The poll interval is `--lasting`, clamped to these bounds.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
-/// A command that runs for longer is reported.
+/// Commands that run longer than this are reported.
 const SLOW_COMMAND: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(crate) struct AutoscaleArgs {
-    /// The fewest nodes
+    /// Minimum number of nodes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     min: u16,
-    /// The most nodes
+    /// Maximum number of nodes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     max: u16,
-    /// Starts one more node
+    /// Shell command that starts a new node
     #[arg(long, value_name = "COMMAND", required_unless_present = "dry_run")]
     add: Option<String>,
-    /// Stops the node that is called $KVORUM_NODE, which holds nothing any more
+    /// Shell command that stops the decommissioned node named in $KVORUM_NODE
     #[arg(long, value_name = "COMMAND", required_unless_present = "dry_run")]
     remove: Option<String>,
-    /// A node is busy when requests wait for so long
+    /// Queueing delay at which a node counts as busy
     #[arg(long, value_name = "DURATION", default_value = "5ms")]
     #[arg(value_parser = duration::parse_positive)]
     queue: Duration,
-    /// A node is busy when its disk is so full, in percent
+    /// Disk usage, in percent, at which a node counts as busy
     #[arg(long, value_name = "PERCENT", default_value_t = 75)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
     disk: u32,
-    /// A node is busy when it does so many operations in a second
+    /// Operations per second at which a node counts as busy
     #[arg(long, value_name = "N")]
     operations: Option<u64>,
-    /// How long nodes must be busy, or idle
+    /// How long nodes must stay busy or idle before the cluster is scaled
     #[arg(long, value_name = "DURATION", default_value = "1m")]
     #[arg(value_parser = duration::parse_positive)]
     lasting: Duration,
-    /// How long to wait after a change
+    /// Time to wait after a change before scaling again
     #[arg(long, value_name = "DURATION", default_value = "5m")]
     #[arg(value_parser = duration::parse_positive)]
     pause: Duration,
-    /// Only print the decisions; needs no --add or --remove
+    /// Only print the decisions; --add and --remove are not required
     #[arg(long)]
     dry_run: bool,
 }
 
 pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Failure> {
     if args.min > args.max {
-        return Err(Failure::new(Exit::Usage, "--min is more than --max".to_owned()));
+        return Err(Failure::new(Exit::Usage, "--min is greater than --max".to_owned()));
     }
     let mut policy = Policy::new(args.min.into(), args.max.into());
     policy.queue = args.queue;
@@ -71,7 +71,7 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
     policy.sustained_for = args.lasting;
     policy.cooldown = args.pause;
     if args.dry_run && !target.wants_json() {
-        print(b"dry run: nothing is changed, and pauses are kept as if it were\n")?;
+        print(b"dry run: no changes are made, but cooldowns still apply\n")?;
     }
     let interval = args.lasting.clamp(MIN_INTERVAL, MAX_INTERVAL);
     let mut scaler = Scaler {
@@ -90,10 +90,10 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
     }
 }
 
-/// Its methods fail only if the output cannot be written.
+/// State of the polling loop. Its methods fail only if the output cannot be written.
 struct Scaler<'a> {
     target: &'a Target,
-    /// `--add` and `--remove`; none in a dry run.
+    /// `--add` and `--remove`; `None` in a dry run.
     commands: Option<(&'a str, &'a str)>,
     autoscaler: Autoscaler,
     log: Log,
@@ -147,7 +147,7 @@ impl Scaler<'_> {
         Ok(())
     }
 
-    /// The cluster's health problems; none if the node does not report any.
+    /// Returns the cluster's health problems, or an empty list if the node reports none.
     async fn problems(&self) -> Vec<Problem> {
         let health = self.target.client.health().await.ok().flatten();
         health.map(|health| health.problems).unwrap_or_default()

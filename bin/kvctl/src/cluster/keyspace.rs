@@ -1,4 +1,4 @@
-//! `kvctl keyspace`: what is asked of the cluster, and how keyspaces are shown.
+//! `kvctl keyspace`: keyspace operations and their output.
 
 mod args;
 

@@ -1,4 +1,4 @@
-//! `kvctl layout`: who holds the data, what is on its way, and what a change would move.
+//! `kvctl layout`: replica placement, rebalancing progress, and plans for changes.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -15,75 +15,75 @@ use crate::cluster::node::NodeCommand;
 use crate::output::{Align, Cell, Table, age, print, print_json, size, wrapped};
 use crate::target::Target;
 
-/// How wide a sentence is shown.
+/// Column at which prose is wrapped.
 const WIDTH: usize = 80;
-/// What `layout replicate` does, for error messages.
+/// The action of `layout replicate`, for error messages.
 const REPLICATE: &str = "change the replication";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LayoutCommand {
-    /// Show who holds the data, and what is on its way
+    /// Show replica placement and rebalancing progress
     #[command(after_help = "Examples:
   kvctl layout show
-  kvctl layout show --watch                    until nothing moves any more
+  kvctl layout show --watch                    wait for rebalancing to finish
   kvctl layout show -o json | jq '.moves | length'")]
     Show {
-        /// Wait until nothing moves any more, and show how far it is
+        /// Wait for rebalancing to finish, and show progress
         #[arg(long)]
         watch: bool,
     },
-    /// Show what a change would move; nothing is changed
+    /// Show which replicas a change would move, without applying it
     #[command(after_help = "Examples:
   kvctl layout plan add n4
   kvctl layout plan remove --lost n3
   kvctl layout plan replicate 5
 
-If the change would be refused, so is the plan, with the same exit code.")]
+If the change would be rejected, the plan fails with the same exit code.")]
     Plan {
         #[command(subcommand)]
         change: Planned,
     },
-    /// Change how fast the data moves
+    /// Set the transfer rate for rebalancing
     #[command(after_help = "Examples:
   kvctl layout rate 16MiB
-  kvctl layout rate auto                       as much as requests leave room for
+  kvctl layout rate auto                       use the spare capacity
 
 The rate is stored in the cluster, so it also applies to nodes that join later.
 A node started with --transfer-rate uses that until the next `layout rate`.")]
     Rate {
-        /// What each node fetches in a second
+        /// Bytes per second that each node may receive, or `auto`
         #[arg(value_name = "SIZE", value_parser = pace)]
         rate: u64,
     },
-    /// Change how many replicas there are
+    /// Change the replication factor
     #[command(after_help = "Examples:
   kvctl layout replicate 5
   kvctl layout replicate dc1=3,dc2=2
-  kvctl layout replicate 2 --force             fewer replicas need --force")]
+  kvctl layout replicate 2 --force             lowering it requires --force")]
     Replicate {
-        /// For every data centre, or for each
+        /// Replication factor: one for all data centres, or one per data centre
         #[arg(value_name = "N|DC=N,...")]
         replication: String,
-        /// Even if this reduces the number or the spread of replicas
+        /// Proceed even if this reduces the number or the spread of replicas
         #[arg(long)]
         force: bool,
-        /// Wait until the data is where it is wanted
+        /// Wait for rebalancing to finish
         #[arg(long)]
         wait: bool,
     },
 }
 
-/// What can be planned.
+/// The changes that `layout plan` accepts.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Planned {
     #[command(flatten)]
     Node(NodeCommand),
-    /// Change how many replicas there are
+    /// Change the replication factor
     Replicate {
-        /// For every data centre, or for each
+        /// Replication factor: one for all data centres, or one per data centre
         #[arg(value_name = "N|DC=N,...")]
         replication: String,
-        /// Even if this reduces the number or the spread of replicas
+        /// Proceed even if this reduces the number or the spread of replicas
         #[arg(long)]
         force: bool,
     },
@@ -94,7 +94,8 @@ pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), F
         LayoutCommand::Show { watch } => {
             let mut layout = ask(target).await?;
             if watch {
-                // Each call begins at the next endpoint. One may not know of the last change yet.
+                // Each call starts at the next endpoint. Query all of them, because some may not
+                // have seen the latest change yet.
                 for _ in 1..target.endpoints.split(',').count() {
                     layout = ask(target)
                         .await
@@ -144,7 +145,7 @@ async fn set_rate(target: &Target, rate: u64) -> Result<(), Failure> {
     let missed = missed.map_err(|error| Failure::of("set the transfer rate", &error))?;
     if !missed.is_empty() {
         let names: Vec<&str> = missed.iter().map(|member| member.name.as_str()).collect();
-        let message = format!("{} did not answer, and did not change the rate", names.join(", "));
+        let message = format!("{} did not respond, and did not change the rate", names.join(", "));
         return Err(Failure::new(Exit::Unavailable, message));
     }
     if target.wants_json() {
@@ -153,7 +154,7 @@ async fn set_rate(target: &Target, rate: u64) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Changes who holds the data, and waits until it is where it is wanted, if asked to.
+/// Applies a layout change, and optionally waits for rebalancing to finish.
 pub(crate) async fn change(
     target: &Target,
     change: NodeChange,
@@ -181,7 +182,7 @@ async fn wait(target: &Target, layout: Layout) -> Result<Layout, Failure> {
     let mut most = 0;
     let mut printed = Vec::new();
     let show = |layout: &Layout, is_stuck| {
-        // A warning that goes away and comes back is printed again.
+        // A warning that clears and recurs is printed again.
         for warning in layout.warnings.iter().filter(|it| !printed.contains(*it)) {
             line.complain(warning);
         }
@@ -215,12 +216,11 @@ async fn check(
     checked.map_err(|error| Failure::of(deed, &error))
 }
 
-/// How much is left, and for how long if it goes on like this.
+/// Formats the remaining moves, and an estimate of the remaining time at the rate so far.
 fn progress(layout: &Layout, most: usize, elapsed: Duration) -> String {
     let left = layout.moves.len();
     if left == 0 {
-        return "all replicas have moved; writes that are kept for absent nodes are handed on: see \
-                `kvctl hints`"
+        return "all replicas have moved; handing off the remaining hints: see `kvctl hints`"
             .to_owned();
     }
     let time = match most - left {
@@ -246,9 +246,9 @@ fn print_report(target: &Target, report: &LayoutReport) -> Result<(), Failure> {
 
 fn estimate_text(estimate: &RebalanceEstimate) -> String {
     let time = age(estimate.duration.as_millis() as u64);
-    let limit = |rate| format!(" at {} a second to {}", size(rate), estimate.node);
+    let limit = |rate| format!(" at {}/s to {}", size(rate), estimate.node);
     let limit = estimate.bytes_per_second.map(limit).unwrap_or_default();
-    format!("that takes about {time}{limit}, and longer while there are requests")
+    format!("estimated time: {time}{limit}, longer under load")
 }
 
 fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
@@ -259,7 +259,7 @@ fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
         ("RACK", Align::Left),
         ("WEIGHT", Align::Right),
         ("REPLICAS", Align::Right),
-        ("IN THE END", Align::Right),
+        ("TARGET", Align::Right),
     ]);
     for node in &layout.nodes {
         table.row([
@@ -275,7 +275,7 @@ fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
     let Layout { partitions, replication, moves, bytes, .. } = layout;
     let head = format!("{partitions} partitions, replication {replication}\n");
     let moving = match moves.len() {
-        0 => "nothing moves\n".to_owned(),
+        0 => "no rebalancing in progress\n".to_owned(),
         count => format!("{count} replicas to move, about {}\n{}", size(*bytes), ways(layout)),
     };
     let time = estimate.map(|it| wrapped(&estimate_text(it), WIDTH)).unwrap_or_default();
@@ -283,7 +283,7 @@ fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
     format!("{head}{}{moving}{time}{}", table.render(false), warnings.collect::<String>())
 }
 
-/// How many go from whom to whom.
+/// Formats the number of moves for each source and destination.
 fn ways(layout: &Layout) -> String {
     let mut ways: BTreeMap<(Option<&str>, Option<&str>), usize> = BTreeMap::new();
     for it in &layout.moves {
@@ -292,7 +292,7 @@ fn ways(layout: &Layout) -> String {
     let way = |((from, to), count): ((Option<&str>, Option<&str>), usize)| match (from, to) {
         (Some(from), Some(to)) => format!("  {count} from {from} to {to}\n"),
         (None, Some(to)) => format!("  {count} more on {to}\n"),
-        (Some(from), None) => format!("  {count} less on {from}\n"),
+        (Some(from), None) => format!("  {count} fewer on {from}\n"),
         (None, None) => String::new(),
     };
     ways.into_iter().map(way).collect()
@@ -328,7 +328,7 @@ mod tests {
             nodes: vec![node("n1", 4, 3), node("n4", 0, 3)],
             moves: vec![one(1, Some("n1")), one(2, Some("n1")), one(3, None)],
             bytes: 3_000_000,
-            warnings: vec!["n3 is away".into()],
+            warnings: vec!["n3 is down".into()],
             answered_by: "n1".into(),
         }
     }
@@ -337,14 +337,14 @@ mod tests {
     fn who_holds_what_is_shown_with_what_is_on_its_way() {
         let expected = "\
 4 partitions, replication 3
-NAME  STATE  DC   RACK   WEIGHT  REPLICAS  IN THE END
-n1    up     dc1  rack1       1         4           3
-n4    up     dc1  rack1       1         0           3
+NAME  STATE  DC   RACK   WEIGHT  REPLICAS  TARGET
+n1    up     dc1  rack1       1         4       3
+n4    up     dc1  rack1       1         0       3
 3 replicas to move, about 3.0 MB
   1 more on n4
   2 from n1 to n4
-that takes about 1.0 s, and longer while there are requests
-warning: n3 is away
+estimated time: 1.0 s, longer under load
+warning: n3 is down
 ";
         assert_eq!(text(&layout(), RebalanceEstimate::new(&layout(), |_| None).as_ref()), expected);
     }
@@ -357,8 +357,8 @@ warning: n3 is away
             let rate = |node: &str| Some(if node == "n5" { n5 } else { 100_000 });
             estimate_text(&RebalanceEstimate::new(&layout, rate).unwrap())
         };
-        assert!(told(100_000).starts_with("that takes about 20.0 s at 100.0 kB a second to n4"));
-        assert!(told(10_000).starts_with("that takes about 100.0 s at 10.0 kB a second to n5"));
+        assert!(told(100_000).starts_with("estimated time: 20.0 s at 100.0 kB/s to n4"));
+        assert!(told(10_000).starts_with("estimated time: 100.0 s at 10.0 kB/s to n5"));
         layout.moves.iter_mut().for_each(|it| it.to = None);
         assert!(RebalanceEstimate::new(&layout, |_| None).is_none());
     }

@@ -1,5 +1,4 @@
-//! `kvctl cluster`: what the nodes have agreed on, and going on when most of those that decide are
-//! lost.
+//! `kvctl cluster`: the cluster metadata, and recovery from loss of the metadata quorum.
 
 use clap::{Args, Subcommand};
 use kvorum_cli::Failure;
@@ -10,29 +9,30 @@ use crate::target::Target;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Show what the nodes have agreed on, and who decides
+    /// Show the cluster metadata and the voters
     #[command(after_help = "Examples:
   kvctl cluster show
   kvctl cluster show -o json | jq '.members[] | select(.voter) | .name'
 
-VERSION is the state that a member knows; it rises with every change. A member
-whose PROTOCOL is lower than that of others keeps the cluster from using a newer
-one: upgrade it.")]
+VERSION is the metadata version that a member has; every change increments it. A
+member with a lower PROTOCOL than the others prevents the cluster from using the
+newer protocol: upgrade it.")]
     Show,
-    /// Go on when most of the voters are lost for good
+    /// Recover after a majority of the voters is permanently lost
     #[command(after_help = "Examples:
-  kvctl cluster recover                        says whether it is needed, and what it costs
-  kvctl -e n3:7400 cluster recover --force     n3 goes on from what it knows
+  kvctl cluster recover                        check the need and the risk
+  kvctl -e n3:7400 cluster recover --force     recover from n3's metadata
 
-Reads and writes do not need this: it is about changes of keyspaces, which most of
-the voters must agree on. Start the missing nodes first, if you can. Choose the
-node with the highest VERSION: what only the lost voters knew is lost.")]
+Reads and writes work without this. It is needed for metadata changes, such as
+keyspace changes, which require a majority of the voters. Restart the missing
+nodes first, if you can. Otherwise run it on the node with the highest VERSION:
+changes that only the lost voters had are lost.")]
     Recover(RecoverArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// Do it, whatever it costs
+    /// Perform the recovery, even though metadata changes may be lost
     #[arg(long)]
     force: bool,
 }
@@ -61,14 +61,14 @@ fn text(state: &ClusterState) -> String {
         format!("{answered_by} belongs to no cluster yet\n")
     } else {
         format!(
-            "cluster {cluster}, version {version}, protocol {protocol}{recovered}, as \
-             {answered_by} knows it\n"
+            "cluster {cluster}, version {version}, protocol {protocol}{recovered}, as seen by \
+             {answered_by}\n"
         )
     };
     let mut table = Table::new([
         ("NAME", Align::Left),
         ("STATE", Align::Left),
-        ("VOTES", Align::Left),
+        ("VOTER", Align::Left),
         ("VERSION", Align::Right),
         ("PROTOCOL", Align::Right),
     ]);

@@ -1,4 +1,4 @@
-//! `kvctl node`: nodes that come and go.
+//! `kvctl node`: adding, decommissioning, removing, replacing and reconfiguring nodes.
 
 use clap::{ArgGroup, Subcommand};
 use kvorum_cli::Failure;
@@ -10,99 +10,99 @@ use crate::target::Target;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
-    /// Give a node its share of the data
+    /// Add a node to the layout, so that it receives its share of the data
     #[command(after_help = "Examples:
   kvctl node add n4
   kvctl node add n4 --weight 2 --wait
 
 A new node joins automatically. Use this for a node that was started with
-`--join manual`, is decommissioned, or was removed and has come back; that one
-gets its old partitions again, so the writes that only it had are recovered.")]
+`--join manual`, was decommissioned, or was removed and has come back. A removed
+node gets its old partitions back, which recovers the writes that only it had.")]
     Add {
-        /// Its name
+        /// Node name
         name: String,
-        /// How much it takes, relative to the others; as it was started, if not given
+        /// Share of the data, relative to other nodes [default: the weight it was started with]
         #[arg(long, value_name = "1..1000")]
         #[arg(value_parser = clap::value_parser!(u32).range(1..=1000))]
         weight: Option<u32>,
     },
-    /// Have nodes hand on all that they hold
+    /// Decommission nodes: hand off all their data to other nodes
     #[command(after_help = "Examples:
   kvctl node leave n4 --wait && ssh n4 systemctl stop kvnode
-  kvctl node leave n4 n5 n6                    at once, so that less has to move
+  kvctl node leave n4 n5 n6                    together, so that less data moves
 
-It goes on serving until others have its data; then `kvctl status` shows it as
-left, and it can be stopped. If it is started again, it rejoins, unless it left
-with --keep-out. `kvctl node add` takes it back at any time.")]
+A node keeps serving until its data has been handed off. `kvctl status` then
+shows it as left, and it can be stopped. If it is restarted, it rejoins, unless
+--keep-out was given. `kvctl node add` adds it back at any time.")]
     Leave {
-        /// Their names
+        /// Names of the nodes to decommission
         #[arg(required = true, value_name = "NAME")]
         names: Vec<String>,
-        /// Even if this reduces the number or the spread of replicas
+        /// Proceed even if this reduces the number or the spread of replicas
         #[arg(long)]
         force: bool,
         /// Do not rejoin after a restart, until `kvctl node add`
         #[arg(long)]
         keep_out: bool,
     },
-    /// Give up a node that is lost for good
+    /// Remove a node that is permanently lost
     #[command(after_help = "Examples:
   kvctl node remove --lost n3
 
-Others take its places, from the replicas that are left. Only for a node that
-will never come back with its data: what it alone had acknowledged is lost. If
-its machine is replaced, start the new one under the same name, or see `kvctl
-node replace`. If it comes back after all, it stays out and keeps its data until
-`kvctl node add`.
+Its replicas are rebuilt on other nodes from the remaining copies. Use this only
+for a node that will never come back with its data: writes that only it
+acknowledged are lost. To replace its machine, start the new one under the same
+name, or see `kvctl node replace`. If the node does come back, it stays out of
+the layout and keeps its data until `kvctl node add`.
 
-Make sure that it is stopped. One that is only cut off does not hear of this, and
-answers reads that need no other replica with old values.")]
+Stop the node first. A partitioned node does not learn that it was removed, and
+serves stale values for reads that need no other replica.")]
     Remove {
-        /// Its name
+        /// Node name
         name: String,
-        /// It is down, and its data is lost
+        /// Confirm that the node is down and its data is lost
         #[arg(long, required = true)]
         lost: bool,
-        /// Even if nobody else holds some partitions: these begin empty
+        /// Proceed even if some partitions have no other replica; they restart empty
         #[arg(long)]
         force: bool,
     },
-    /// Have one node take all the places of another
+    /// Move all replicas of one node to another node
     #[command(after_help = "Examples:
-  kvnode run --name n7 --join manual --seeds ...    on its machine
+  kvnode run --name n7 --join manual --seeds ...    on the new machine
   kvctl node replace n3 n7 --wait                   then n3 can be stopped
 
-Nothing else moves. If n3 is down, it is given up: what it alone had acknowledged
-is lost. So if it can come back with its data, start it first. If not, make sure
-that it is stopped, and not only cut off.")]
+No other replicas move. If n3 is down, it is removed, and writes that only it
+acknowledged are lost. So if it can come back with its data, start it first.
+Otherwise, make sure that it is stopped, and not just partitioned.")]
     Replace {
-        /// The name of the node that has them
+        /// Name of the node to replace
         old: String,
-        /// The name of the node that gets them
+        /// Name of the replacement node
         new: String,
-        /// Even if this reduces the number or the spread of replicas
+        /// Proceed even if this reduces the number or the spread of replicas
         #[arg(long)]
         force: bool,
     },
-    /// Change how much a node takes, or where it stands
+    /// Change a node's weight, data centre or rack
     #[command(after_help = "Examples:
   kvctl node set n1 --weight 4
   kvctl node set n1 --rack r2 --dc paris")]
     #[command(group = ArgGroup::new("what").multiple(true).required(true))]
     Set {
-        /// Its name
+        /// Node name
         name: String,
-        /// How much it takes, relative to the others
+        /// Share of the data, relative to other nodes
         #[arg(long, value_name = "0..1000", group = "what")]
         #[arg(value_parser = clap::value_parser!(u32).range(..=1000))]
         weight: Option<u32>,
-        /// Its data centre
+        /// Data centre of the node
         #[arg(long, group = "what")]
         dc: Option<String>,
-        /// Its rack
+        /// Rack of the node
         #[arg(long, group = "what")]
         rack: Option<String>,
-        /// Even if this reduces the number or the spread of replicas
+        /// Proceed even if this reduces the number or the spread of replicas
         #[arg(long)]
         force: bool,
     },
@@ -118,7 +118,7 @@ impl NodeCommand {
         }
     }
 
-    /// What it is called in a sentence.
+    /// Describes the action, for error messages.
     pub(crate) fn deed(&self) -> String {
         let of = |verb: &str, name: &String| format!("{verb} node {}", quoted(name.as_bytes()));
         match self {

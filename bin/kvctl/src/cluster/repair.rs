@@ -10,7 +10,7 @@ use crate::args::Repair;
 use crate::output::{Align, Cell, Table, age, print, print_json, quoted, size};
 use crate::target::Target;
 
-/// How long nodes need to count what they have to compare.
+/// Time that nodes need to count their pending comparisons.
 const COUNTED: Duration = Duration::from_millis(1100);
 
 pub(crate) async fn run(target: &Target, args: Repair) -> Result<(), Failure> {
@@ -20,7 +20,7 @@ pub(crate) async fn run(target: &Target, args: Repair) -> Result<(), Failure> {
     if args.watch {
         found = wait(target, found).await?;
     } else if options.begin {
-        // What is to be compared is counted a moment later.
+        // Nodes count their pending comparisons shortly after the repair starts.
         tokio::time::sleep(COUNTED).await;
         found = ask(target, RepairOptions::default()).await?;
     }
@@ -38,7 +38,7 @@ async fn ask(target: &Target, options: RepairOptions) -> Result<Repairs, Failure
     found.map_err(|error| Failure::of("list the members", &error))
 }
 
-/// Waits until all that was to be compared is.
+/// Waits until no comparisons are pending.
 async fn wait(target: &Target, found: Repairs) -> Result<Repairs, Failure> {
     let line = ProgressLine::new(KVCTL, None);
     let (begun, mut first) = (Instant::now(), None);
@@ -54,7 +54,7 @@ async fn wait(target: &Target, found: Repairs) -> Result<Repairs, Failure> {
     found.map_err(|error| Failure::of("list the members", &error))
 }
 
-/// How much is left, and for how long if it goes on like this.
+/// Formats the pending comparisons, and an estimate of the remaining time at the rate so far.
 fn progress(nodes: &[NodeRepair], most: u64, elapsed: Duration) -> String {
     let sum = |of: fn(&NodeRepair) -> u64| nodes.iter().map(of).sum::<u64>();
     let (waiting, keys, bytes) =
@@ -75,12 +75,12 @@ fn text(nodes: &[NodeRepair]) -> String {
     }
     let mut table = Table::new([
         ("NODE", Align::Left),
-        ("IN STEP", Align::Right),
+        ("IN SYNC", Align::Right),
         ("FOR", Align::Right),
         ("TO COMPARE", Align::Right),
         ("KEYS FETCHED", Align::Right),
         ("READ", Align::Right),
-        ("PACE", Align::Right),
+        ("RATE", Align::Right),
     ]);
     for node in nodes {
         let SyncSummary { in_sync, partitions, in_sync_for, .. } = node.sync_summary();
@@ -106,10 +106,10 @@ fn pace(bytes_per_second: u64) -> String {
     }
 }
 
-/// Who did not answer, and why.
+/// Formats the note for an unresponsive member.
 fn missing(member: &Unanswered) -> String {
     let Unanswered { name, state, error } = member;
-    format!("note: {}, which is {state}, did not answer: {error}", quoted(name.as_bytes()))
+    format!("note: {}, which is {state}, did not respond: {error}", quoted(name.as_bytes()))
 }
 
 fn failure(found: &Repairs, is_over: bool) -> Option<Failure> {
@@ -117,7 +117,7 @@ fn failure(found: &Repairs, is_over: bool) -> Option<Failure> {
     let names: Vec<String> = up.map(|member| quoted(member.name.as_bytes())).collect();
     if !names.is_empty() {
         let message =
-            format!("{} did not answer; see kvctl status, and try again", names.join(", "));
+            format!("{} did not respond; see kvctl status, and try again", names.join(", "));
         return Some(Failure::new(Exit::Unavailable, message));
     }
     let differs = |node: &&NodeRepair| {
@@ -128,7 +128,7 @@ fn failure(found: &Repairs, is_over: bool) -> Option<Failure> {
     let message = || {
         format!(
             "some replicas of {} differ, or could not be compared: they are being written to, or a \
-             node is away",
+             node is down",
             differing.join(", ")
         )
     };
@@ -169,7 +169,7 @@ mod tests {
             node("n2", &[Some(50), None, Some(90), Some(80)]),
         ];
         let expected = concat!(
-            "NODE  IN STEP     FOR  TO COMPARE  KEYS FETCHED     READ       PACE\n",
+            "NODE  IN SYNC     FOR  TO COMPARE  KEYS FETCHED     READ       RATE\n",
             "n1     2 of 2   7.0 s           0            12  34.0 MB  67.1 MB/s\n",
             "n2     1 of 2  80.0 s           0            12  34.0 MB  67.1 MB/s\n",
         );

@@ -1,5 +1,4 @@
-//! `kvctl count`: how many keys there are, or that begin so. It reads them all, without their
-//! values.
+//! `kvctl count`: counts all keys, or those with a prefix, by scanning them without their values.
 
 use kvorum_cli::Failure;
 use kvorum_client::ScanOptions;
@@ -18,7 +17,7 @@ pub(crate) async fn run(target: &Target, args: CountArgs) -> Result<(), Failure>
     }
 }
 
-/// How many keys a scan finds; `flag` sets its level.
+/// Counts the keys of a scan. Errors suggest `flag` for lowering the consistency level.
 pub(crate) async fn keys(
     target: &Target,
     options: ScanOptions,

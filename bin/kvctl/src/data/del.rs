@@ -1,5 +1,4 @@
-//! `kvctl del`: one key, or several one after the other. All that begin the same are in
-//! `del/prefix.rs`.
+//! `kvctl del`: deletes one or more keys, sequentially. `--prefix` is in `del/prefix.rs`.
 
 mod prefix;
 
@@ -13,8 +12,7 @@ use crate::args::{self, DelArgs};
 use crate::output::{Write, print_written, quoted};
 use crate::target::{Target, doing};
 
-/// How long a delete looks whether there is anything to delete. It only serves what is said in the
-/// end.
+/// Timeout of the read that checks whether the key exists. Its result only affects the output.
 const LOOK: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(target: &Target, del: DelArgs) -> Result<(), Failure> {
@@ -23,7 +21,10 @@ pub(crate) async fn run(target: &Target, del: DelArgs) -> Result<(), Failure> {
         return prefix::run(target, args::bytes(prefix), (options, del.write), del.yes).await;
     }
     if del.context.is_some() && del.keys.len() > 1 {
-        return Err(Failure::new(Exit::Usage, "--context is that of one key; name one"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "--context applies to a single key; specify only one",
+        ));
     }
     let has_context = del.context.is_some();
     let options = options.context(del.context.unwrap_or_default());
@@ -41,8 +42,8 @@ pub(crate) async fn run(target: &Target, del: DelArgs) -> Result<(), Failure> {
         )?;
         if has_context && is_there(target, &key).await == Some(true) {
             KVCTL.complain(&format!(
-                "note: {} still has a value: it was written by somebody who had not seen what was \
-                 deleted, or after that context was read",
+                "note: {} still has a value: it was written concurrently with the deleted \
+                 versions, or after the context was read",
                 quoted(&key)
             ));
         }
@@ -50,7 +51,7 @@ pub(crate) async fn run(target: &Target, del: DelArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether there is such a key, if that can be told at once.
+/// Returns whether the key exists, or `None` if a quick read fails.
 async fn is_there(target: &Target, key: &Bytes) -> Option<bool> {
     let options =
         GetOptions::new().timeout(LOOK.min(target.timeout / 4).max(Duration::from_millis(1)));

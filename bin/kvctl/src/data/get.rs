@@ -1,4 +1,4 @@
-//! `kvctl get`: one key, or several one after the other.
+//! `kvctl get`: reads one or more keys, sequentially.
 
 use kvorum_cli::{Exit, Failure};
 use kvorum_client::{Bytes, GetOptions, Got, json};
@@ -13,12 +13,15 @@ use crate::target::{Target, doing};
 
 pub(crate) async fn run(target: &Target, get: GetArgs) -> Result<(), Failure> {
     if get.show_context && get.keys.len() > 1 {
-        return Err(Failure::new(Exit::Usage, "--show-context shows that of one key; name one"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "--show-context applies to a single key; specify only one",
+        ));
     }
     if get.raw && target.wants_json() {
         return Err(Failure::new(
             Exit::Usage,
-            "--raw prints values alone, -o json more than them; leave one away",
+            "--raw cannot be combined with -o json; omit one of them",
         ));
     }
     let style = match (get.raw, get.keys.len()) {
@@ -34,14 +37,14 @@ pub(crate) async fn run(target: &Target, get: GetArgs) -> Result<(), Failure> {
     several.end()
 }
 
-/// How text shows what was found.
+/// Format of the text output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Style {
-    /// Each value on a line.
+    /// One value per line.
     Values,
-    /// Of several keys one must see which is whose: `key<TAB>value`, escaped as scan does it.
+    /// `key<TAB>value`, escaped as in `scan`. Used for multiple keys.
     Pairs,
-    /// The newest value alone, to the byte.
+    /// Only the bytes of the newest value.
     Raw,
 }
 
@@ -56,10 +59,7 @@ async fn one(
     let got = got.map_err(|error| Failure::of(&doing("read", &key), &error).offering("-r"))?;
     if show_context {
         let none = || {
-            format!(
-                "cannot show the context of {}: the node knows none yet; try again",
-                quoted(&key)
-            )
+            format!("cannot show the context of {}: the node has none yet; try again", quoted(&key))
         };
         let context = json::encode_context(&got.context)
             .ok_or_else(|| Failure::new(Exit::Unavailable, none()))?;
@@ -74,14 +74,10 @@ async fn one(
         if got.versions.len() > 1 {
             let (count, context) =
                 (got.versions.len(), json::encode_context(&got.context).unwrap_or_default());
-            let order = if style == Style::Raw {
-                "of which this is the newest"
-            } else {
-                "the newest first"
-            };
+            let order = if style == Style::Raw { "showing the newest" } else { "newest first" };
             KVCTL.complain(&format!(
-                "{} has {count} concurrent values, {order}; put one with --context {context} to \
-                 replace them",
+                "{} has {count} siblings, {order}; put a value with --context {context} to replace \
+                 them",
                 quoted(&key)
             ));
         }

@@ -9,7 +9,7 @@ use crate::args::{self, PutArgs};
 use crate::output::{Write, print_written};
 use crate::target::{Target, doing};
 
-/// No cluster takes a value of this length: what is longer is not even read.
+/// Upper bound on any cluster's value size limit. Input beyond this is not read.
 const LONGEST_VALUE: u64 = 2 * 1024 * 1024;
 
 pub(crate) async fn run(target: &Target, put: PutArgs) -> Result<(), Failure> {

@@ -1,5 +1,5 @@
-//! `kvctl scan`: keys and values, page by page, as they come. Text is as `export` writes tsv;
-//! JSON is one document.
+//! `kvctl scan`: streams keys and values page by page. Text output is the TSV of `export`; JSON
+//! output is one document.
 
 use kvorum_bulk::to_record;
 use kvorum_cli::Failure;
@@ -12,15 +12,15 @@ use crate::output::terminal::{print_data, print_json_text};
 use crate::output::{number_of_keys, print, unix_ms};
 use crate::target::Target;
 
-/// What is shown of a scan.
+/// Output state of a scan.
 #[derive(Debug)]
 struct Shown {
     json: bool,
     keys_only: bool,
     rows: u64,
-    /// Keys of which the text shows one of several values.
+    /// Number of keys whose older siblings the text output omits.
     siblings_hidden: u64,
-    /// Of the page behind which the fewest replicas stand.
+    /// Replica counts of the page with the fewest responses.
     replicas: Option<Replicas>,
 }
 
@@ -32,13 +32,14 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
         options = options.keys_only();
     }
     let mut scan = target.client.scan(options);
-    // Where not even the first page comes, nothing is shown.
+    // Print nothing if the first page fails.
     let mut page = next_page(&mut scan, &shown).await?;
     print(shown.begin())?;
     while let Some(come) = page {
         let is_first = shown.rows == 0;
         let mut rows = shown.page(&come);
-        // As `export` does: a key that looks like a mark of some encoding is read back as it is.
+        // As in `export`: keep a first key that resembles a byte-order mark or magic number from
+        // being misread on import.
         if is_first && !shown.json && !shown.keys_only {
             add_bom_if_ambiguous(&mut rows);
         }
@@ -52,7 +53,7 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
     print(shown.end())?;
     if shown.siblings_hidden > 0 {
         KVCTL.complain(&format!(
-            "of the concurrent values of {} the newest is shown; -o json shows all",
+            "siblings of {} are hidden: only the newest value is shown; -o json shows all",
             number_of_keys(shown.siblings_hidden)
         ));
     }
@@ -64,7 +65,7 @@ async fn next_page(scan: &mut Scan, shown: &Shown) -> Result<Option<Page>, Failu
     page.map_err(|error| {
         let what = match shown.rows {
             0 => "scan the keys".to_owned(),
-            rows => format!("go on with the scan after {rows} keys"),
+            rows => format!("continue the scan after {rows} keys"),
         };
         Failure::of(&what, &error).offering("-r")
     })
@@ -75,7 +76,7 @@ impl Shown {
         Shown { json, keys_only, rows: 0, siblings_hidden: 0, replicas: None }
     }
 
-    /// What stands before the first page.
+    /// Returns the output that precedes the first page.
     fn begin(&self) -> &'static [u8] {
         if self.json { br#"{"rows":["# } else { b"" }
     }
@@ -108,16 +109,16 @@ impl Shown {
         } else {
             serde_json::to_writer(out, &json::row(row, unix_ms()))
         };
-        written.expect("texts and numbers always make JSON");
+        written.expect("strings and numbers always serialise");
     }
 
-    /// What stands behind the last page.
+    /// Returns the output that follows the last page.
     fn end(&self) -> Vec<u8> {
         if !self.json {
             return Vec::new();
         }
         let replicas = serde_json::to_string(&self.replicas);
-        let replicas = replicas.expect("numbers always make JSON");
+        let replicas = replicas.expect("numbers always serialise");
         let newline = if self.rows > 0 { "\n" } else { "" };
         format!("{newline}],\"replicas\":{replicas}}}\n").into_bytes()
     }

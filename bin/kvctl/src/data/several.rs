@@ -1,21 +1,20 @@
-//! A command over several keys: what one of them lacks does not keep the others from their turn,
-//! and the exit code tells of it in the end.
+//! Commands over multiple keys: a missing key does not stop the command, but sets its exit code.
 
 use kvorum_cli::{Exit, Failure};
 
 use crate::KVCTL;
 
-/// What became of the keys so far.
+/// Tracks missing keys across a multi-key command.
 #[derive(Debug, Default)]
 pub(crate) struct Several {
     missing: Option<String>,
 }
 
 impl Several {
-    /// Takes the outcome of one key.
+    /// Records the outcome for one key.
     ///
     /// # Errors
-    /// What would befall the others, too: that no node answers, say.
+    /// Returns any failure other than a missing key, since it would affect the remaining keys too.
     pub(crate) fn add(&mut self, outcome: Result<(), Failure>) -> Result<(), Failure> {
         match outcome {
             Err(Failure::Said(Exit::Nothing, message)) => {
@@ -29,7 +28,7 @@ impl Several {
     }
 
     /// # Errors
-    /// If a key was not there: the last that was not, for the others were told of.
+    /// Returns the failure for the last missing key. Earlier ones have already been printed.
     pub(crate) fn end(self) -> Result<(), Failure> {
         self.missing.map_or(Ok(()), |message| Err(Failure::new(Exit::Nothing, message)))
     }

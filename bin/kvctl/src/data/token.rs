@@ -1,16 +1,18 @@
-//! Owns how a context is typed: base64 without anything a shell would look at.
+//! Causal contexts on the command line: URL-safe base64, which needs no shell quoting.
 
 use kvorum_client::{Bytes, json};
 
-/// As `--context` takes it.
+/// Parses the value of `--context`.
 pub(crate) fn parse(text: &str) -> Result<Bytes, String> {
-    // What should have been printed here was not: taken for a blind write it would do more than was
-    // asked.
+    // An empty value usually comes from a failed `$(kvctl get ...)`. Treating it as a blind write
+    // would do more than the user asked for.
     if text.trim().is_empty() {
-        return Err("it is empty: the get that should show it has failed".to_owned());
+        return Err(
+            "the context is empty; the get that should have printed it probably failed".to_owned()
+        );
     }
     json::decode_context(text.trim())
-        .ok_or_else(|| "it is no context; take the one that `kvctl get -o json` shows".to_owned())
+        .ok_or_else(|| "not a valid context; use the one that `kvctl get -o json` shows".to_owned())
 }
 
 #[cfg(test)]

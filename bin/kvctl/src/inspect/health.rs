@@ -7,7 +7,7 @@ use crate::target::Target;
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let report = target.client.health_report().await;
-    let report = report.map_err(|error| Failure::of("tell how the cluster is", &error))?;
+    let report = report.map_err(|error| Failure::of("check the cluster's health", &error))?;
     if target.wants_json() {
         print_json(&report)?;
     } else if report.is_healthy() {
@@ -18,7 +18,7 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     }
     let seen_by = &report.answered_by;
     let problems = report.problems.join("; ");
-    let message = format!("not healthy, as {seen_by} sees it: {problems}; see kvctl status");
+    let message = format!("not healthy, as seen by {seen_by}: {problems}; see kvctl status");
     Err(Failure::new(Exit::Nothing, message))
 }
 
@@ -28,7 +28,7 @@ fn summary(nodes: usize, partitions: u32, is_moving: bool) -> String {
         _ => format!("all {nodes} nodes are up"),
     };
     if is_moving {
-        return format!("healthy: {nodes}, replicas are moving; see kvctl layout show\n");
+        return format!("healthy: {nodes}, rebalancing in progress; see kvctl layout show\n");
     }
-    format!("healthy: {nodes}, all {partitions} partitions have their replicas\n")
+    format!("healthy: {nodes}, all {partitions} partitions are fully replicated\n")
 }

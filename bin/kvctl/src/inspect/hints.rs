@@ -27,13 +27,13 @@ fn text(hints: &Hints) -> String {
     if hints.queues.is_empty() {
         let none = match (hints.answered, hints.unanswered.len()) {
             (0, _) => "",
-            (_, 0) => "no hints are kept\n",
-            _ => "no hints are kept by the members that answered\n",
+            (_, 0) => "no pending hints\n",
+            _ => "no pending hints on the members that responded\n",
         };
         return none.to_owned();
     }
     let mut table = Table::new([
-        ("HOLDER", Align::Left),
+        ("NODE", Align::Left),
         ("TARGET", Align::Left),
         ("COUNT", Align::Right),
         ("BYTES", Align::Right),
@@ -51,7 +51,7 @@ fn text(hints: &Hints) -> String {
     table.render(false)
 }
 
-/// What is not in the table, and why.
+/// Formats the note for a member whose hints are missing from the table.
 fn missing(member: &Unanswered) -> String {
     let Unanswered { name, state, error } = member;
     format!(
@@ -60,7 +60,7 @@ fn missing(member: &Unanswered) -> String {
     )
 }
 
-/// A member that is down is known to be; one that is up should have answered.
+/// Fails only for members that are up: those that are down are not expected to respond.
 fn unheard(unanswered: &[Unanswered]) -> Option<Failure> {
     let up = unanswered.iter().filter(|member| member.is_live());
     let names: Vec<String> = up.map(|member| quoted(member.name.as_bytes())).collect();
@@ -83,7 +83,7 @@ mod tests {
             state: state.into(),
             error: Error::TimedOut {
                 endpoint: "a:1".into(),
-                message: "a:1 did not answer within 5.0 s".into(),
+                message: "a:1 did not respond within 5.0 s".into(),
             },
         };
         Hints { queues, answered, unanswered: unanswered.iter().map(member).collect() }
@@ -107,7 +107,7 @@ mod tests {
     #[test]
     fn people_see_aligned_text() {
         let expected = concat!(
-            "HOLDER     TARGET  COUNT    BYTES  OLDEST\n",
+            "NODE       TARGET  COUNT    BYTES  OLDEST\n",
             "n1         n3         12  12.0 kB   2.1 s\n",
             "long-name  n3       3456   3.5 MB   5 min\n",
         );
@@ -116,10 +116,10 @@ mod tests {
 
     #[test]
     fn that_there_are_none_is_said_only_of_those_that_answered() {
-        assert_eq!(text(&hints(Vec::new(), 3, &[])), "no hints are kept\n");
+        assert_eq!(text(&hints(Vec::new(), 3, &[])), "no pending hints\n");
         let some = text(&hints(Vec::new(), 2, &[("n3", "down")]));
-        assert_eq!(some, "no hints are kept by the members that answered\n");
-        assert_eq!(text(&hints(Vec::new(), 0, &[("n3", "up")])), "", "nobody knows");
+        assert_eq!(some, "no pending hints on the members that responded\n");
+        assert_eq!(text(&hints(Vec::new(), 0, &[("n3", "up")])), "", "no member responded");
     }
 
     #[test]
@@ -145,7 +145,7 @@ mod tests {
         let told = missing(&hints.unanswered[0]);
         assert!(
             told.starts_with(
-                "note: the hints of `n3`, which is down, are not shown: no answer in time: a:1"
+                "note: the hints of `n3`, which is down, are not shown: timed out: a:1"
             ),
             "{told}"
         );

@@ -18,10 +18,10 @@ pub(crate) async fn run(target: &Target, key: Option<OsString>) -> Result<(), Fa
 
 async fn one_key(target: &Target, key: &[u8]) -> Result<(), Failure> {
     let ring = target.client.ring(Some(key)).await;
-    let ring = ring.map_err(|error| Failure::of(&doing("place", key), &error))?;
+    let ring = ring.map_err(|error| Failure::of(&doing("locate", key), &error))?;
     let Some(place) = ring.place else {
         let message = format!(
-            "cannot place {}: the cluster has no layout yet; see kvctl status",
+            "cannot locate {}: the cluster has no layout yet; see kvctl status",
             quoted(key)
         );
         return Err(Failure::new(Exit::Unavailable, message));
@@ -63,7 +63,7 @@ fn balance_text(ring: &Ring) -> String {
         ("FIRST", Align::Right),
     ]);
     for share in &ring.shares {
-        // Copies are counted per data centre, so a fair share is one of its own centre.
+        // Replicas are placed per data centre, so shares are relative to the node's own.
         let total = |of: fn(&Share) -> u32| -> u64 {
             let there = ring.shares.iter().filter(|other| other.dc == share.dc);
             there.map(|other| u64::from(of(other))).sum()

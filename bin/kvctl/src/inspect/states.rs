@@ -1,17 +1,17 @@
-//! What the states of a member mean, in the words of somebody who meets them at night.
+//! Explanations of the member states, for operators.
 
-/// Nothing for those that need no explanation.
+/// Returns `None` for states that need no explanation.
 pub(crate) fn meaning(state: &str) -> Option<&'static str> {
     Some(match state {
-        "suspect" => "one node does not hear it, and a second has yet to agree; it is still used",
+        "suspect" => "one node cannot reach it, not yet confirmed by a second; it is still used",
         "unreachable" => {
-            "this node does not hear it, and there is no other to ask: it may be down, or this \
-             node cut off"
+            "this node cannot reach it, and has no other node to ask: either it is down, or this \
+             node is partitioned"
         }
-        "down" => "two nodes or more do not hear it; start it, and it gets what it missed",
-        "joining" => "it is there, and waits for its first data",
-        "leaving" => "it hands its data over",
-        "left" => "it holds no data any more, and may be stopped",
+        "down" => "at least two nodes cannot reach it; restart it, and it will catch up",
+        "joining" => "it is up, and waiting for its first partitions",
+        "leaving" => "it is being decommissioned, and is handing off its data",
+        "left" => "it holds no data, and can be stopped",
         _ => return None,
     })
 }

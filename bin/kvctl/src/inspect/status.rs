@@ -11,7 +11,7 @@ use crate::output::{
 };
 use crate::target::Target;
 
-/// The width of a terminal that nobody has made wider.
+/// Default terminal width.
 pub(crate) const WIDTH: usize = 80;
 
 pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
@@ -27,7 +27,7 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
 
 type Column = (&'static str, Align, fn(&Member) -> Cell);
 
-/// What is shown of each member.
+/// The columns of the member table.
 const COLUMNS: [Column; 11] = [
     ("NAME", Align::Left, |member| Cell::from(&member.name)),
     ("STATE", Align::Left, |member| Cell::coloured(&member.state, colour(&member.state))),
@@ -43,13 +43,14 @@ const COLUMNS: [Column; 11] = [
     ("PEER", Align::Left, |member| Cell::from(&member.peer)),
     ("ID", Align::Left, |member| Cell::from(&member.id)),
 ];
-/// What is left away where there is not room for all, the least telling first.
+/// Columns to drop if the table is too wide, least useful first.
 const SPARED: [&str; 7] = ["ID", "PEER", "WEIGHT", "RACK", "HEARTBEAT", "DC", "CLIENT"];
-/// So many of them always are: whether a column is there should not depend on the length of a name.
+/// Number of those columns that only `--wide` shows, so that their presence does not depend on the
+/// length of node names.
 const ALWAYS_SPARED: usize = 4;
 
-/// A table, with a line about the cluster above it and what an operator should know below; no wider
-/// than `width` where names allow.
+/// Renders a cluster summary, the member table, and notes and warnings. The output fits in `width`
+/// unless names are too long.
 pub(crate) fn text(status: &Status, width: usize, in_colour: bool) -> String {
     let cluster = if status.cluster.is_empty() { "none yet" } else { &status.cluster };
     let layout = if status.epoch == 0 {
@@ -59,12 +60,12 @@ pub(crate) fn text(status: &Status, width: usize, in_colour: bool) -> String {
     };
     let is_wide = width == usize::MAX;
     let version = if is_wide { format!(", version {}", status.version) } else { String::new() };
-    let head = format!("cluster {cluster}, {layout}, as {} sees it{version}", status.answered_by);
+    let head = format!("cluster {cluster}, {layout}, as seen by {}{version}", status.answered_by);
     let mut text = wrapped(&one_line(&head), width) + &members(status, width).render(in_colour);
     for member in status.members.iter().filter(|member| member.in_doubt && member.to_pull > 0) {
         let Member { name, pulled, to_pull, .. } = member;
         text += &wrapped(
-            &format!("{} in doubt, pulled {pulled} of {to_pull} partitions", one_line(name)),
+            &format!("{} recovering, resynced {pulled} of {to_pull} partitions", one_line(name)),
             width,
         );
     }
@@ -166,11 +167,11 @@ mod tests {
     fn people_see_a_line_about_the_cluster_a_row_for_each_member_and_what_to_know() {
         let text = text(&status(), WIDTH, false);
         let expected = concat!(
-            "cluster c0ffee, epoch 1 (stable), 256 partitions, as n1 sees it\n",
+            "cluster c0ffee, epoch 1 (stable), 256 partitions, as seen by n1\n",
             "NAME  STATE  DC   PARTITIONS     DATA  HEARTBEAT  CLIENT\n",
             "n1    up     dc1         256  13.6 MB     120 ms  127.0.0.1:7400\n",
             "n2    down   dc1         256  13.6 MB      never  127.0.0.1:7400\n",
-            "down: two nodes or more do not hear it; start it, and it gets what it missed\n",
+            "down: at least two nodes cannot reach it; restart it, and it will catch up\n",
             "warning: partition 3 has 1 replica of 2\n",
         );
         assert_eq!(text, expected);
@@ -208,8 +209,8 @@ mod tests {
             (member.pulled, member.to_pull) = (37, 256);
         }
         let text = text(&status, WIDTH, false);
-        let told: Vec<&str> = text.lines().filter(|line| line.contains("pulled")).collect();
-        assert_eq!(told, ["n2 in doubt, pulled 37 of 256 partitions"]);
+        let told: Vec<&str> = text.lines().filter(|line| line.contains("resynced")).collect();
+        assert_eq!(told, ["n2 recovering, resynced 37 of 256 partitions"]);
         let value = serde_json::to_value(status).unwrap();
         assert_eq!(
             (&value["members"][1]["pulled"], &value["members"][1]["to_pull"]),

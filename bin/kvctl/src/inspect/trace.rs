@@ -24,22 +24,22 @@ pub(crate) async fn run(
         print(text(&trace).as_bytes())?;
         if let Some(node) = carried_out_elsewhere(&trace) {
             KVCTL.complain(&format!(
-                "note: {node} carries it out: to see its steps, name its address with -e (see \
-                 `kvctl status`)"
+                "note: {node} coordinated the request; to see its steps, pass its address with -e \
+                 (see `kvctl status`)"
             ));
         }
     }
     trace.error.map_or(Ok(()), |error| Err(Failure::of(&doing("trace", &key), &error)))
 }
 
-/// The node that the request was handed on to: what it does itself is not told.
+/// Returns the node that the request was forwarded to. The trace does not include its steps.
 fn carried_out_elsewhere(trace: &Trace) -> Option<&str> {
     let handed_on = trace.steps.iter().find(|step| step.event == TraceEvent::HandedOn);
     handed_on.map(|step| step.node.as_str())
 }
 
 fn text(trace: &Trace) -> String {
-    let mut table = Table::new([("AT", Align::Right), ("AFTER", Align::Right), ("", Align::Left)]);
+    let mut table = Table::new([("AT", Align::Right), ("DELTA", Align::Right), ("", Align::Left)]);
     let is_write = trace.steps.iter().any(|step| step.event == TraceEvent::Sent);
     let mut before = Duration::ZERO;
     for step in &trace.steps {
@@ -53,14 +53,14 @@ fn text(trace: &Trace) -> String {
 
 fn account(TraceStep { event, node, .. }: &TraceStep, is_write: bool) -> String {
     match event {
-        TraceEvent::Begun => format!("{node} takes the request"),
-        TraceEvent::HandedOn => format!("handed on to {node}, which holds a replica"),
-        TraceEvent::Read => format!("{node} knows what it holds itself"),
+        TraceEvent::Begun => format!("{node} received the request"),
+        TraceEvent::HandedOn => format!("forwarded to replica {node}"),
+        TraceEvent::Read => format!("{node} read its local record"),
         TraceEvent::Sent => "sent to all replicas".to_owned(),
-        TraceEvent::Answered if is_write => format!("{node} has stored it"),
-        TraceEvent::Answered => format!("{node} has answered"),
-        TraceEvent::Done => "enough replicas have answered".to_owned(),
-        _ => format!("something that this kvctl does not know, at {node}"),
+        TraceEvent::Answered if is_write => format!("{node} stored the write"),
+        TraceEvent::Answered => format!("{node} responded"),
+        TraceEvent::Done => "consistency level reached".to_owned(),
+        _ => format!("unknown event at {node}"),
     }
 }
 
@@ -91,11 +91,11 @@ mod tests {
         assert_eq!(
             lines,
             [
-                "AT    AFTER",
-                "0.00 ms  0.00 ms  n1 takes the request",
+                "AT    DELTA",
+                "0.00 ms  0.00 ms  n1 received the request",
                 "0.01 ms  0.01 ms  sent to all replicas",
-                "0.81 ms  0.80 ms  n2 has stored it",
-                "1.21 ms  0.40 ms  enough replicas have answered",
+                "0.81 ms  0.80 ms  n2 stored the write",
+                "1.21 ms  0.40 ms  consistency level reached",
             ]
         );
     }

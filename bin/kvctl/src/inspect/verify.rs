@@ -8,7 +8,7 @@ use crate::output::{Align, Cell, Table, print, print_json, quoted, size};
 use crate::target::Target;
 
 pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
-    // How much there is to read, the nodes tell only when they have begun.
+    // The total is unknown until the nodes have started.
     let line = ProgressLine::new(KVCTL, None);
     let shown = line.clone();
     let progress = move |read, of| shown.say(|| format!("{} of {}", size(read), size(of)));
@@ -37,8 +37,8 @@ fn text(found: &Verification) -> String {
     let mut lines = String::new();
     for VerifiedNode { name, tables, bytes, damage, note } in &found.nodes {
         let result = match damage.len() {
-            0 => "sound".to_owned(),
-            count => format!("{count} damaged"),
+            0 => "ok".to_owned(),
+            count => format!("{count} corrupt"),
         };
         table.row([Cell::from(name), (*tables).into(), size(*bytes).into(), result.into()]);
         for line in damage.iter().chain(Some(note).filter(|note| !note.is_empty())) {
@@ -48,13 +48,13 @@ fn text(found: &Verification) -> String {
     table.render(false) + &lines
 }
 
-/// What was not checked, and why.
+/// Formats the note for a member that was not checked.
 fn missing(member: &Unanswered) -> String {
     let Unanswered { name, state, error } = member;
     format!("note: {}, which is {state}, was not checked: {error}", quoted(name.as_bytes()))
 }
 
-/// Damage comes first: to wait for the others does not mend it.
+/// Corruption takes precedence over unresponsive members, because retrying does not fix it.
 fn failure(found: &Verification) -> Option<Failure> {
     let names = |names: Vec<&String>| {
         let quoted: Vec<String> = names.iter().map(|name| quoted(name.as_bytes())).collect();
@@ -64,8 +64,8 @@ fn failure(found: &Verification) -> Option<Failure> {
     let damaged: Vec<&String> = damaged.map(|node| &node.name).collect();
     if !damaged.is_empty() {
         let message = format!(
-            "damage was found on {}; a node heals by itself if others hold the same data: see its \
-             log, and kvctl status",
+            "corruption found on {}; a node repairs itself automatically if other replicas exist: \
+             see its log, and kvctl status",
             names(damaged)
         );
         return Some(Failure::new(Exit::Other, message));
@@ -111,12 +111,12 @@ mod tests {
     fn people_see_what_was_read_of_each_node_and_then_what_is_damaged() {
         let expected = concat!(
             "NODE  TABLES    BYTES  RESULT\n",
-            "n1        12  34.0 MB  sound\n",
-            "n2        12  34.0 MB  1 damaged\n",
+            "n1        12  34.0 MB  ok\n",
+            "n2        12  34.0 MB  1 corrupt\n",
             "n1: a note\n",
-            "n2: 000007.table is damaged at byte 9\n",
+            "n2: 000007.table is corrupt at byte 9\n",
         );
-        assert_eq!(text(&found(&["000007.table is damaged at byte 9"], &[])), expected);
+        assert_eq!(text(&found(&["000007.table is corrupt at byte 9"], &[])), expected);
     }
 
     #[test]

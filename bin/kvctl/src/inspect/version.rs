@@ -1,4 +1,4 @@
-//! `kvctl version`: which kvctl this is, and which the node that answers.
+//! `kvctl version`: the versions of kvctl and of the node that responds.
 
 use kvorum_cli::{Failure, one_line};
 use serde::Serialize;
@@ -11,7 +11,7 @@ const OWN: &str = env!("CARGO_PKG_VERSION");
 #[derive(Debug, Serialize)]
 struct Versions {
     kvctl: &'static str,
-    /// Null while no node answers.
+    /// Null if no node responds.
     node: Option<NodeVersion>,
 }
 
@@ -26,7 +26,7 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
         Ok(status) => {
             (Some(NodeVersion { name: status.answered_by, version: status.version }), Ok(()))
         }
-        Err(error) => (None, Err(Failure::of("tell the version of a node", &error))),
+        Err(error) => (None, Err(Failure::of("get the node's version", &error))),
     };
     if target.wants_json() {
         print_json(&Versions { kvctl: OWN, node })?;

@@ -1,5 +1,5 @@
-//! `kvctl status --watch`: who is there, then what becomes of them. It watches one node, and
-//! another when that one goes away; what happened in between shows in what the other tells.
+//! `kvctl status --watch`: lists the members, then prints membership changes. It watches one node
+//! and fails over to another; changes missed in between are derived from the new node's status.
 
 use std::collections::BTreeSet;
 use std::error::Error as _;
@@ -18,10 +18,10 @@ use crate::inspect::status;
 use crate::output::{print, print_json, takes_colour, unix_ms};
 use crate::target::Target;
 
-/// How long to wait when no node can be watched.
+/// Delay before retrying when no node can be watched.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// How what happens is shown.
+/// Output format of the events.
 #[derive(Clone, Copy, PartialEq)]
 enum Style {
     /// A table, then lines.
@@ -30,11 +30,11 @@ enum Style {
     Json,
 }
 
-/// What was last told of the members.
+/// The last known state of the members.
 #[derive(Default)]
 struct Known {
     members: MemberTracker,
-    /// States that were explained.
+    /// States whose explanation has already been printed.
     explained: BTreeSet<String>,
 }
 
@@ -46,7 +46,7 @@ pub(crate) async fn run(target: &Target, interval: Option<Duration>) -> Result<(
     };
     tokio::select! {
         ended = watch(target, interval, style) => ended,
-        // To be interrupted is how it ends.
+        // Ctrl-C is the normal way to exit.
         _ = tokio::signal::ctrl_c() => Ok(()),
     }
 }
@@ -63,7 +63,7 @@ async fn watch(target: &Target, interval: Option<Duration>, style: Style) -> Res
     }
 }
 
-/// Shows what one node tells until it goes away; how it did.
+/// Prints one node's events until its stream fails, and returns a description of the failure.
 async fn follow(
     watched: &mut StatusWatch,
     interval: Option<Duration>,
@@ -91,9 +91,7 @@ async fn follow(
         match told {
             Ok(Watched::Present { status, missed }) => {
                 if missed > 0 {
-                    KVCTL.complain(&format!(
-                        "{missed} changes were missed; what came of them follows"
-                    ));
+                    KVCTL.complain(&format!("missed {missed} changes; their net effect follows"));
                 }
                 present(style, known, &status)?;
             }
@@ -101,13 +99,13 @@ async fn follow(
             Ok(_) => {}
             Err(error) => {
                 let why = error.source().map_or_else(|| error.to_string(), ToString::to_string);
-                return Ok(format!("{} went away ({why})", watched.endpoint()));
+                return Ok(format!("lost the connection to {} ({why})", watched.endpoint()));
             }
         }
     }
 }
 
-/// The whole status of the node that is watched.
+/// Prints the full status of the watched node.
 async fn show_again(
     endpoint: &str,
     style: Style,
@@ -121,7 +119,7 @@ async fn show_again(
     })
 }
 
-/// Watches whoever can be.
+/// Opens a watch on any endpoint or known member, retrying until one responds.
 async fn again(target: &Target, known: &Known) -> StatusWatch {
     loop {
         let named = target.endpoints.split(',').map(ToOwned::to_owned);
@@ -136,8 +134,7 @@ async fn again(target: &Target, known: &Known) -> StatusWatch {
     }
 }
 
-/// A node tells who is there: all of it is shown at first, and later what differs from what was
-/// known.
+/// Handles a status snapshot: prints the first one in full, and only the differences afterwards.
 fn present(style: Style, known: &mut Known, status: &Status) -> Result<(), Failure> {
     let is_first = known.members.is_empty();
     let events = known.members.update(status, unix_ms());
@@ -151,7 +148,7 @@ fn happened(style: Style, known: &mut Known, event: MemberEvent) -> Result<(), F
     known.members.apply(&event);
     let state = event.to.clone().unwrap_or_default();
     lines(style, &[event])?;
-    // Who sees a word for the first time wants to know what it means.
+    // Explain each state the first time it appears.
     match meaning(&state) {
         Some(meaning) if style == Style::Terminal && known.explained.insert(state.clone()) => {
             print(format!("         {state}: {meaning}\n").as_bytes())

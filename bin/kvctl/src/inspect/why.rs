@@ -28,7 +28,7 @@ pub(crate) async fn run(target: &Target, key: OsString) -> Result<(), Failure> {
 fn text(why: &Why, unix_ms: u64) -> String {
     let mut table = Table::new([
         ("REPLICA", Align::Left),
-        ("HOLDS", Align::Left),
+        ("CONTENT", Align::Left),
         ("BYTES", Align::Right),
         ("WRITTEN BY", Align::Left),
         ("AT (UTC)", Align::Left),
@@ -38,7 +38,7 @@ fn text(why: &Why, unix_ms: u64) -> String {
             [Cell::from(&replica.name), Cell::from(what), "".into(), "".into(), "".into()]
         };
         match (&replica.error, replica.found) {
-            (Some(error), _) => table.row(plain(&format!("no answer: {error}"))),
+            (Some(error), _) => table.row(plain(&format!("no response: {error}"))),
             (None, false) => table.row(plain("nothing")),
             (None, true) => {}
         }
@@ -65,10 +65,10 @@ fn text(why: &Why, unix_ms: u64) -> String {
         }
         for WhyHint { holder, versions, .. } in &replica.hints {
             if versions.is_empty() {
-                table.row(plain(&format!("a hint at {holder}: nothing")));
+                table.row(plain(&format!("hint on {holder}: nothing")));
             }
             for version in versions {
-                table.row(row(format!("a hint at {holder}: {}", holds(version, unix_ms)), version));
+                table.row(row(format!("hint on {holder}: {}", holds(version, unix_ms)), version));
             }
         }
     }
@@ -82,22 +82,22 @@ fn text(why: &Why, unix_ms: u64) -> String {
     )
 }
 
-/// How the whole partition agrees with that of another replica.
+/// Formats the anti-entropy state of the key's partition relative to another replica.
 fn agreement(it: &Agreement) -> String {
     let ms = |time: Duration| age(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
     let standing = match (it.in_step_for, it.compared_ago) {
-        (Some(since), _) => format!("nothing of it has been missing here for {}", ms(since)),
-        (None, Some(ago)) => format!("differed from here {} ago", ms(ago)),
+        (Some(since), _) => format!("in sync for {}", ms(since)),
+        (None, Some(ago)) => format!("differed {} ago", ms(ago)),
         (None, None) => "not compared yet".to_owned(),
     };
-    format!("the partition on {}: {standing}\n", one_line(&it.node))
+    format!("partition on {}: {standing}\n", one_line(&it.node))
 }
 
-/// Whose hints are not in the table.
+/// Formats the notes for members whose hints are missing from the table.
 fn missing(why: &Why) -> Vec<String> {
     let names: Vec<String> = why.silent.iter().map(|name| quoted(name.as_bytes())).collect();
     let silent = format!(
-        "note: no word of hints from {}: there may be more than are shown",
+        "note: no response about hints from {}: there may be more than are shown",
         names.join(", ")
     );
     let unasked =
@@ -106,7 +106,7 @@ fn missing(why: &Why) -> Vec<String> {
     notes.into_iter().flatten().collect()
 }
 
-/// The entries of the causal past that no version in the record stands for.
+/// Returns the causal context entries that match none of the record's versions.
 fn covered(replica: &WhyReplica) -> impl Iterator<Item = &WhyEntry> {
     let stands = |entry: &WhyEntry| {
         replica
@@ -119,19 +119,19 @@ fn covered(replica: &WhyReplica) -> impl Iterator<Item = &WhyEntry> {
 
 fn holds(version: &WhyVersion, unix_ms: u64) -> String {
     match (version.tombstone, version.expired, version.expires_at_ms) {
-        (_, true, _) => "a value that has expired".to_owned(),
-        (true, ..) => "a deletion".to_owned(),
-        (_, _, Some(at)) => format!("a value for {} more", age(at.saturating_sub(unix_ms))),
-        _ => "a value".to_owned(),
+        (_, true, _) => "expired value".to_owned(),
+        (true, ..) => "tombstone".to_owned(),
+        (_, _, Some(at)) => format!("value, expires in {}", age(at.saturating_sub(unix_ms))),
+        _ => "value".to_owned(),
     }
 }
 
-/// `2026-12-18 04:30:12.345`, and behind it the counter that orders what was written in one
-/// millisecond.
+/// Formats a timestamp as `2026-12-18 04:30:12.345`, followed by the logical counter if it is not
+/// zero.
 fn clock(timestamp: Timestamp) -> String {
     let time = UNIX_EPOCH + Duration::from_millis(timestamp.millis());
     let mut text = String::new();
-    // It knows no years of five digits, and a node may tell anything.
+    // humantime cannot format five-digit years, and a node may send any timestamp.
     if write!(text, "{}", humantime::format_rfc3339_millis(time)).is_err() {
         return timestamp.to_string();
     }

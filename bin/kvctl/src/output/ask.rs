@@ -1,15 +1,15 @@
-//! Asks whoever sits at the terminal before something is lost.
+//! Confirmation prompts for destructive commands.
 
 use std::io::{IsTerminal, Write as _};
 
 use kvorum_cli::{Failure, one_line};
 
-/// Whether somebody can be asked.
+/// Whether standard input is a terminal.
 pub(crate) fn is_possible() -> bool {
     std::io::stdin().is_terminal()
 }
 
-/// Whether the answer is yes; anything else is no.
+/// Asks a yes/no question. Any answer other than yes counts as no.
 pub(crate) async fn confirmed(question: String) -> Result<bool, Failure> {
     let asked = tokio::task::spawn_blocking(move || {
         let mut stderr = std::io::stderr();
@@ -21,7 +21,7 @@ pub(crate) async fn confirmed(question: String) -> Result<bool, Failure> {
     });
     match asked.await {
         Ok(answer) => answer.map_err(|error: std::io::Error| {
-            Failure::other(format!("cannot ask: {error}; use --yes"))
+            Failure::other(format!("cannot ask for confirmation: {error}; use --yes"))
         }),
         Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
     }

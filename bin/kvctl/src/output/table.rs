@@ -1,4 +1,4 @@
-//! Tables for people: columns that are aligned, and cells that may have a colour.
+//! Text tables with aligned columns and optionally coloured cells.
 
 use kvorum_cli::one_line;
 

@@ -1,6 +1,5 @@
-//! Owns what of keys and values reaches a terminal: no control character, for one could move the
-//! cursor, hide what was printed, or type for whoever looks at it. To a pipe or a file every byte
-//! goes as it is.
+//! Escapes control characters in keys and values that are printed to a terminal, where they could
+//! move the cursor, hide output or inject input. Pipes and files get the bytes unchanged.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
@@ -10,8 +9,7 @@ use kvorum_cli::Failure;
 use crate::KVCTL;
 use crate::output::print;
 
-/// Standard output for keys and values. What is written at once is whole: no character begins in
-/// one piece and ends in the next.
+/// Standard output for keys and values. Callers must not split a character across writes.
 #[derive(Debug)]
 pub(crate) struct Screen;
 
@@ -31,19 +29,20 @@ impl Write for Screen {
     }
 }
 
-/// Keys and values, on standard output.
+/// Prints keys and values to standard output.
 pub(crate) fn print_data(bytes: &[u8]) -> Result<(), Failure> {
     let written = Screen.write_all(bytes).and_then(|()| Screen.flush());
     written.map_err(|error| Failure::writing("standard output", &error))?;
     if io::stdout().is_terminal() && matches!(harmless(bytes), Cow::Owned(_)) {
         KVCTL.complain(
-            "note: control characters are written out; a pipe or a file gets them as they are",
+            "note: control characters are shown escaped; a pipe or a file gets them unchanged",
         );
     }
     Ok(())
 }
 
-/// JSON, of which keys and values are part. It means the same with its control characters escaped.
+/// Prints JSON that may contain keys and values. Escaping control characters does not change its
+/// meaning.
 pub(crate) fn print_json_text(json: &str) -> Result<(), Failure> {
     if io::stdout().is_terminal() {
         print(escape_json(json).as_bytes())
@@ -59,7 +58,7 @@ fn escape_json(json: &str) -> String {
     json.chars().map(escape).collect()
 }
 
-/// Newlines and tabs stay; other control characters, and what is no UTF-8, are written out.
+/// Escapes invalid UTF-8, and control characters other than newline and tab.
 fn harmless(bytes: &[u8]) -> Cow<'_, [u8]> {
     let is_harmless = |c: char| !c.is_control() || matches!(c, '\n' | '\t');
     if str::from_utf8(bytes).is_ok_and(|text| text.chars().all(is_harmless)) {
@@ -86,7 +85,7 @@ mod tests {
             ("größe\n".as_bytes(), "größe\n"),
             (b"\x1b]0;title\x07\r", "\\u{1b}]0;title\\u{7}\\u{d}"),
             ("\u{9b}31m\u{7f}".as_bytes(), "\\u{9b}31m\\u{7f}"),
-            // On its own this byte is a control character for some terminals.
+            // Some terminals treat this lone byte as a control character.
             (b"\x9b31m", "\\x9b31m"),
         ];
         for (bytes, shown) in cases {

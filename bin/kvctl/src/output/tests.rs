@@ -1,4 +1,4 @@
-//! How results look.
+//! Tests of the output formatting.
 
 use super::*;
 
@@ -54,5 +54,5 @@ fn a_stand_in_is_told_of_and_nothing_else() {
     let replicas = Replicas { wanted: 2, answered: 2, agreed: 2, sloppy: false };
     assert_eq!(stand_in_note(&replicas), None);
     let told = stand_in_note(&Replicas { sloppy: true, ..replicas });
-    assert_eq!(told, Some("note: a stand-in answered for a replica that is away"));
+    assert_eq!(told, Some("note: a fallback node responded for an unavailable replica"));
 }

@@ -25,7 +25,10 @@ struct Exported {
 pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure> {
     let file = args.file.filter(|file| file != Path::new("-"));
     if args.resume && file.is_none() {
-        return Err(Failure::new(Exit::Usage, "standard output cannot be resumed; name a file"));
+        return Err(Failure::new(
+            Exit::Usage,
+            "an export to standard output cannot be resumed; specify a file",
+        ));
     }
     let name =
         file.as_ref().map_or_else(|| "standard output".into(), |file| file.display().to_string());
@@ -33,7 +36,7 @@ pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure
     let format = format.map_err(|error| unwritable(&name, &error))?;
     let destination = match file {
         Some(path) if path.is_dir() => {
-            let message = format!("cannot write {name}: it is a directory; name a file in it");
+            let message = format!("cannot write {name}: it is a directory; specify a file");
             return Err(Failure::new(Exit::Usage, message));
         }
         Some(path) => Destination::File { path, resume: args.resume },
@@ -47,12 +50,12 @@ pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure
     let result = export.run(interrupt::on_signals(), |totals| progress.show(totals)).await;
     progress.clear();
     let done = result.map_err(|error| failure(target, &name, error))?;
-    for (count, what) in [(done.expiries_lost, "expiry"), (done.siblings_lost, "concurrent values")]
-    {
+    for (count, what) in [(done.expiries_lost, "expiry"), (done.siblings_lost, "siblings")] {
         if count > 0 {
             let keys = number_of_keys(count);
-            progress
-                .complain(&format!("tsv cannot carry the {what} of {keys}; use --format jsonl"));
+            progress.complain(&format!(
+                "tsv cannot represent the {what} of {keys}; use --format jsonl"
+            ));
         }
     }
     let summary = progress.summary(done.totals);
@@ -72,7 +75,7 @@ pub(crate) async fn run(target: &Target, args: ExportArgs) -> Result<(), Failure
 fn unwritable(name: &str, error: &kvorum_dump::Error) -> Failure {
     let why = match error {
         kvorum_dump::Error::UnsupportedExtension(ending) => format!(
-            "an export is tsv or jsonl, and no {ending}; name it .tsv or .jsonl, or convert \
+            "an export is tsv or jsonl, not {ending}; name the file .tsv or .jsonl, or convert \
              standard output"
         ),
         other => other.to_string(),
@@ -81,14 +84,15 @@ fn unwritable(name: &str, error: &kvorum_dump::Error) -> Failure {
 }
 
 fn failure(target: &Target, name: &str, error: ExportError) -> Failure {
-    let resume =
-        |path: &Path| format!("what came is in {}, --resume goes on with it", path.display());
+    let resume = |path: &Path| {
+        format!("the partial export is in {}; continue with --resume", path.display())
+    };
     match error {
         ExportError::Status(error) => Failure::of(&format!("export to {name}"), &error),
         ExportError::CheckpointMismatch => {
             let message = format!(
-                "cannot go on with {name}: that was an export of another keyspace or cluster, or \
-                 in another format; leave --resume away"
+                "cannot resume {name}: it is an export of another keyspace or cluster, or in \
+                 another format; omit --resume"
             );
             Failure::new(Exit::Usage, message)
         }
@@ -102,14 +106,17 @@ fn failure(target: &Target, name: &str, error: ExportError) -> Failure {
             let failure = Failure::writing(name, &source);
             let Some(path) = partial else { return failure };
             amended(failure, |message| {
-                format!("{message} What came is in {}; --resume goes on with it", path.display())
+                format!(
+                    "{message}. The partial export is in {}; continue with --resume",
+                    path.display()
+                )
             })
         }
         ExportError::Stopped { partial: Some(path) } => {
             Failure::other(format!("stopped; {}", resume(&path)))
         }
         ExportError::Stopped { partial: None } => {
-            Failure::other(format!("stopped; {name} is not whole, begin anew"))
+            Failure::other(format!("stopped; {name} is incomplete, start the export again"))
         }
         other => Failure::other(format!("cannot export to {name}: {other}")),
     }

@@ -28,7 +28,7 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
         opened = opening => opened?,
         () = stop.requested() => {
             let line = args.from_line;
-            let message = format!("stopped before the first pair: go on with --from-line {line}");
+            let message = format!("stopped before the first entry: resume with --from-line {line}");
             return Err(Failure::other(message));
         }
     };
@@ -42,7 +42,7 @@ pub(crate) async fn run(target: &Target, args: ImportArgs) -> Result<(), Failure
     report.finish(&result.map_err(|error| failure(&name, error))?, target.wants_json())
 }
 
-/// Opens the file, or else standard input, on another thread: a pipe may block.
+/// Opens the file, or standard input, on another thread, because a pipe may block.
 async fn open(file: Option<PathBuf>, args: &ImportArgs) -> Result<Reader, Error> {
     let mut options = ReadOptions::default();
     options.format = args.format.map(Into::into);
@@ -62,26 +62,27 @@ fn unreadable(name: &str, error: Error) -> Failure {
     let (exit, message) = match error {
         Error::Io(error) => (
             Exit::Other,
-            format!("cannot read {name}: {error}; is the name right, and the permission there?"),
+            format!("cannot read {name}: {error}; check the path and its permissions"),
         ),
         Error::Malformed(why) => (Exit::Refused, format!("cannot read {name}: {why}")),
         Error::Corrupt(error) => {
-            (Exit::Refused, format!("cannot read {name}: {error}; it is damaged"))
+            (Exit::Refused, format!("cannot read {name}: {error}; the file is corrupt"))
         }
         Error::ColumnsNeedCsv(format) => (
             Exit::Usage,
             format!(
-                "--key and --value name columns of csv, and {name} is read as {format}; add \
+                "--key and --value select CSV columns, but {name} is read as {format}; add \
                  --format csv"
             ),
         ),
         Error::EscapesNeedTsv(format) => (
             Exit::Usage,
-            format!("--no-escapes is for tsv, and {name} is read as {format}; remove it"),
+            format!("--no-escapes is for tsv, but {name} is read as {format}; remove it"),
         ),
         Error::FormatMismatch { expected, found } => {
-            let by = if Path::new(name).extension().is_some() { ", by its name," } else { "" };
-            let why = format!("it is read as {expected}{by} and looks like {found}");
+            let by =
+                if Path::new(name).extension().is_some() { ", based on its name," } else { "" };
+            let why = format!("it is read as {expected}{by} but looks like {found}");
             (Exit::Refused, format!("cannot import {name}: {why}; use --format {found}"))
         }
         other => (Exit::Refused, format!("cannot import {name}: {other}")),
@@ -96,13 +97,13 @@ fn failure(name: &str, error: ImportError) -> Failure {
             resumable(Failure::of(&what, &source).offering("-w"), line)
         }
         ImportError::Stopped { resume_line: line } => Failure::other(format!(
-            "stopped in {name}: lines before {line} are done, go on with --from-line {line}"
+            "stopped in {name}: lines before {line} are done, resume with --from-line {line}"
         )),
         // Earlier records may be corrupt too, so resuming is not enough.
         ImportError::Read { resume_line: line, source: Error::Corrupt(error) } => {
             let message = format!(
-                "cannot read {name}: {error}. It is damaged, and what came before line {line} is \
-                 stored. Import the whole again from a sound copy"
+                "cannot read {name}: {error}. The file is corrupt, and the lines before line \
+                 {line} were stored. Import all of it again from an intact copy"
             );
             Failure::new(Exit::Refused, message)
         }
@@ -117,6 +118,6 @@ fn failure(name: &str, error: ImportError) -> Failure {
 fn resumable(failure: Failure, line: u64) -> Failure {
     amended(failure, |message| {
         let stop = if message.ends_with('?') { "" } else { "." };
-        format!("{message}{stop} The lines before it are done: go on with --from-line {line}")
+        format!("{message}{stop} The lines before it are done: resume with --from-line {line}")
     })
 }

@@ -5,7 +5,8 @@ use std::io::{self, IsTerminal};
 use kvorum_bulk::StopSignal;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// From this call on, the signals no longer end the process. Needs a runtime.
+/// Installs the handlers, after which the signals no longer terminate the process. Requires a tokio
+/// runtime.
 pub(crate) fn on_signals() -> StopSignal {
     let (handle, stop) = StopSignal::channel();
     let hangup = (!is_hangup_ignored()).then(SignalKind::hangup);
@@ -22,8 +23,8 @@ pub(crate) fn on_signals() -> StopSignal {
     stop
 }
 
-/// Whether the process was started to survive a hangup, as by `nohup`: a handler would undo that.
-/// Without `/proc`, the sign is that `nohup` redirects standard error away from the terminal.
+/// Whether SIGHUP is ignored, as under `nohup`; installing a handler would undo that. Without
+/// `/proc`, this is inferred from standard error not being a terminal, since `nohup` redirects it.
 fn is_hangup_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -1,5 +1,5 @@
-//! Owns what a terminal shows while pairs are carried, and how the end is told. On anything but a
-//! terminal it shows nothing.
+//! The progress line and final summary of imports and exports. Progress is shown only on a
+//! terminal.
 
 use std::io::Write;
 use std::time::Instant;
@@ -11,14 +11,14 @@ use serde::Serialize;
 use crate::KVCTL;
 use crate::output::{print, print_json, size};
 
-/// The progress line and the clock of an import or export.
+/// The progress line and start time of an import or export.
 #[derive(Debug)]
 pub(crate) struct Progress {
     line: ProgressLine,
     begin: Instant,
 }
 
-/// The figures of the final line.
+/// The totals of the summary line.
 #[derive(Debug)]
 pub(crate) struct Summary {
     pub(crate) pairs: u64,
@@ -27,30 +27,30 @@ pub(crate) struct Summary {
 }
 
 impl Progress {
-    /// `length` is that of the input, where it is known.
+    /// `length` is the size of the input, if known.
     pub(crate) fn new(length: Option<u64>) -> Progress {
         let line = ProgressLine::new(KVCTL, length);
         Progress { line, begin: Instant::now() }
     }
 
-    /// So much of the input has been read, in all.
+    /// Sets the total number of input bytes read so far.
     pub(crate) fn read(&self, bytes: u64) {
         self.line.reached(bytes);
     }
 
-    /// Shows the totals, at every 256th record.
+    /// Updates the displayed totals on every 256th record.
     pub(crate) fn show(&self, totals: Totals) {
         if totals.records.is_multiple_of(256) {
-            self.line.say(|| format!("{} pairs, {}", totals.records, size(totals.bytes)));
+            self.line.say(|| format!("{} entries, {}", totals.records, size(totals.bytes)));
         }
     }
 
-    /// A line on standard error, above the bar.
+    /// Prints a line to standard error, above the progress bar.
     pub(crate) fn complain(&self, message: &str) {
         self.line.complain(message);
     }
 
-    /// Takes the bar away.
+    /// Removes the progress bar.
     pub(crate) fn clear(&self) {
         self.line.clear();
     }
@@ -62,14 +62,15 @@ impl Progress {
 }
 
 impl Summary {
-    /// "60000 pairs (13.5 MB) in 2.1 s".
+    /// Formats the summary: "60000 entries (13.5 MB) in 2.1 s".
     pub(crate) fn text(&self) -> String {
-        let noun = if self.pairs == 1 { "pair" } else { "pairs" };
+        let noun = if self.pairs == 1 { "entry" } else { "entries" };
         format!("{} {noun} ({}) in {:.1} s", self.pairs, size(self.bytes), self.seconds)
     }
 }
 
-/// One line about the end: on standard output, or on standard error if that carries the data.
+/// Prints the summary to standard output. If that carries the data, prints it to standard error
+/// instead, provided that is a terminal.
 pub(crate) fn print_summary(
     text: &str,
     json: Option<&impl Serialize>,
@@ -78,7 +79,7 @@ pub(crate) fn print_summary(
     match json {
         _ if !stdout_is_free => {
             if std::io::IsTerminal::is_terminal(&std::io::stderr()) {
-                // When nobody reads it there is nobody to tell.
+                // There is nowhere to report a failure to write to standard error.
                 let _ = writeln!(std::io::stderr(), "{text}");
             }
             Ok(())
@@ -95,8 +96,8 @@ mod tests {
     #[test]
     fn the_end_is_one_line() {
         let summary = Summary { pairs: 60_000, bytes: 13_465_385, seconds: 2.06 };
-        assert_eq!(summary.text(), "60000 pairs (13.5 MB) in 2.1 s");
+        assert_eq!(summary.text(), "60000 entries (13.5 MB) in 2.1 s");
         let one = Summary { pairs: 1, bytes: 2, seconds: 0.0 };
-        assert_eq!(one.text(), "1 pair (2 B) in 0.0 s");
+        assert_eq!(one.text(), "1 entry (2 B) in 0.0 s");
     }
 }

@@ -44,7 +44,7 @@ pub(super) enum Sink {
 }
 
 impl Sink {
-    /// The sink, and the checkpoint that it resumes from.
+    /// Opens the sink, and returns it with the checkpoint to resume from.
     pub(super) fn open(destination: Destination) -> io::Result<(Sink, Option<Checkpoint>)> {
         let (path, resume) = match destination {
             Destination::Stream(stream) => return Ok((Sink::Stream(stream), None)),
@@ -70,7 +70,8 @@ impl Sink {
         }
     }
 
-    /// Notes the progress, and stores it if at least `min_bytes` were written since the last time.
+    /// Records the progress, and persists it if at least `min_bytes` were written since the last
+    /// time.
     pub(super) fn checkpoint(
         &mut self,
         mut progress: Checkpoint,

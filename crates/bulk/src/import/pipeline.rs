@@ -129,7 +129,7 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
     async fn accept(&mut self, line: u64, mut record: Record) {
         if !self.store.is_causal && record.values.len() > 1 {
             let reason = format!(
-                "it has {} concurrent values, which only a causal keyspace keeps, and `{}` is none",
+                "the key has {} siblings, but `{}` is not a causal keyspace",
                 record.values.len(),
                 self.store.client.keyspace_name()
             );
@@ -174,7 +174,7 @@ impl<F: FnMut(ImportEvent<'_>)> Pipeline<F> {
         });
     }
 
-    /// Waits for one write. False when none is in flight, or after a second stop request.
+    /// Waits for one write. Returns false if none is in flight, or after a second stop request.
     async fn settle_one(&mut self) -> bool {
         let done = tokio::select! {
             done = self.writes.join_next() => done,

@@ -1,9 +1,8 @@
-//! Writing one pair until it is certain that it is there, once. What fails for now, or is in doubt,
-//! is tried again.
+//! Writes one record, exactly once in effect, retrying transient failures and indeterminate writes.
 //!
-//! In an `lww` keyspace the same pair is written once more, over what others may have written to
-//! that key meanwhile. In a `causal` one each write adds a version, so there the key is read first,
-//! only values that are not there are written, and each as a copy: the nodes know it again.
+//! In an `lww` keyspace, a retry rewrites the record, overwriting any write to the key in between.
+//! In a `causal` keyspace every write adds a version, so the key is read first and only missing
+//! values are written, each as an idempotent copy ([`PutOptions::copy`]).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,27 +13,27 @@ use kvorum_dump::{Expiry, Record, Value};
 use super::Ttl;
 use super::window::Window;
 
-/// Before a pair that failed or is in doubt is tried again, at first and at most.
+/// Initial and maximum delay before a retry.
 const PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// How pairs are written.
+/// Settings for writing records.
 #[derive(Debug, Clone)]
 pub(super) struct Store {
     pub(super) client: Client,
     pub(super) level: Option<Level>,
     pub(super) is_causal: bool,
-    /// Of values of which the file says nothing.
+    /// TTL of values that have no expiry in the dump.
     pub(super) ttl: Ttl,
     pub(super) keyspace_ttl: Option<Duration>,
-    /// Of all pairs together.
+    /// Concurrency limit shared by all writes.
     pub(super) window: Arc<Window>,
 }
 
 impl Store {
-    /// Tries within the timeout, with growing pauses, so that a cluster in trouble gets fewer
-    /// writes and not more. The client's own retries are few for so many pairs in flight. What
-    /// waits for its turn loses no time by that.
+    /// Writes a record, retrying within the timeout with exponential backoff, so that a struggling
+    /// cluster gets fewer writes rather than more. The client's own retry budget is too small for
+    /// this many writes in flight. Time spent waiting for the window does not count.
     pub(super) async fn store(&self, record: &Record, now_ms: u64) -> Result<(), Error> {
         let mut left = self.client.timeout();
         let mut pause = PAUSE;
@@ -67,7 +66,7 @@ impl Store {
 
     async fn put(&self, record: &Record, left: Duration) -> Result<(), Error> {
         let [value] = &record.values[..] else {
-            unreachable!("an lww keyspace is given one value")
+            unreachable!("a record for an lww keyspace has exactly one value")
         };
         let options = PutOptions::new().level(self.level).timeout(left);
         let options = match (value.expiry, self.ttl) {
@@ -79,7 +78,7 @@ impl Store {
         self.client.put_with(record.key.clone(), value.bytes.clone(), &options).await.map(drop)
     }
 
-    /// Writes those values that are not there.
+    /// Writes the values that the key does not have yet.
     async fn add(&self, record: &Record, now_ms: u64, left: Duration) -> Result<(), Error> {
         let deadline = Instant::now() + left;
         let left =
@@ -98,7 +97,8 @@ impl Store {
         Ok(())
     }
 
-    /// When a value ends. A copy is known again by that too, so it must not depend on the attempt.
+    /// Returns a value's expiry time. It is part of a copy's identity, so it must be the same in
+    /// every attempt.
     fn end(&self, expiry: Expiry, now_ms: u64) -> Option<u64> {
         let after = |ttl: Duration| {
             now_ms.saturating_add(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX))
@@ -112,10 +112,12 @@ impl Store {
     }
 }
 
-/// The values that are not held, each with its number among equal ones, in the order in which they
-/// are written: the newest comes first in a file, and is written last. Of equal values as many must
-/// be there as the file has. Those that are held are taken for the ones that are written first,
-/// since a try that failed half way wrote these: a copy of the same number would not be added.
+/// Returns the values that are not in `held`, each with its index among equal values, in write
+/// order: the newest comes first in a dump, and is written last.
+///
+/// Equal values must be stored as many times as the dump has them. Held values are matched to those
+/// written first, because a partly failed attempt wrote those, and a copy with the same index would
+/// not be added again.
 fn missing(
     values: &[Value],
     end: impl Fn(Expiry) -> Option<u64>,
@@ -126,7 +128,7 @@ fn missing(
         let ends_at = end(value.expiry);
         let is_it =
             |version: &Version| version.value == value.bytes && version.expires_at_ms == ends_at;
-        // An earlier import gave it another end, if the file says none.
+        // If the dump has no expiry, an earlier import may have assigned a different one.
         let may_be_it =
             |version: &Version| version.value == value.bytes && value.expiry == Expiry::Unspecified;
         match held.iter().position(is_it).or_else(|| held.iter().position(may_be_it)) {

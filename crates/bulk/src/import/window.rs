@@ -1,12 +1,12 @@
-//! How many tries are under way at a time: half as many once a node says that it has too many, then
-//! one more after each round that went well.
+//! AIMD limit on concurrent attempts: halved when a node reports overload, and increased by one
+//! after each successful round.
 
 use std::sync::{Mutex, PoisonError};
 
 use kvorum_client::Error;
 use tokio::sync::Semaphore;
 
-/// Lets tries begin in the order in which they come.
+/// Admits attempts in FIFO order.
 #[derive(Debug)]
 pub(super) struct Window {
     free: Semaphore,
@@ -17,11 +17,11 @@ pub(super) struct Window {
 #[derive(Debug)]
 struct State {
     width: usize,
-    /// Permits that there are, free or not: more than the width until enough tries have ended.
+    /// Total permits, free or taken. Exceeds the width until enough attempts have finished.
     permits: usize,
-    /// Since the width last changed.
+    /// Successes since the width last changed.
     successes: usize,
-    /// How often it was halved.
+    /// Number of times the width was halved.
     halvings: u64,
 }
 
@@ -31,17 +31,17 @@ impl Window {
         Window { free: Semaphore::new(widest), state: Mutex::new(state), widest }
     }
 
-    /// One try, as soon as there is room for it.
+    /// Runs one attempt as soon as the window admits it.
     pub(super) async fn pass<T>(
         &self,
         attempt: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        self.free.acquire().await.expect("it is never closed").forget();
+        self.free.acquire().await.expect("the semaphore is never closed").forget();
         let halvings = self.state.lock().unwrap_or_else(PoisonError::into_inner).halvings;
         let result = attempt.await;
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         state.judge(halvings, &result, self.widest);
-        // This one's permit is given back, or not.
+        // Return this attempt's permit only if the width allows it.
         state.permits -= 1;
         let more = state.width.saturating_sub(state.permits);
         state.permits += more;
@@ -53,7 +53,7 @@ impl Window {
 impl State {
     fn judge<T>(&mut self, halvings: u64, result: &Result<T, Error>, widest: usize) {
         match result {
-            // Those that began before it was halved tell nothing new.
+            // Ignore attempts that started before the last halving.
             Err(Error::Overloaded { .. }) if halvings == self.halvings => {
                 (self.width, self.successes) = ((self.width / 2).max(1), 0);
                 self.halvings += 1;
@@ -81,7 +81,7 @@ mod tests {
     async fn overload_halves_it_once_a_round_and_success_lets_it_grow_again() {
         let window = Window::new(8);
         let width = || window.state.lock().unwrap().width;
-        // Both are under way when the node refuses them.
+        // Both are in flight when the node rejects them.
         let refused = || {
             window.pass(async {
                 tokio::task::yield_now().await;
@@ -93,7 +93,7 @@ mod tests {
         for _ in 0..5 {
             let _ = window.pass(async { overloaded() }).await;
         }
-        assert_eq!(width(), 1, "one is always let through");
+        assert_eq!(width(), 1, "the width never drops below one");
         for _ in 0..100 {
             window.pass(async { Ok(()) }).await.unwrap();
         }

@@ -1,6 +1,6 @@
-//! Owns the calls about the cluster itself: unary, rare, each on a connection of its own. They are
-//! reads: each known node is asked once, until one answers; or, where the answer is about a node,
-//! that node alone. The next topology, too, is waited for at one node.
+//! Admin calls: infrequent unary RPCs, each on its own connection. Reads try each known node once
+//! until one responds. Calls about a specific node, and the wait for the next topology, go to one
+//! node only.
 
 use core::time::Duration;
 
@@ -54,7 +54,7 @@ pub(crate) async fn topology(
     ask(routes, timeout, call).await
 }
 
-/// Waits for the topology that follows an epoch. None if the node ends the wait without one.
+/// Waits for a topology newer than `epoch`. Returns `None` if the node ends the wait without one.
 pub(crate) async fn topology_after(node: &Node, epoch: u64) -> Option<TopologyResponse> {
     let mut request = tonic::Request::new(TopologyRequest {});
     request.metadata_mut().insert(kvorum_wire::AFTER_EPOCH_HEADER, epoch.into());
@@ -74,7 +74,7 @@ pub(crate) async fn why(
     ask(routes, timeout, call).await
 }
 
-/// Asks the first node that can be reached, and no other: a write must not be made twice.
+/// Sends the trace to the first reachable node only, so that a write is never applied twice.
 pub(crate) async fn trace(
     routes: &Routes,
     timeout: Duration,
@@ -123,8 +123,7 @@ pub(crate) async fn keyspaces(
     ask(routes, timeout, call).await
 }
 
-/// The address of the node that tells, and what it tells. How long that may take is up to the
-/// cluster.
+/// Opens a status stream, and returns it with the node's address. The stream itself has no timeout.
 pub(crate) async fn watch_status(
     routes: &Routes,
     timeout: Duration,
@@ -134,7 +133,7 @@ pub(crate) async fn watch_status(
     ask_one(routes, timeout, call).await
 }
 
-/// A stream of a node's is over.
+/// Converts the status that ended a node's stream to an error.
 pub(crate) fn lost(endpoint: &str, status: Status) -> Error {
     match status.code() {
         Code::Unimplemented => refused(endpoint, status),
@@ -142,7 +141,7 @@ pub(crate) fn lost(endpoint: &str, status: Status) -> Error {
     }
 }
 
-/// What the nodes have agreed on, as one of them knows it.
+/// Fetches the cluster metadata from any node.
 pub(crate) async fn cluster_state(
     routes: &Routes,
     timeout: Duration,
@@ -152,7 +151,7 @@ pub(crate) async fn cluster_state(
     ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
 }
 
-/// Who holds the data, as one of the nodes knows it.
+/// Fetches the layout from any node.
 pub(crate) async fn layout(
     routes: &Routes,
     timeout: Duration,
@@ -162,7 +161,7 @@ pub(crate) async fn layout(
     ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
 }
 
-/// The cluster's health, as one of the nodes sees it; none if that node does not know the call.
+/// Fetches the cluster's health from any node. Returns `None` if that node lacks the RPC.
 pub(crate) async fn health(
     routes: &Routes,
     timeout: Duration,
@@ -179,7 +178,7 @@ pub(crate) async fn health(
     ask_on(routes, timeout, ClusterClient::new, call).await.map(|(_, answer)| answer)
 }
 
-/// Has one node go on without the voters.
+/// Asks one node to recover from loss of the metadata quorum.
 pub(crate) async fn recover(
     node: &Node,
     force: bool,
@@ -193,7 +192,7 @@ pub(crate) async fn recover(
     understand(node, deadline.saturating_duration_since(now), answer)
 }
 
-/// What this one node keeps for others.
+/// Fetches the hint queues of one node.
 pub(crate) async fn hints(node: &Node, deadline: Instant) -> Result<HintsResponse, Error> {
     let now = Instant::now();
     let mut client = connect(node, deadline.min(now + CONNECT_TIMEOUT)).await?;
@@ -201,7 +200,7 @@ pub(crate) async fn hints(node: &Node, deadline: Instant) -> Result<HintsRespons
     understand(node, deadline.saturating_duration_since(now), answer)
 }
 
-/// What this one node has compared with other replicas.
+/// Sends a repair request to one node, and returns its anti-entropy state.
 pub(crate) async fn repair(
     node: &Node,
     request: RepairRequest,
@@ -222,7 +221,7 @@ async fn ask<T>(
     ask_one(routes, timeout, call).await.map(|(_, answer)| answer)
 }
 
-/// Who answered, and what.
+/// Like [`ask`], but also returns the address of the node that responded.
 async fn ask_one<T>(
     routes: &Routes,
     timeout: Duration,
@@ -231,7 +230,7 @@ async fn ask_one<T>(
     ask_on(routes, timeout, admin, call).await
 }
 
-/// Asks one node after the other by a service that `open` gives, until one answers.
+/// Tries the nodes in turn until one responds. `open` creates the service client.
 async fn ask_on<C, T>(
     routes: &Routes,
     timeout: Duration,
@@ -263,7 +262,7 @@ async fn ask_on<C, T>(
     Err(failures.into_error())
 }
 
-/// What a node has answered within `wait`, if it has.
+/// Converts the result of an RPC that was given `wait` to complete.
 fn understand<T>(
     node: &Node,
     wait: Duration,
@@ -276,27 +275,27 @@ fn understand<T>(
     }
 }
 
-/// A node has told nothing for so long.
+/// Returns the error for a node that did not respond within `wait`, and avoids that node.
 pub(crate) fn silent(node: &Node, wait: Duration) -> Error {
     node.avoid();
     let message = format!("{}. {TRY_ANOTHER}", silence(node, wait));
     Error::TimedOut { endpoint: node.address().into(), message }
 }
 
-/// Fails if another member answers at the address of the one that was asked: what it has would be
-/// told twice, and what the other has not at all.
+/// Fails if a different member responds at the queried member's address. Otherwise one member would
+/// be reported twice, and the other not at all.
 pub(crate) fn expect_name(node: &Node, asked: &str, answered: &str) -> Result<(), Error> {
     if asked == answered {
         return Ok(());
     }
     let message = format!(
-        "{answered} answers there, not {asked}; see to it that each advertises an address of its \
-         own"
+        "{answered} responds there, not {asked}; make sure that each node advertises a unique \
+         address"
     );
     Err(Error::Protocol { endpoint: node.address().to_owned(), message })
 }
 
-/// A connection of its own to a node's `Admin` service.
+/// Opens a dedicated connection to a node's `Admin` service.
 pub(crate) async fn connect(node: &Node, by: Instant) -> Result<AdminClient<Channel>, Error> {
     channel(node, by).await.map(admin)
 }
@@ -305,7 +304,7 @@ fn admin(channel: Channel) -> AdminClient<Channel> {
     AdminClient::new(channel).max_decoding_message_size(64 * 1024 * 1024)
 }
 
-/// A connection of its own to a node.
+/// Opens a dedicated connection to a node.
 pub(crate) async fn channel(node: &Node, by: Instant) -> Result<Channel, Error> {
     let connected = match timeout_at(by, Channel::connect(node.endpoint(), node.cluster())).await {
         Ok(connected) => connected.map_err(Failure::from),
@@ -314,9 +313,10 @@ pub(crate) async fn channel(node: &Node, by: Instant) -> Result<Channel, Error> 
     connected.map_err(|failure| unreachable(node.address(), failure))
 }
 
-/// What it means that a node does not know a call.
+/// Explains an `UNIMPLEMENTED` status.
 pub(crate) fn unknown_call(status: &Status) -> String {
-    let unknown = "it knows no such call: it is no kvorum node, or one of an earlier version";
+    let unknown =
+        "the call is not supported: the endpoint is not a Kvorum node, or runs an older version";
     wrong_port(status).unwrap_or_else(|| unknown.into())
 }
 
@@ -333,7 +333,7 @@ pub(crate) fn refused(endpoint: &str, status: Status) -> Error {
             Error::Rejected { endpoint, message }
         }
         Code::Unimplemented => Error::Protocol { endpoint, message: unknown_call(&status) },
-        // The connection broke, or something between here and there did.
+        // The connection, or an intermediary, failed.
         _ => unreachable(&endpoint, Failure::from(status)),
     }
 }

@@ -1,5 +1,5 @@
-//! Owns how a change of what nodes agree on is asked for: of one node after the other until one
-//! takes it up. From then on nobody but that node knows what has become of it.
+//! Submits a metadata change: tries the nodes in turn until one accepts it. After that, only the
+//! accepting node knows the outcome.
 
 use core::time::Duration;
 
@@ -17,10 +17,11 @@ use crate::transport::channel::Channel;
 use crate::transport::identity::is_wrong_cluster;
 use crate::transport::session::CONNECT_TIMEOUT;
 
-/// How much longer than the request's own timeout an answer is awaited.
+/// Extra time to wait for a response beyond the request's own timeout.
 const GRACE: Duration = Duration::from_millis(250);
 
-/// Asks for a change, within `timeout`: through another node only while it certainly was not made.
+/// Submits a change within `timeout`. Tries another node only if the change was definitely not
+/// applied.
 pub(crate) async fn change<C, T>(
     routes: &Routes,
     timeout: Duration,
@@ -64,7 +65,7 @@ pub(crate) async fn change<C, T>(
     Err(failures.into_error())
 }
 
-/// What it means that a node did not make a change.
+/// Converts the status of a failed change to an error.
 fn refused(node: &Node, status: &Status) -> Error {
     let endpoint = node.address().to_owned();
     let message = plain(status.message().to_owned());
@@ -78,7 +79,7 @@ fn refused(node: &Node, status: &Status) -> Error {
         Code::ResourceExhausted => Error::Overloaded { endpoint, message },
         Code::Unavailable if outcome => Error::Rejected { endpoint, message },
         Code::Unimplemented => Error::Protocol { endpoint, message: calls::unknown_call(status) },
-        // It says so, or the connection broke while it was at it.
+        // The node reported an unknown outcome, or the connection failed mid-request.
         _ => Error::Indeterminate { endpoint, message },
     }
 }

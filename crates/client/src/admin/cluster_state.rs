@@ -1,5 +1,4 @@
-//! Owns what the nodes of a cluster have agreed on, as operators see it, and going on when most of
-//! those that decide are lost.
+//! The cluster metadata as operators see it, and recovery from loss of the metadata quorum.
 
 use kvorum_wire::v1;
 use tokio::time::Instant;
@@ -8,44 +7,44 @@ use crate::admin::calls;
 use crate::routing::route::Target;
 use crate::{Client, Error};
 
-/// What the nodes of a cluster have agreed on, as one of them knows it.
+/// The cluster metadata, as known to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterState {
-    /// The cluster's id; empty while the node belongs to none.
+    /// The cluster's ID; empty if the node has not joined a cluster.
     pub cluster: String,
-    /// Rises with every change; 0 before anything is agreed on.
+    /// The metadata version. Increases with every change; 0 before bootstrap.
     pub version: u64,
-    /// How often the cluster was recovered.
+    /// The number of times the cluster was recovered with [`Client::recover_cluster`].
     pub recoveries: u32,
     /// The version of the peer protocol in use.
     pub protocol: u32,
-    /// The members, by name.
+    /// The members, sorted by name.
     pub members: Vec<ClusterMember>,
-    /// Why nothing can be decided now; none if it can.
+    /// The reason why metadata changes are currently impossible; `None` if they are possible.
     pub undecidable: Option<String>,
-    /// The name of the node that told.
+    /// The name of the node that responded.
     pub answered_by: String,
 }
 
-/// One member in an [`ClusterState`].
+/// One member in a [`ClusterState`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterMember {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Its id.
+    /// The member's ID.
     pub id: String,
     /// As in [`Member::state`](crate::Member::state).
     pub state: String,
-    /// Whether it votes on changes.
+    /// Whether the member votes on metadata changes.
     pub is_voter: bool,
-    /// The version that it knows; none when that was not heard yet.
+    /// The member's metadata version; `None` if not known yet.
     pub version: Option<u64>,
-    /// The newest peer protocol that it speaks; none when that was not heard yet.
+    /// The newest peer protocol version that the member supports; `None` if not known yet.
     pub protocol: Option<u32>,
 }
 
 impl Client {
-    /// What the nodes have agreed on, as one of the endpoints knows it.
+    /// Returns the cluster metadata, as known to one of the endpoints.
     ///
     /// # Errors
     /// As [`Client::status`].
@@ -54,15 +53,17 @@ impl Client {
         calls::cluster_state(&core.routes, core.config.timeout).await.map(ClusterState::from)
     }
 
-    /// Has the first endpoint go on alone when most of the voters are lost for good; the other
-    /// members follow it. Without `force` it only says what that would cost.
+    /// Recovers from the permanent loss of a majority of the voters. The first endpoint continues
+    /// from its own metadata, and the other members follow it. Without `force`, only reports the
+    /// consequences.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the voters can decide, or without `force`.
+    /// [`Error::Invalid`] if the voters still have a quorum, or if `force` is false.
     pub async fn recover_cluster(&self, force: bool) -> Result<ClusterState, Error> {
         let core = self.core();
         let deadline = Instant::now() + core.config.timeout;
-        let node = core.routes.tour(Target::Anything).next().expect("a client has an endpoint");
+        let node =
+            core.routes.tour(Target::Anything).next().expect("a client has at least one endpoint");
         calls::recover(&node, force, deadline).await.map(ClusterState::from)
     }
 }

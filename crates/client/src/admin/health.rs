@@ -1,4 +1,4 @@
-//! Owns the cluster's health, as a node judges it.
+//! The cluster's health, as assessed by one node.
 
 mod legacy;
 
@@ -19,7 +19,7 @@ pub struct Health {
     pub partitions: u32,
     /// The number of replicas that have yet to move.
     pub moves: u32,
-    /// The name of the node that answered.
+    /// The name of the node that responded.
     pub answered_by: String,
 }
 
@@ -27,11 +27,11 @@ pub struct Health {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Problem {
-    /// Its category, such as `node_down` or `rebalance_stuck`. Later versions may add more.
+    /// The category, such as `node_down` or `rebalance_stuck`. Later versions may add more.
     pub kind: String,
-    /// The name of the node to look at, if there is a single one.
+    /// The name of the affected node, if there is a single one.
     pub node: Option<String>,
-    /// A description for people.
+    /// A human-readable description.
     pub message: String,
 }
 
@@ -43,13 +43,13 @@ pub struct HealthReport {
     pub problems: Vec<String>,
     /// The same problems with their categories; empty if the node predates [`Client::health`].
     pub details: Vec<Problem>,
-    /// The number of nodes that are up; of all members if the node predates [`Client::health`].
+    /// The number of nodes that are up, or of all members if the node predates [`Client::health`].
     pub nodes: usize,
     /// The number of partitions; 0 before there is a layout.
     pub partitions: u32,
-    /// Whether replicas are moving.
+    /// Whether rebalancing is in progress.
     pub is_rebalancing: bool,
-    /// The name of the node that answered.
+    /// The name of the node that responded.
     pub answered_by: String,
 }
 
@@ -62,7 +62,7 @@ impl HealthReport {
 }
 
 impl Problem {
-    /// Whether it keeps rebalancing from finishing.
+    /// Whether the problem prevents rebalancing from finishing.
     #[must_use]
     pub fn blocks_rebalancing(&self) -> bool {
         self.kind == "rebalance_stuck"
@@ -70,8 +70,8 @@ impl Problem {
 }
 
 impl Client {
-    /// The health of the cluster, as one of the endpoints sees it. `None` if that node runs an
-    /// earlier version without this call; [`Client::status`] works there.
+    /// Returns the health of the cluster, as one of the endpoints sees it. `None` if that node runs
+    /// an earlier version without this call; use [`Client::status`] in that case.
     ///
     /// # Errors
     /// As [`Client::status`].

@@ -1,5 +1,4 @@
-//! Owns what operators are told of hints: what each member keeps for others that were away. Only a
-//! member itself knows, so every one is asked.
+//! The state of hinted handoff. Only a member knows its own hints, so every member is queried.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -11,43 +10,44 @@ use crate::admin::calls;
 use crate::routing::node::Node;
 use crate::{Client, Error, Unanswered};
 
-/// What the members keep for others that were away, and have not been able to deliver yet.
+/// The undelivered hints of all members.
 #[derive(Debug, Clone)]
 pub struct Hints {
-    /// By holder, in the order of [`Status::members`](crate::Status::members).
+    /// The hint queues, grouped by holder in the order of
+    /// [`Status::members`](crate::Status::members).
     pub queues: Vec<HintQueue>,
-    /// How many members told what they keep.
+    /// The number of members that responded.
     pub answered: usize,
-    /// The members that did not, in the same order.
+    /// The members that did not respond, in the same order.
     pub unanswered: Vec<Unanswered>,
 }
 
-/// What one member keeps for one other.
+/// The hints that one member stores for one other node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HintQueue {
-    /// The name of the member that keeps the hints.
+    /// The name of the member that stores the hints.
     pub holder: String,
-    /// The name of the node they are for.
+    /// The name of the node that the hints are for.
     pub target: String,
-    /// How many there are.
+    /// The number of hints.
     pub count: u64,
-    /// The size of these hints.
+    /// The total size of the hints, in bytes.
     pub bytes: u64,
-    /// How many of them stand in for a replica in a write that counted them. They are never
+    /// The number of counted hints: those that counted towards W in a sloppy quorum. They are never
     /// dropped.
     pub owed: u64,
-    /// How long the oldest has been kept.
+    /// The age of the oldest hint.
     pub oldest_age: Duration,
 }
 
 impl Client {
-    /// The hints that all members keep: every member that one of the endpoints lists and that has
-    /// not left is asked, at the same time, at the address it gives to clients, and within one
-    /// timeout.
+    /// Returns the hints of all members. Gets the member list from one endpoint, then queries every
+    /// member that has not left, concurrently, at its client address. One timeout covers all of
+    /// this.
     ///
     /// # Errors
-    /// As [`Client::status`], when there is no list of members. That a member does not answer is no
-    /// error but said in [`Hints::unanswered`].
+    /// As [`Client::status`], if the member list cannot be fetched. An unresponsive member is not
+    /// an error, and is listed in [`Hints::unanswered`].
     pub async fn hints(&self) -> Result<Hints, Error> {
         let deadline = Instant::now() + self.core().config.timeout;
         let ask = |_, node: Arc<Node>, name| async move { ask(&node, name, deadline).await };
@@ -57,7 +57,7 @@ impl Client {
     }
 }
 
-/// What the member of this name keeps.
+/// Fetches the hint queues of the member `name`.
 async fn ask(node: &Node, name: String, deadline: Instant) -> Result<Vec<HintQueue>, Error> {
     let v1::HintsResponse { holder, queues } = calls::hints(node, deadline).await?;
     calls::expect_name(node, &name, &holder)?;

@@ -1,5 +1,4 @@
-//! Owns keyspaces as their operators see them: what one is, how it is made, altered and dropped.
-//! How a change is asked for is in `change.rs`.
+//! Listing, creating, altering and dropping keyspaces. `change.rs` submits the changes.
 
 use core::time::Duration;
 
@@ -14,41 +13,41 @@ use crate::error::Error;
 use crate::transport::channel::Channel;
 use crate::{Client, Consistency, Level};
 
-/// All keyspaces, as one node knows them.
+/// All keyspaces, as known to one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Keyspaces {
-    /// In the order in which they were made.
+    /// The keyspaces, in order of creation.
     pub keyspaces: Vec<Keyspace>,
-    /// Rises with every change.
+    /// A version number that increases with every change.
     pub version: u64,
 }
 
-/// A keyspace.
+/// A keyspace and its settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Keyspace {
-    /// Its name.
+    /// The keyspace's name.
     pub name: String,
-    /// Never used for another keyspace, not even after a drop.
+    /// The keyspace's ID. It is never reused, even after a drop.
     pub id: u32,
-    /// What becomes of concurrent versions: `lww` or `causal`. It never changes.
+    /// How concurrent writes are resolved: `lww` or `causal`. It never changes.
     pub mode: String,
-    /// Replicas per data centre: `3`, or `dc1=3,dc2=2`.
+    /// The replication factor per data centre: `3`, or `dc1=3,dc2=2`.
     pub replication: String,
-    /// R of requests that name none; absent: a majority.
+    /// The default read consistency level (R); `None` means a majority.
     pub read: Option<Level>,
-    /// W of requests that name none; absent: a majority.
+    /// The default write consistency level (W); `None` means a majority.
     pub write: Option<Level>,
-    /// The least R a request may name; at least 1.
+    /// The minimum R that a request may specify; at least 1.
     pub min_read: u32,
-    /// The least W a request may name; at least 1.
+    /// The minimum W that a request may specify; at least 1.
     pub min_write: u32,
-    /// How long values live that name no lifetime; absent: for ever.
+    /// The default TTL; `None` if values do not expire by default.
     pub ttl: Option<Duration>,
-    /// Whose answers count for requests that do not say.
+    /// Whether requests use a sloppy or a strict quorum by default.
     pub consistency: Consistency,
 }
 
-/// A keyspace to be made. What is not set is left to the cluster.
+/// The settings of a keyspace to create. Unset ones get the cluster's defaults.
 ///
 /// ```
 /// use std::time::Duration;
@@ -66,62 +65,63 @@ pub struct NewKeyspace {
 }
 
 impl NewKeyspace {
-    /// A keyspace of this name: 1 to 64 letters, digits, `-`, `_` or `.`, a letter or digit first.
+    /// Starts with the keyspace's name: 1 to 64 letters, digits, `-`, `_` or `.`, starting with a
+    /// letter or digit.
     pub fn new(name: impl Into<String>) -> NewKeyspace {
         NewKeyspace { keyspace: v1::Keyspace { name: name.into(), ..v1::Keyspace::default() } }
     }
 
-    /// `lww`, which it is unless set, or `causal`.
+    /// Sets the mode: `lww` (the default) or `causal`.
     pub fn mode(mut self, mode: impl Into<String>) -> NewKeyspace {
         self.keyspace.mode = mode.into();
         self
     }
 
-    /// Replicas per data centre: `3`, or `dc1=3,dc2=2`. Nodes of this version refuse all but the
-    /// cluster's own.
+    /// Sets the replication factor per data centre: `3`, or `dc1=3,dc2=2`. Nodes of this version
+    /// reject any value other than the cluster's own.
     pub fn replication(mut self, replication: impl Into<String>) -> NewKeyspace {
         self.keyspace.replication = replication.into();
         self
     }
 
-    /// R of requests that name none.
+    /// Sets the default read consistency level (R).
     pub fn read(mut self, read: impl Into<Option<Level>>) -> NewKeyspace {
         self.keyspace.read = read.into().map(level::to_wire);
         self
     }
 
-    /// W of requests that name none.
+    /// Sets the default write consistency level (W).
     pub fn write(mut self, write: impl Into<Option<Level>>) -> NewKeyspace {
         self.keyspace.write = write.into().map(level::to_wire);
         self
     }
 
-    /// The least R a request may name.
+    /// Sets the minimum R that a request may specify.
     pub fn min_read(mut self, min_read: u32) -> NewKeyspace {
         self.keyspace.min_read = min_read;
         self
     }
 
-    /// The least W a request may name.
+    /// Sets the minimum W that a request may specify.
     pub fn min_write(mut self, min_write: u32) -> NewKeyspace {
         self.keyspace.min_write = min_write;
         self
     }
 
-    /// How long values live that name no lifetime; rounded up to a millisecond.
+    /// Sets the default TTL, rounded up to a millisecond.
     pub fn ttl(mut self, ttl: impl Into<Option<Duration>>) -> NewKeyspace {
         self.keyspace.ttl_ms = ttl.into().map(millis);
         self
     }
 
-    /// Whose answers count for requests that do not say; [`Consistency::Sloppy`] unless set.
+    /// Sets the default quorum type; [`Consistency::Sloppy`] unless set.
     pub fn consistency(mut self, consistency: impl Into<Option<Consistency>>) -> NewKeyspace {
         self.keyspace.consistency = consistency::to_wire(consistency.into());
         self
     }
 }
 
-/// What to alter of a keyspace. What is not set stays as it is.
+/// Changes to a keyspace's settings. Unset ones stay unchanged.
 #[derive(Debug, Clone, Default)]
 #[must_use]
 pub struct KeyspaceAlteration {
@@ -130,48 +130,48 @@ pub struct KeyspaceAlteration {
 }
 
 impl KeyspaceAlteration {
-    /// An alteration that changes nothing yet.
+    /// Creates an empty alteration.
     pub fn new() -> KeyspaceAlteration {
         KeyspaceAlteration::default()
     }
 
-    /// Whether there is nothing to alter.
+    /// Whether the alteration changes nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()
     }
 
-    /// R of requests that name none; `None`: a majority.
+    /// Sets the default read consistency level (R); `None` resets it to a majority.
     pub fn read(mut self, read: impl Into<Option<Level>>) -> KeyspaceAlteration {
         self.keyspace.read = read.into().map(level::to_wire);
         self.field("read")
     }
 
-    /// W of requests that name none; `None`: a majority.
+    /// Sets the default write consistency level (W); `None` resets it to a majority.
     pub fn write(mut self, write: impl Into<Option<Level>>) -> KeyspaceAlteration {
         self.keyspace.write = write.into().map(level::to_wire);
         self.field("write")
     }
 
-    /// The least R a request may name.
+    /// Sets the minimum R that a request may specify.
     pub fn min_read(mut self, min_read: u32) -> KeyspaceAlteration {
         self.keyspace.min_read = min_read;
         self.field("min_read")
     }
 
-    /// The least W a request may name.
+    /// Sets the minimum W that a request may specify.
     pub fn min_write(mut self, min_write: u32) -> KeyspaceAlteration {
         self.keyspace.min_write = min_write;
         self.field("min_write")
     }
 
-    /// How long values live that name no lifetime; `None`: for ever.
+    /// Sets the default TTL; `None` removes it.
     pub fn ttl(mut self, ttl: impl Into<Option<Duration>>) -> KeyspaceAlteration {
         self.keyspace.ttl_ms = ttl.into().map(millis);
         self.field("ttl_ms")
     }
 
-    /// Whose answers count for requests that do not say; `None`: as for a new keyspace.
+    /// Sets the default quorum type; `None` resets it to that of a new keyspace.
     pub fn consistency(
         mut self,
         consistency: impl Into<Option<Consistency>>,
@@ -187,7 +187,7 @@ impl KeyspaceAlteration {
 }
 
 impl Client {
-    /// All keyspaces, as one of the endpoints knows them.
+    /// Returns all keyspaces, as known to one of the endpoints.
     ///
     /// # Errors
     /// As [`Client::status`].
@@ -195,13 +195,13 @@ impl Client {
         calls::keyspaces(&self.core().routes, self.core().config.timeout).await.map(Keyspaces::from)
     }
 
-    /// Makes a keyspace; when this returns it can be used through any node that is up. If there is
-    /// one with this name, this mode and these settings already, it is that.
+    /// Creates a keyspace. On return, it can be used through any node that is up. The call is
+    /// idempotent: an existing keyspace with the same name, mode and settings is returned.
     ///
     /// # Errors
-    /// [`Error::Invalid`] when it makes no sense or there is another keyspace of this name,
-    /// [`Error::Rejected`] when the node that decides about keyspaces is away; whether it may be
-    /// made all the same: [`Error::outcome`].
+    /// [`Error::Invalid`] if the settings are invalid, or a different keyspace has this name.
+    /// [`Error::Rejected`] if a majority of the voters is unavailable. [`Error::outcome`] indicates
+    /// whether the keyspace may still have been created.
     pub async fn create_keyspace(&self, new: &NewKeyspace) -> Result<Keyspace, Error> {
         let call = async |mut node: AdminClient<Channel>, timeout_ms| {
             let keyspace = Some(new.keyspace.clone());
@@ -210,10 +210,10 @@ impl Client {
         self.change(call).await.map(Keyspace::from)
     }
 
-    /// Alters a keyspace, and returns it as it then is.
+    /// Alters a keyspace, and returns its new settings.
     ///
     /// # Errors
-    /// As [`Client::create_keyspace`]; [`Error::NotFound`] when there is none of this name.
+    /// As [`Client::create_keyspace`]; [`Error::NotFound`] if the keyspace does not exist.
     pub async fn alter_keyspace(
         &self,
         name: impl Into<String>,
@@ -227,7 +227,7 @@ impl Client {
         self.change(call).await.map(Keyspace::from)
     }
 
-    /// Removes a keyspace with its data.
+    /// Drops a keyspace and its data.
     ///
     /// # Errors
     /// As [`Client::alter_keyspace`].

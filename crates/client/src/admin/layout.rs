@@ -1,4 +1,4 @@
-//! Owns who holds the data, as operators see and change it.
+//! Inspecting and changing the layout: the placement of replicas on nodes.
 
 pub(crate) mod estimate;
 mod legacy;
@@ -14,107 +14,109 @@ use crate::admin::change::change;
 use crate::transport::channel::Channel;
 use crate::{Client, ClusterMember, ClusterState, Error, RepairOptions, Unanswered};
 
-/// The peer protocol from which on nodes can be kept out, and the transfer rate is cluster state.
+/// The first peer protocol that supports keeping nodes out, and stores the transfer rate in the
+/// cluster state.
 const EXTENDED_LAYOUT_PROTOCOL: u32 = 8;
 
-/// Who holds the data, and what is on its way from one node to another.
+/// The placement of replicas on nodes, and the pending moves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
-    /// Rises when other nodes hold something.
+    /// The layout's version. Increases when replica placement changes.
     pub epoch: u64,
-    /// How many partitions there are.
+    /// The number of partitions.
     pub partitions: u32,
-    /// Replicas per data centre, as `--replication` takes it.
+    /// The replication factor per data centre, in the syntax of `--replication`.
     pub replication: String,
-    /// The nodes that hold data or are to, by name.
+    /// The nodes that hold data or are about to, sorted by name.
     pub nodes: Vec<LayoutNode>,
-    /// What is to move until everything is where it is wanted.
+    /// The moves that remain until rebalancing is complete.
     pub moves: Vec<ReplicaMove>,
-    /// About how many bytes that is.
+    /// The approximate total size of those moves, in bytes.
     pub bytes: u64,
-    /// What an operator should know of it, in sentences.
+    /// Human-readable warnings for operators.
     pub warnings: Vec<String>,
-    /// The name of the node that told.
+    /// The name of the node that responded.
     pub answered_by: String,
 }
 
 /// One node in a [`Layout`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LayoutNode {
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Its id.
+    /// The node's ID.
     pub id: String,
-    /// Its data centre.
+    /// The node's data centre.
     pub dc: String,
-    /// Its rack.
+    /// The node's rack.
     pub rack: String,
-    /// Its share relative to the others'.
+    /// The node's share of the data, relative to other nodes.
     pub weight: u32,
     /// As in [`Member::state`](crate::Member::state), or `removed`.
     pub state: String,
-    /// How many replicas it holds.
+    /// The number of replicas that the node holds now.
     pub partitions: u32,
-    /// How many it is to hold in the end.
+    /// The target number of replicas, once rebalancing is complete.
     pub wanted: u32,
 }
 
-/// A replica that is to go from one node to another.
+/// A pending move of one replica between nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaMove {
-    /// Of this partition.
+    /// The replica's partition.
     pub partition: u32,
-    /// Who hands it on; none where there is to be one replica more.
+    /// The source node; `None` if a replica is being added.
     pub from: Option<String>,
-    /// Who gets it; none where there is to be one less.
+    /// The destination node; `None` if a replica is being removed.
     pub to: Option<String>,
-    /// Whether it is under way. The others of its partition follow.
+    /// Whether the move has started. Other moves of the same partition follow it.
     pub begun: bool,
 }
 
-/// A change of who holds data. Nodes go by their names.
+/// A change to the layout. Nodes are identified by name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NodeChange {
-    /// A node that is up takes its share.
+    /// Adds a live node, which then receives its share of the data.
     Add {
-        /// The node.
+        /// The node's name.
         name: String,
-        /// Its share relative to the others', if not as it was started.
+        /// The node's relative weight; `None` uses the weight it was started with.
         weight: Option<u32>,
     },
-    /// Nodes hand on what they hold.
+    /// Decommissions nodes: they hand off all their data.
     Leave {
-        /// The nodes.
+        /// The nodes' names.
         names: Vec<String>,
-        /// Even if too few are left in a data centre for as many replicas as there are.
+        /// Proceed even if a data centre would have fewer nodes than its replication factor.
         force: bool,
     },
-    /// A node that is down is lost for good: nobody waits for it, and others take its places.
+    /// Removes a node that is down and permanently lost. The cluster stops waiting for it, and
+    /// rebuilds its replicas on other nodes.
     Remove {
-        /// The node.
+        /// The node's name.
         name: String,
-        /// Even if nobody else holds some partitions: these begin empty.
+        /// Proceed even if some partitions have no other replica. They restart empty.
         force: bool,
     },
-    /// One node takes all places of another one, which may be lost.
+    /// Moves all replicas of one node, which may be lost, to another node.
     Replace {
-        /// Who has them.
+        /// The name of the node to replace.
         old: String,
-        /// Who gets them.
+        /// The name of the replacement.
         new: String,
     },
-    /// A node stands elsewhere, or takes another share. What is absent stays as it is.
+    /// Changes a node's weight or location. Fields that are `None` stay unchanged.
     Set {
-        /// The node.
+        /// The node's name.
         name: String,
-        /// Its share relative to the others'.
+        /// The new relative weight.
         weight: Option<u32>,
-        /// Its data centre.
+        /// The new data centre.
         dc: Option<String>,
-        /// Its rack.
+        /// The new rack.
         rack: Option<String>,
     },
-    /// Each data centre keeps so many replicas, as `--replication` takes it.
+    /// Sets the replication factor per data centre, in the syntax of `--replication`.
     Replicate(String),
 }
 
@@ -126,7 +128,7 @@ pub struct NodeChangeOptions {
 }
 
 impl NodeChangeOptions {
-    /// Neither forced nor keeping nodes out.
+    /// Creates the default options: no force, and no keep-out.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -146,7 +148,7 @@ impl NodeChangeOptions {
 }
 
 impl Client {
-    /// Who holds the data, as one of the endpoints knows it.
+    /// Returns the layout, as known to one of the endpoints.
     ///
     /// # Errors
     /// As [`Client::status`].
@@ -155,8 +157,9 @@ impl Client {
         calls::layout(&core.routes, core.config.timeout).await.map(Layout::from)
     }
 
-    /// Changes who holds the data. It returns when the nodes have agreed on that; the data then
-    /// moves by itself, while requests go on. Several changes may be under way at once.
+    /// Changes the layout. Returns once the change is committed; rebalancing then runs in the
+    /// background while the cluster serves requests. Several changes may be in progress
+    /// concurrently.
     ///
     /// # Errors
     /// As [`Client::create_keyspace`]; [`Error::Invalid`] if the change would reduce the number or
@@ -177,7 +180,7 @@ impl Client {
         self.ask_for_nodes(change, options, false).await
     }
 
-    /// What would follow on such a change. Nothing is changed.
+    /// Returns the layout that a change would produce, without applying it.
     ///
     /// # Errors
     /// The same as for the change itself.
@@ -198,10 +201,10 @@ impl Client {
     }
 
     /// Limits the bytes that each node fetches per second while rebalancing; 0 uses the capacity
-    /// that requests leave. The rate is stored in the cluster state.
+    /// that requests leave free. The rate is stored in the cluster state.
     ///
     /// Until a rolling upgrade from peer protocol 7 is complete, only the running nodes get the
-    /// rate. The members that did not get it are returned then.
+    /// rate. In that case, returns the members that did not get it.
     ///
     /// # Errors
     /// As [`Client::create_keyspace`].
@@ -247,7 +250,8 @@ impl Client {
     }
 }
 
-/// Whether the cluster uses the protocol, or will for the next change because all members speak it.
+/// Whether the cluster uses the protocol, or will for the next change because all members support
+/// it.
 fn has_extended_layout(state: &ClusterState) -> bool {
     let speaks_it = |member: &ClusterMember| member.protocol >= Some(EXTENDED_LAYOUT_PROTOCOL);
     state.protocol >= EXTENDED_LAYOUT_PROTOCOL || state.members.iter().all(speaks_it)

@@ -1,4 +1,4 @@
-//! Asking every member about itself: what only it can tell.
+//! Queries every member for state that only the member itself has.
 
 use std::sync::Arc;
 
@@ -7,14 +7,14 @@ use tokio::task::JoinSet;
 use crate::routing::node::Node;
 use crate::{Client, Error, Member};
 
-/// A member that did not tell.
+/// A member that did not respond.
 #[derive(Debug, Clone)]
 pub struct Unanswered {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Its state, as [`Member::state`].
+    /// The member's state, as in [`Member::state`].
     pub state: String,
-    /// Why it did not.
+    /// The failure.
     pub error: Error,
 }
 
@@ -32,15 +32,15 @@ pub(crate) fn is_live(state: &str) -> bool {
 }
 
 impl Client {
-    /// The members that have not left.
+    /// Returns the members that have not left.
     pub(crate) async fn present(&self) -> Result<Vec<Member>, Error> {
         let mut members = self.status().await?.members;
         members.retain(|member| member.state != "left");
         Ok(members)
     }
 
-    /// Asks all these members at the same time, each at the address it gives to clients. What they
-    /// tell, and who does not, in their order. `ask` gets the number, node and name of each.
+    /// Queries the members concurrently, each at its client address. Returns the responses and the
+    /// failures, both in member order. `ask` receives each member's index, node and name.
     pub(crate) async fn ask_each<T, F>(
         &self,
         members: Vec<Member>,

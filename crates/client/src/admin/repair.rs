@@ -1,5 +1,5 @@
-//! Owns what operators are told of repair: what each member has compared with other replicas. Only
-//! a member itself knows, so every one is asked.
+//! The state of anti-entropy repair. Only a member knows its own progress, so every member is
+//! queried.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -14,64 +14,64 @@ use crate::{Client, Error, Unanswered};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What the members are asked to do beside telling how far they are.
+/// Actions for the members to take, besides reporting their progress.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RepairOptions {
-    /// Compare everything with all other replicas now.
+    /// Start comparing all partitions with all other replicas now.
     pub begin: bool,
-    /// What each reads and fetches in a second from now on, until it is started again; 0: as much
-    /// as requests leave room for.
+    /// Set each node's repair rate, in bytes read and fetched per second, until it restarts. 0 uses
+    /// the capacity that requests leave free.
     pub bytes_per_second: Option<u64>,
-    /// The same for partitions that come to it when nodes come and go.
+    /// Set each node's transfer rate for rebalancing, in the same way.
     pub transfer_bytes_per_second: Option<u64>,
 }
 
-/// What the members have compared with each other.
+/// The anti-entropy state of all members.
 #[derive(Debug, Clone)]
 pub struct Repairs {
-    /// The members that told, in the order of [`Status::members`](crate::Status::members).
+    /// The members that responded, in the order of [`Status::members`](crate::Status::members).
     pub nodes: Vec<NodeRepair>,
-    /// Those that did not, in the same order.
+    /// The members that did not respond, in the same order.
     pub unanswered: Vec<Unanswered>,
 }
 
-/// What one member has compared with others, and fetched.
+/// The anti-entropy state of one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeRepair {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Whether all that it was asked to compare is counted in [`Self::waiting`]. It is a moment
-    /// later.
+    /// Whether [`Self::waiting`] includes all requested comparisons. This becomes true shortly
+    /// after a repair starts.
     pub counted: bool,
-    /// How many comparisons of a partition with another node are to be made.
+    /// The number of pending comparisons, each of one partition with one other node.
     pub waiting: u64,
-    /// How many were made.
+    /// The number of completed comparisons.
     pub compared: u64,
-    /// How many keys it has fetched since it was started.
+    /// The number of keys fetched since the node started.
     pub keys: u64,
-    /// What it has read and fetched for that.
+    /// The bytes read and fetched for repair.
     pub bytes: u64,
-    /// What it reads and fetches in a second; 0: as much as requests leave room for.
+    /// The repair rate limit in bytes per second; 0 uses the capacity that requests leave free.
     pub bytes_per_second: u64,
-    /// The same for partitions that come to it.
+    /// The transfer rate limit for rebalancing, with the same meaning.
     pub transfer_bytes_per_second: u64,
-    /// The memory by which it compares.
+    /// The memory used by Merkle trees, in bytes.
     pub tree_bytes: u64,
-    /// Each of its partitions, with each other replica.
+    /// The sync state of each of the member's partitions with each other replica.
     pub agreements: Vec<Agreement>,
 }
 
-/// A partition of a node beside that of another.
+/// The sync state of one partition between a node and one other replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Agreement {
     /// The partition.
     pub partition: u32,
     /// The name of the other node.
     pub node: String,
-    /// For how long the node has lacked nothing of it; none if it does, or if they were not
-    /// compared yet.
+    /// How long the node has been in sync with the other replica, that is, missing none of its
+    /// writes. `None` if it is missing some, or they have not been compared yet.
     pub in_step_for: Option<Duration>,
-    /// How long ago they were compared; none if never.
+    /// The time since the last comparison; `None` if there was none.
     pub compared_ago: Option<Duration>,
 }
 
@@ -107,13 +107,12 @@ impl NodeRepair {
 }
 
 impl Client {
-    /// What each member has compared with other replicas. All do so all the time; they can be asked
-    /// to compare everything now, and to do it faster or slower. Every member that one of the
-    /// endpoints lists and that has not left is asked.
+    /// Returns the anti-entropy state of every member that has not left. Repair runs continuously;
+    /// `options` can start a full comparison now, or change the rate limits.
     ///
     /// # Errors
-    /// As [`Client::status`], when there is no list of members. That a member does not answer is no
-    /// error but said in [`Repairs::unanswered`].
+    /// As [`Client::status`], if the member list cannot be fetched. An unresponsive member is not
+    /// an error, and is listed in [`Repairs::unanswered`].
     pub async fn repair(&self, options: RepairOptions) -> Result<Repairs, Error> {
         let deadline = Instant::now() + self.core().config.timeout;
         let ask =
@@ -141,7 +140,7 @@ impl Client {
     }
 }
 
-/// What the member of this name tells.
+/// Sends the repair request to the member named `asked`.
 async fn ask(
     node: &Node,
     asked: String,

@@ -1,143 +1,143 @@
-//! Owns what operators are told about a cluster: its members and its layout. How it is asked is in
-//! `admin/calls.rs`.
+//! The status of a cluster: its members and its ring. `admin/calls.rs` fetches it.
 
 use core::time::Duration;
 
 use kvorum_ring::Token;
 
-/// The cluster as the answering node sees it.
+/// The cluster as the responding node sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
-    /// Its identity in hexadecimal; empty while the node belongs to none.
+    /// The cluster's ID in hexadecimal; empty if the node has not joined a cluster.
     pub cluster: String,
-    /// The number of the layout; 0 while there is none.
+    /// The layout's version; 0 if there is no layout yet.
     pub epoch: u64,
-    /// `stable`, or how far a change of the layout has come: `a`, `b` or `c`.
+    /// `stable`, or `moving` during rebalancing.
     pub phase: String,
-    /// How many partitions there are.
+    /// The number of partitions.
     pub partitions: u32,
-    /// All members, as the node lists them.
+    /// All members, in the node's order.
     pub members: Vec<Member>,
-    /// What an operator should look at, in words.
+    /// Human-readable warnings for operators.
     pub warnings: Vec<String>,
-    /// The name of the node that answered.
+    /// The name of the node that responded.
     pub answered_by: String,
-    /// Its version.
+    /// That node's software version.
     pub version: String,
-    /// Whether it serves data.
+    /// Whether that node serves data.
     pub ready: bool,
-    /// The partitions that it holds together with other nodes.
+    /// The sync state of each partition that the node shares with other nodes.
     pub in_step: Vec<InStep>,
 }
 
-/// A partition of one node beside those of all other replicas.
+/// The sync state of one partition of a node, relative to all other replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InStep {
     /// The partition.
     pub partition: u32,
-    /// For how long the node has lacked nothing of what any other replica holds; none if it does.
+    /// How long the node has been in sync, that is, missing no write that another replica has.
+    /// `None` if it is not in sync.
     pub since: Option<Duration>,
 }
 
 /// One member of a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its name, unique in the cluster.
+    /// The member's name, unique in the cluster.
     pub name: String,
-    /// Its identity, which outlives an address.
+    /// The member's ID, which stays the same if its address changes.
     pub id: String,
-    /// Its address for clients and operators.
+    /// The address for clients and operators.
     pub client: String,
-    /// Its address for other nodes.
+    /// The address for other nodes.
     pub peer: String,
-    /// Its data centre.
+    /// The member's data centre.
     pub dc: String,
-    /// Its rack there.
+    /// The member's rack.
     pub rack: String,
-    /// Its share of the data, relative to others.
+    /// The member's share of the data, relative to other members.
     pub weight: u32,
     /// `up`, `suspect`, `unreachable`, `down`, `joining`, `leaving` or `left`.
     pub state: String,
-    /// How many partitions it holds.
+    /// The number of partitions that the member holds.
     pub partitions: u32,
-    /// How much data it holds, in bytes.
+    /// The size of the member's data, in bytes.
     pub bytes: u64,
-    /// Milliseconds since its heartbeat last rose; absent when it was never heard of.
+    /// Milliseconds since the member's heartbeat last advanced; `None` if none was ever received.
     pub heartbeat_age_ms: Option<u64>,
-    /// Whether it may have lost acknowledged writes: until it has fetched a partition again, it
-    /// answers no reads of it.
+    /// Whether the member is recovering from possible loss of acknowledged writes. It serves no
+    /// reads of a partition until it has resynced that partition.
     pub in_doubt: bool,
-    /// Of how many partitions it has pulled what it may have lost; 0 unless it is in doubt.
+    /// The number of partitions resynced so far; 0 unless the member is recovering.
     pub pulled: u32,
-    /// Of how many it must before it answers reads; 0 unless it is in doubt, and while it does not
-    /// know yet.
+    /// The total number of partitions to resync; 0 unless the member is recovering, and until the
+    /// number is known.
     pub to_pull: u32,
-    /// Whether its disk is almost full: it takes no writes, and serves reads.
+    /// Whether the member's disk is almost full. It then rejects writes, but serves reads.
     pub disk_low: bool,
-    /// Whether its store has failed: it serves nothing until that is opened again.
+    /// Whether the member's store has failed. It serves nothing until the store is reopened.
     pub store_failed: bool,
-    /// Its clock is wrong: it coordinates no writes.
+    /// Whether the member's clock is wrong. It then coordinates no writes.
     pub clock_wrong: bool,
-    /// How busy it was a moment ago.
+    /// The member's most recently reported load.
     pub load: Load,
 }
 
-/// How busy a node is.
+/// The load of a node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Load {
-    /// Requests in a second, of clients and of other coordinators.
+    /// Requests per second, from clients and from other coordinators.
     pub operations: u64,
-    /// How long a request waits before the node comes to it, in microseconds.
+    /// The queueing delay of requests, in microseconds.
     pub queue_us: u64,
-    /// How full its disk is.
+    /// Disk usage, in thousandths of the disk's size.
     pub disk_permille: u32,
-    /// How much it uses of the memory that it may.
+    /// Memory usage, in thousandths of the node's limit.
     pub memory_permille: u32,
-    /// How large its disk is; 0 if that is not known.
+    /// The size of the disk in bytes; 0 if unknown.
     pub disk_bytes: u64,
 }
 
-/// The layout: its balance, or where one key lives.
+/// The balance of the layout, or the placement of one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ring {
-    /// Where the key lives, if one was asked for.
+    /// The key's placement, if a key was given.
     pub place: Option<Place>,
-    /// Each member's share, if no key was asked for.
+    /// Each member's share, if no key was given.
     pub shares: Vec<Share>,
-    /// How many partitions there are.
+    /// The number of partitions.
     pub partitions: u32,
-    /// The number of the layout; 0 while there is none.
+    /// The layout's version; 0 if there is no layout yet.
     pub epoch: u64,
-    /// Replicas per data centre: `3`, or `dc1=3,dc2=2`.
+    /// The replication factor per data centre: `3`, or `dc1=3,dc2=2`.
     pub replication: String,
 }
 
-/// Where a key lives.
+/// The placement of a key: its partition and preference list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
-    /// The key's point on the circle.
+    /// The key's position on the hash ring.
     pub token: Token,
-    /// The partition in which it lies.
+    /// The key's partition.
     pub partition: u32,
-    /// The names of its replicas, in order of preference.
+    /// The names of the key's replicas, in order of preference.
     pub replicas: Vec<String>,
-    /// The names of those that stand in for them, in order.
+    /// The names of the fallback nodes, in order of preference.
     pub fallbacks: Vec<String>,
 }
 
 /// One member's share of the layout.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Share {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Its data centre.
+    /// The member's data centre.
     pub dc: String,
-    /// Its rack there.
+    /// The member's rack.
     pub rack: String,
-    /// Its weight.
+    /// The member's weight.
     pub weight: u32,
-    /// How many partitions it holds.
+    /// The number of partitions that the member holds.
     pub partitions: u32,
-    /// For how many of them it is the first replica.
+    /// The number of partitions for which the member is the first replica.
     pub first: u32,
 }

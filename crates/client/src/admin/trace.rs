@@ -1,4 +1,4 @@
-//! Owns what an operator is told of the way of one request.
+//! Request tracing.
 
 use core::time::Duration;
 
@@ -6,45 +6,45 @@ use kvorum_wire::v1;
 
 use crate::Error;
 
-/// What happened to one request.
+/// The timeline of one request.
 #[derive(Debug, Clone)]
 pub struct Trace {
-    /// The name of the node that was asked. All times are its own.
+    /// The name of the node that received the request. All times are from its clock.
     pub node: String,
-    /// What happened, in its order.
+    /// The events, in order.
     pub steps: Vec<TraceStep>,
-    /// Why the request failed, if it did.
+    /// The request's error, if it failed.
     pub error: Option<Error>,
 }
 
-/// One thing that happened.
+/// One event in a [`Trace`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TraceStep {
-    /// How long after the node had taken the request up.
+    /// The time since the node received the request.
     pub at: Duration,
-    /// What.
+    /// The kind of event.
     pub event: TraceEvent,
-    /// The name of the node where it happened.
+    /// The name of the node that the event concerns.
     pub node: String,
 }
 
-/// What can happen to a request.
+/// The kind of a [`TraceStep`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TraceEvent {
-    /// The node took it up.
+    /// The node started the request.
     Begun,
-    /// The node holds no replica, and handed it on to this one.
+    /// The node is not a replica, and forwarded the request to the step's node.
     HandedOn,
-    /// The node knows what it holds of the key itself.
+    /// The node read its local record of the key.
     Read,
-    /// The record is on its way to all replicas.
+    /// The record was sent to all replicas.
     Sent,
-    /// This replica has stored the record durably, or told what it holds.
+    /// The step's node stored the record durably, or responded to the read.
     Answered,
-    /// Enough replicas had answered, and so was the client.
+    /// Enough replicas responded, and the node replied to the client.
     Done,
-    /// Something that this version of the library does not know.
+    /// An event that this version of the library does not know.
     Other,
 }
 

@@ -132,7 +132,7 @@ mod tests {
         );
         assert_eq!(known.endpoints(), ["n1:7400", "n2:7400", "n3:7400"]);
         let told = known.update(&status("n2", &[("n1", "up"), ("n2", "up"), ("n3", "up")]), 0);
-        assert_eq!(told, [], "that there is a layout now is no change of a member");
+        assert_eq!(told, [], "getting a layout is not a membership change");
         let told = known.update(&status("n2", &[("n1", "down"), ("n2", "up"), ("n4", "up")]), 0);
         let told: Vec<_> = told
             .iter()

@@ -1,4 +1,4 @@
-//! Owns the check of what the members store: each reads all of its own and tells what is damaged.
+//! Scrubbing: each member reads all of its data and reports corruption.
 
 use core::time::Duration;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,47 +13,46 @@ use crate::routing::node::Node;
 use crate::transport::session::CONNECT_TIMEOUT;
 use crate::{Client, Error, Unanswered};
 
-/// A node tells every second how far it is. One that is silent for so long, or for a whole timeout
-/// if that is longer, is given up.
+/// Nodes report progress every second. One that reports nothing for this long, or for the client's
+/// timeout if that is longer, counts as unresponsive.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// What the members have found in what they store.
+/// The result of scrubbing all members.
 #[derive(Debug, Clone)]
 pub struct Verification {
-    /// The members that have checked everything, in the order of
+    /// The members that completed the check, in the order of
     /// [`Status::members`](crate::Status::members).
     pub nodes: Vec<VerifiedNode>,
-    /// The members that have not, in the same order.
+    /// The members that did not complete it, in the same order.
     pub unanswered: Vec<Unanswered>,
 }
 
-/// What one member has found.
+/// The result of scrubbing one member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VerifiedNode {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// How many tables are as they were written.
+    /// The number of intact tables.
     pub tables: u64,
-    /// How much was read.
+    /// The number of bytes read.
     pub bytes: u64,
-    /// What is damaged, in words, with files.
+    /// A description of each corruption found, including the file.
     pub damage: Vec<String>,
-    /// What is particular to its engine, in words; may be empty.
+    /// An engine-specific remark; may be empty.
     pub note: String,
 }
 
-/// How much each member has read, and of how much.
+/// Bytes read and total bytes, for each member.
 type Progress = Mutex<Vec<(u64, u64)>>;
 
 impl Client {
-    /// Has all members read and check what they store, at the same time; each at a bounded pace, so
-    /// this takes as long as the largest store. Every member that one of the endpoints lists and
-    /// that has not left is asked. `progress` is told every now and then how many bytes were read
-    /// in all, and about how many there are.
+    /// Scrubs the data of every member that has not left. The members run concurrently and are
+    /// rate-limited, so the largest store determines the duration. `progress` is called
+    /// periodically with the total bytes read and the estimated total size.
     ///
     /// # Errors
-    /// As [`Client::status`], when there is no list of members. That a member does not answer is no
-    /// error but said in [`Verification::unanswered`].
+    /// As [`Client::status`], if the member list cannot be fetched. An unresponsive member is not
+    /// an error, and is listed in [`Verification::unanswered`].
     pub async fn verify(
         &self,
         progress: impl Fn(u64, u64) + Send + Sync + 'static,
@@ -77,7 +76,7 @@ impl Client {
     }
 }
 
-/// What the member of this name has found.
+/// Scrubs the member named `asked`.
 async fn ask(
     node: &Node,
     asked: &str,
@@ -93,7 +92,9 @@ async fn ask(
     loop {
         let told = timeout(silence, stream.message()).await.map_err(|_| silent())?;
         let Some(told) = told.map_err(refused)? else {
-            return Err(refused(Status::unavailable("it ended before all was checked")));
+            return Err(refused(Status::unavailable(
+                "the stream ended before the check was complete",
+            )));
         };
         let v1::VerifyResponse { name, bytes, of_bytes, done, tables, damage, note } = told;
         calls::expect_name(node, asked, &name)?;

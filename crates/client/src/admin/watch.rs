@@ -1,5 +1,4 @@
-//! Owns the watching of a cluster: the status, then each change of a member as the node that is
-//! asked sees it.
+//! Watching a cluster: the status, then each membership change as one node sees it.
 
 use kvorum_wire::v1;
 use tonic::Streaming;
@@ -8,45 +7,45 @@ use v1::watch_status_response::Update;
 use crate::admin::calls;
 use crate::{Client, Error, Status};
 
-/// What a node tells of its members, as it happens. It comes from one node; when that goes away,
-/// watch anew.
+/// A stream of membership changes from one node. If that node becomes unavailable, start a new
+/// watch.
 #[derive(Debug)]
 pub struct StatusWatch {
     endpoint: String,
     stream: Streaming<v1::WatchStatusResponse>,
 }
 
-/// One thing that a [`StatusWatch`] tells.
+/// An item of a [`StatusWatch`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Watched {
-    /// Who is there: at first, and again when changes were missed.
+    /// A full status: sent first, and again whenever changes were missed.
     Present {
         /// The cluster as the node sees it now.
         status: Status,
-        /// How many changes were missed because they were not read in time.
+        /// The number of changes missed because they were not read in time.
         missed: u64,
     },
-    /// Something became of a member.
+    /// A membership change.
     Event(MemberEvent),
 }
 
-/// Something that became of a member, as one node saw it.
+/// A membership change, as observed by one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberEvent {
-    /// When, by that node's wall clock, in milliseconds since the Unix epoch.
+    /// The time by the observer's wall clock, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     /// The member's name.
     pub name: String,
-    /// Its identity.
+    /// The member's ID.
     pub id: String,
     /// `joined`, `changed` (from one state to another), `restarted` or `forgotten`.
     pub kind: String,
-    /// Its state before, if that is known.
+    /// The member's previous state, if known.
     pub from: Option<String>,
-    /// Its state now, if the event tells it.
+    /// The member's new state, if the event has one.
     pub to: Option<String>,
-    /// The name of the node that saw it.
+    /// The name of the observing node.
     pub seen_by: String,
 }
 
@@ -54,7 +53,7 @@ impl Client {
     /// Watches the members of the cluster, as one of the endpoints sees them.
     ///
     /// # Errors
-    /// As [`Client::status`]. Every endpoint is asked once.
+    /// As [`Client::status`]. Every endpoint is tried once.
     pub async fn watch_status(&self) -> Result<StatusWatch, Error> {
         let core = self.core();
         let (endpoint, stream) = calls::watch_status(&core.routes, core.config.timeout).await?;
@@ -63,16 +62,16 @@ impl Client {
 }
 
 impl StatusWatch {
-    /// The node that is asked.
+    /// The address of the watched node.
     #[must_use]
     pub fn endpoint(&self) -> &str {
         &self.endpoint
     }
 
-    /// What is told next; waits until there is something.
+    /// Waits for the next item.
     ///
     /// # Errors
-    /// When the node went away, or is going to. The watch is over then.
+    /// If the node has become unavailable or is shutting down. This ends the watch.
     pub async fn next(&mut self) -> Result<Watched, Error> {
         loop {
             let told = self
@@ -83,7 +82,7 @@ impl StatusWatch {
             let Some(v1::WatchStatusResponse { update, missed }) = told else {
                 return Err(calls::lost(
                     &self.endpoint,
-                    tonic::Status::unavailable("it is stopping"),
+                    tonic::Status::unavailable("the node is shutting down"),
                 ));
             };
             match update {
@@ -91,7 +90,7 @@ impl StatusWatch {
                     return Ok(Watched::Present { status: status.into(), missed });
                 }
                 Some(Update::Event(event)) => return Ok(Watched::Event(event.into())),
-                // What a later version tells.
+                // Skip updates that only later versions know.
                 None => {}
             }
         }

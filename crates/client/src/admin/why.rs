@@ -1,87 +1,87 @@
-//! Owns what an operator is told of one key: what each replica holds, and which hints wait for it.
+//! Diagnostics for one key: each replica's versions and pending hints.
 
 use kvorum_wire::v1;
 
 use crate::{Agreement, Place, Timestamp};
 
-/// What the replicas of a key hold, and what members keep for those that missed something.
+/// The state of a key on each replica, and the hints stored for replicas that missed writes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Why {
-    /// Where the key lives.
+    /// The key's placement.
     pub place: Option<Place>,
-    /// The mode of its keyspace: `lww` or `causal`.
+    /// The mode of the key's keyspace: `lww` or `causal`.
     pub mode: String,
-    /// In the order of preference.
+    /// The replicas, in order of preference.
     pub replicas: Vec<WhyReplica>,
-    /// The names of the members that did not tell which hints they keep: they are away, refused, or
-    /// did not answer in time. There may be more hints at these.
+    /// The names of the members that did not report their hints because they are down, rejected the
+    /// request, or timed out. They may hold further hints.
     pub silent: Vec<String>,
-    /// How many more members were not asked. Beside the node that answers at most 64 are: first the
-    /// replicas, then those that may stand in for them.
+    /// The number of members that were not queried. At most 64 are queried besides the responding
+    /// node: first the replicas, then the fallback nodes.
     pub unasked: u32,
-    /// If the node that answers holds a replica: its partition of the key beside those of the
-    /// others.
+    /// If the responding node is a replica: the sync state of the key's partition with each other
+    /// replica.
     pub agreements: Vec<Agreement>,
 }
 
-/// What one replica holds.
+/// The state of a key on one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WhyReplica {
-    /// The node.
+    /// The replica's node name.
     pub name: String,
-    /// Why it did not answer, if it did not.
+    /// The failure, if the replica did not respond.
     pub error: Option<String>,
-    /// Whether it holds a record, if only of deletions.
+    /// Whether the replica has a record, even one with only tombstones.
     pub found: bool,
-    /// The versions in it, newest first: tombstones and expired ones included.
+    /// The record's versions, newest first, including tombstones and expired values.
     pub versions: Vec<WhyVersion>,
-    /// Per actor, up to where it has absorbed everything.
+    /// The causal context: per actor, the timestamp up to which the replica has seen every write.
     pub context: Vec<WhyEntry>,
-    /// The size of the record.
+    /// The size of the record, in bytes.
     pub bytes: u64,
-    /// What members keep for it until they can hand it over.
+    /// The undelivered hints for this replica.
     pub hints: Vec<WhyHint>,
 }
 
-/// A hint that a member keeps for a replica which missed a write.
+/// A hint that a member stores for a replica that missed a write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WhyHint {
-    /// The name of the member that keeps it.
+    /// The name of the member that stores the hint.
     pub holder: String,
-    /// The versions in it, newest first: tombstones and expired ones included.
+    /// The hint's versions, newest first, including tombstones and expired values.
     pub versions: Vec<WhyVersion>,
-    /// Whether its holder stands in for the replica in a write that counted it. Such hints are
-    /// never dropped. One holder may keep one of either kind.
+    /// Whether this is a counted hint: one that counted towards W in a sloppy quorum, and is never
+    /// dropped. A member may hold both a counted and a best-effort hint.
     pub owed: bool,
 }
 
-/// One version at one replica, or in a hint.
+/// One version on a replica, or in a hint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WhyVersion {
-    /// Who wrote it: a tenure of a node.
+    /// The writer: one incarnation of a node.
     pub actor: u64,
-    /// When it was written.
+    /// The time of the write.
     pub timestamp: Timestamp,
-    /// The node whose tenure it is, while that is known.
+    /// The name of the actor's node, if still known.
     pub node: Option<String>,
-    /// Whether it is a deletion.
+    /// Whether the version is a tombstone.
     pub tombstone: bool,
-    /// Milliseconds since the Unix epoch.
+    /// The expiry time, in milliseconds since the Unix epoch.
     pub expires_at_ms: Option<u64>,
-    /// Whether its time is up.
+    /// Whether the version has expired.
     pub expired: bool,
-    /// The size of its value.
+    /// The size of the value, in bytes.
     pub bytes: u64,
 }
 
-/// One entry of a replica's causal past.
+/// One entry of a replica's causal context.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WhyEntry {
-    /// A tenure of a node.
+    /// One incarnation of a node.
     pub actor: u64,
-    /// Everything of it up to here has been absorbed.
+    /// The replica has seen all of the actor's writes up to this timestamp.
     pub timestamp: Timestamp,
-    /// The node, while that is known.
+    /// The name of the actor's node, if still known.
     pub node: Option<String>,
 }
 

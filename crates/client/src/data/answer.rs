@@ -1,23 +1,23 @@
-//! Owns what a successful call returns: versions, and how many replicas stood behind them.
+//! Results of successful calls: versions, and the replica counts behind them.
 
 use core::fmt;
 
 use bytes::Bytes;
 
-/// The answer to a get. A key that does not exist is an answer, not an error.
+/// The result of a get. A missing key is a successful result, not an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Got {
-    /// None when the key does not exist, several when they are concurrent, newest first.
+    /// The versions, newest first: none if the key does not exist, several if it has siblings.
     pub versions: Vec<Version>,
-    /// What this read has seen, the absence of a value included. A write with it replaces these
-    /// versions and no others; see [`PutOptions::context`](crate::PutOptions::context). Opaque.
+    /// The opaque causal context of this read, present even if the key is missing. A write with it
+    /// replaces exactly these versions; see [`PutOptions::context`](crate::PutOptions::context).
     pub context: Bytes,
-    /// How the answer came about.
+    /// The replica counts of the read.
     pub replicas: Replicas,
 }
 
 impl Got {
-    /// The value, the newest if several are concurrent; absent when the key does not exist.
+    /// Returns the value, or the newest of its siblings. `None` if the key does not exist.
     #[must_use]
     pub fn value(&self) -> Option<&Bytes> {
         self.versions.first().map(|version| &version.value)
@@ -27,45 +27,46 @@ impl Got {
 /// One version of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Version {
-    /// The value; empty in a scan of keys only.
+    /// The value; empty in a keys-only scan.
     pub value: Bytes,
-    /// Who wrote it: a tenure of a node, not the node itself.
+    /// The writer. An actor identifies one incarnation of a node, not the node itself.
     pub actor: u64,
-    /// When it was written.
+    /// The time of the write.
     pub timestamp: Timestamp,
-    /// Milliseconds since the Unix epoch; absent when it lives for ever.
+    /// The expiry time in milliseconds since the Unix epoch; `None` if the value never expires.
     pub expires_at_ms: Option<u64>,
 }
 
-/// The answer to a put or a delete: it is durable on as many replicas as the level asked for.
+/// The result of a put or a delete, which is durable on as many replicas as the consistency level
+/// required.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Written {
-    /// The actor of the version that this write made.
+    /// The actor of the version that this write created.
     pub actor: u64,
     /// The timestamp of that version.
     pub timestamp: Timestamp,
-    /// When its value ends, in milliseconds since the Unix epoch; absent when it lives for ever,
-    /// and for a delete.
+    /// The expiry time in milliseconds since the Unix epoch; `None` if the value never expires, and
+    /// for a delete.
     pub expires_at_ms: Option<u64>,
-    /// How the answer came about.
+    /// The replica counts of the write.
     pub replicas: Replicas,
 }
 
-/// How many replicas stand behind an answer.
+/// The number of replicas that took part in a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Replicas {
-    /// How many the level asked for.
+    /// The number of responses that the consistency level required.
     pub wanted: u32,
-    /// How many answered before the node did.
+    /// The number of replicas that responded before the coordinator replied.
     pub answered: u32,
-    /// How many of those held the version in the answer.
+    /// The number of those replicas that held the returned version.
     pub agreed: u32,
-    /// Whether a stand-in for an absent replica was among them.
+    /// Whether a fallback node responded for an unavailable replica (sloppy quorum).
     pub sloppy: bool,
 }
 
-/// A hybrid logical timestamp (Kulkarni et al., 2014): upper 48 bits milliseconds since the Unix
-/// epoch, lower 16 bits a counter. Shown as `millis.counter`.
+/// A hybrid logical timestamp (Kulkarni et al., 2014). The upper 48 bits are milliseconds since the
+/// Unix epoch, and the lower 16 bits are a counter. Displayed as `millis.counter`.
 ///
 /// ```
 /// use kvorum_client::Timestamp;
@@ -83,7 +84,7 @@ impl Timestamp {
         self.0 >> 16
     }
 
-    /// What orders writes of one millisecond.
+    /// The logical counter, which orders writes within one millisecond.
     #[must_use]
     pub fn counter(self) -> u16 {
         (self.0 & 0xffff) as u16

@@ -1,21 +1,21 @@
-//! Owns whose answers count, and how that is said on the wire, both ways. What it means for one
-//! request is the node's to say.
+//! The choice between sloppy and strict quorums, and its wire encoding. The node applies it.
 
 use core::fmt;
 
 use kvorum_wire::v1;
 
-/// Whose answers count towards R and W.
+/// Whether fallback nodes count towards R and W. For the consistency level, see
+/// [`Level`](crate::Level).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
 pub enum Consistency {
-    /// Where too few replicas can be reached, other nodes stand in for them: they take writes and
-    /// keep hints, and tell what they keep. Writes are taken whatever fails, and what R + W > N
-    /// promises does not hold meanwhile (DeCandia et al., "Dynamo", 2007, section 4.6).
-    /// [`Replicas::sloppy`](crate::Replicas::sloppy) tells when that was so.
+    /// Sloppy quorum (DeCandia et al., "Dynamo", 2007, section 4.6): if too few replicas are
+    /// reachable, fallback nodes accept writes as hints, and serve reads from them. Writes stay
+    /// available during failures, but the guarantee of R + W > N does not hold meanwhile.
+    /// [`Replicas::sloppy`](crate::Replicas::sloppy) reports when a fallback was used.
     #[default]
     Sloppy,
-    /// Only replicas count, and a read returns only what as many replicas as a write needs durably
-    /// hold. Where too few can be reached, the call fails.
+    /// Strict quorum: only replicas count, and a read returns only values that are durable on a
+    /// write quorum. The call fails if too few replicas are reachable.
     Strict,
 }
 
@@ -28,7 +28,7 @@ impl fmt::Display for Consistency {
     }
 }
 
-/// None is left to the keyspace.
+/// `None` selects the keyspace's setting.
 pub(crate) fn to_wire(consistency: Option<Consistency>) -> i32 {
     let consistency = match consistency {
         None => v1::Consistency::Unspecified,
@@ -38,8 +38,7 @@ pub(crate) fn to_wire(consistency: Option<Consistency>) -> i32 {
     consistency.into()
 }
 
-/// Of a keyspace. What it does not say, or says in the words of a later version, is taken for what
-/// promises least.
+/// Decodes a keyspace's setting. Unspecified and unknown values map to the weakest guarantee.
 pub(crate) fn from_wire(consistency: i32) -> Consistency {
     match v1::Consistency::try_from(consistency) {
         Ok(v1::Consistency::Strict) => Consistency::Strict,

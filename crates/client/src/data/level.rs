@@ -1,5 +1,5 @@
-//! Owns the form of a consistency level on the wire, both ways. The levels themselves are those of
-//! `kvorum-quorum`; how many replicas one means is the node's to say.
+//! The wire encoding of consistency levels. `kvorum-quorum` defines the levels, and the node
+//! resolves them to replica counts.
 
 use core::num::NonZeroU8;
 
@@ -21,7 +21,7 @@ pub(crate) fn to_wire(level: Level) -> v1::Level {
     v1::Level { level: Some(level) }
 }
 
-/// None for a level of a later version, which this one could not show.
+/// Returns `None` for a level that this version does not know.
 pub(crate) fn from_wire(level: v1::Level) -> Option<Level> {
     use v1::level::{Level as Wire, Name};
     Some(match level.level? {

@@ -1,6 +1,6 @@
-//! Owns the options of one call each. What holds for all calls is in `config.rs`.
+//! Per-call options. Client-wide settings are in `config.rs`.
 //!
-//! A setting takes its value or an `Option` of it, `None` being the default.
+//! Setters accept a value or an `Option` of it, where `None` selects the default.
 
 use core::time::Duration;
 
@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::{Consistency, Cursor, Level};
 
-/// How one key is read.
+/// Options of a get.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct GetOptions {
     pub(crate) level: Option<Level>,
@@ -16,7 +16,7 @@ pub struct GetOptions {
     pub(crate) timeout: Option<Duration>,
 }
 
-/// How one key is written.
+/// Options of a put.
 #[derive(Debug, Clone, Default)]
 pub struct PutOptions {
     pub(crate) level: Option<Level>,
@@ -27,16 +27,16 @@ pub struct PutOptions {
     pub(crate) timeout: Option<Duration>,
 }
 
-/// How long a value lives, if that is not left to the keyspace.
+/// A TTL that overrides the keyspace's default.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Ttl {
     Of(Duration),
-    /// Until then, in milliseconds since the Unix epoch.
+    /// An absolute expiry time, in milliseconds since the Unix epoch.
     Until(u64),
     Forever,
 }
 
-/// How one key is deleted.
+/// Options of a delete.
 #[derive(Debug, Clone, Default)]
 pub struct DeleteOptions {
     pub(crate) level: Option<Level>,
@@ -45,7 +45,7 @@ pub struct DeleteOptions {
     pub(crate) timeout: Option<Duration>,
 }
 
-/// What a scan covers, and how it reads.
+/// Options of a scan.
 #[derive(Debug, Clone, Default)]
 pub struct ScanOptions {
     pub(crate) prefix: Bytes,
@@ -57,27 +57,27 @@ pub struct ScanOptions {
 }
 
 impl GetOptions {
-    /// The keyspace's own level and consistency, the client's timeout.
+    /// Uses the keyspace's consistency settings and the client's timeout.
     #[must_use]
     pub fn new() -> GetOptions {
         GetOptions::default()
     }
 
-    /// R: how many replicas must answer.
+    /// Sets the read consistency level (R): the number of replicas that must respond.
     #[must_use]
     pub fn level(mut self, level: impl Into<Option<Level>>) -> GetOptions {
         self.level = level.into();
         self
     }
 
-    /// Whose answers count towards R; the keyspace's own unless set.
+    /// Selects a sloppy or strict quorum. The default is the keyspace's setting.
     #[must_use]
     pub fn consistency(mut self, consistency: impl Into<Option<Consistency>>) -> GetOptions {
         self.consistency = consistency.into();
         self
     }
 
-    /// The time this call has, retries included.
+    /// Sets the timeout of this call, including retries.
     #[must_use]
     pub fn timeout(mut self, timeout: impl Into<Option<Duration>>) -> GetOptions {
         self.timeout = timeout.into();
@@ -86,73 +86,73 @@ impl GetOptions {
 }
 
 impl PutOptions {
-    /// The keyspace's own level, consistency and lifetime, the client's timeout.
+    /// Uses the keyspace's consistency settings and TTL, and the client's timeout.
     #[must_use]
     pub fn new() -> PutOptions {
         PutOptions::default()
     }
 
-    /// W: how many replicas must hold it durably.
+    /// Sets the write consistency level (W): the number of replicas that must store the write
+    /// durably.
     #[must_use]
     pub fn level(mut self, level: impl Into<Option<Level>>) -> PutOptions {
         self.level = level.into();
         self
     }
 
-    /// Whose answers count towards W; the keyspace's own unless set.
+    /// Selects a sloppy or strict quorum. The default is the keyspace's setting.
     #[must_use]
     pub fn consistency(mut self, consistency: impl Into<Option<Consistency>>) -> PutOptions {
         self.consistency = consistency.into();
         self
     }
 
-    /// How long the value lives, counted by the node that takes it; rounded up to a millisecond.
+    /// Sets the TTL, rounded up to a millisecond. It starts when the node accepts the write.
     #[must_use]
     pub fn ttl(mut self, ttl: impl Into<Option<Duration>>) -> PutOptions {
         self.ttl = ttl.into().map(Ttl::Of);
         self
     }
 
-    /// The value lives for ever, whatever lifetime the keyspace gives to values without one.
+    /// Makes the value permanent, even if the keyspace has a default TTL.
     #[must_use]
     pub fn forever(mut self) -> PutOptions {
         self.ttl = Some(Ttl::Forever);
         self
     }
 
-    /// When the value ends, in milliseconds since the Unix epoch: so one that is restored ends when
-    /// it was to end, however long the call takes. In place of a lifetime.
+    /// Sets an absolute expiry time, in milliseconds since the Unix epoch, instead of a TTL. A
+    /// restored value thus keeps its original expiry, however long the call takes.
     #[must_use]
     pub fn expires_at_ms(mut self, unix_ms: u64) -> PutOptions {
         self.ttl = Some(Ttl::Until(unix_ms));
         self
     }
 
-    /// In a `causal` keyspace: the value stands there once, however often it is written with the
-    /// same end, number and time, and through whichever nodes. So an import may write a value again
-    /// when nobody can tell what became of it. Without this each write without a context adds a
-    /// version.
+    /// Makes a write to a `causal` keyspace idempotent: the value is stored once, however often and
+    /// through whichever nodes it is written with the same expiry, `number` and time. This lets an
+    /// import retry indeterminate writes. Otherwise, every write without a context adds a sibling.
     ///
-    /// The number tells equal values of a key apart. The time is that of the first attempt, in
-    /// milliseconds since the Unix epoch; a value that is written with a later one replaces its
-    /// earlier copy.
+    /// `number` distinguishes equal values of one key. `at_unix_ms` is the time of the first
+    /// attempt, in milliseconds since the Unix epoch; a copy with a later time replaces an earlier
+    /// one.
     #[must_use]
     pub fn copy(mut self, number: u32, at_unix_ms: u64) -> PutOptions {
         self.copy = Some((number, at_unix_ms));
         self
     }
 
-    /// The context of the read this write rests on ([`Got::context`](crate::Got::context)): it
-    /// replaces the versions that read has seen. Without it a write to a `causal` keyspace is blind
-    /// and adds a concurrent version; in an `lww` keyspace a write with a context is newer than
-    /// what was read whatever the nodes' clocks say.
+    /// Sets the causal context from an earlier read ([`Got::context`](crate::Got::context)). The
+    /// write replaces the versions that read returned. Without a context, a write to a `causal`
+    /// keyspace is blind and adds a sibling. In an `lww` keyspace, a context makes the write newer
+    /// than the value read, regardless of clock skew.
     #[must_use]
     pub fn context(mut self, context: impl Into<Bytes>) -> PutOptions {
         self.context = context.into();
         self
     }
 
-    /// The time this call has, retries included.
+    /// Sets the timeout of this call, including retries.
     #[must_use]
     pub fn timeout(mut self, timeout: impl Into<Option<Duration>>) -> PutOptions {
         self.timeout = timeout.into();
@@ -161,36 +161,38 @@ impl PutOptions {
 }
 
 impl DeleteOptions {
-    /// The keyspace's own level and consistency, the client's timeout.
+    /// Uses the keyspace's consistency settings and the client's timeout.
     #[must_use]
     pub fn new() -> DeleteOptions {
         DeleteOptions::default()
     }
 
-    /// The context of the read this rests on ([`Got::context`](crate::Got::context)): the versions
-    /// that read has seen are deleted. Without it, in a `causal` keyspace, the key is read first.
+    /// Sets the causal context from an earlier read ([`Got::context`](crate::Got::context)). The
+    /// versions that read returned are deleted. Without a context, a key in a `causal` keyspace is
+    /// read first.
     #[must_use]
     pub fn context(mut self, context: impl Into<Bytes>) -> DeleteOptions {
         self.context = context.into();
         self
     }
 
-    /// W: how many replicas must hold the deletion durably.
+    /// Sets the write consistency level (W): the number of replicas that must store the tombstone
+    /// durably.
     #[must_use]
     pub fn level(mut self, level: impl Into<Option<Level>>) -> DeleteOptions {
         self.level = level.into();
         self
     }
 
-    /// Whose answers count towards W, and, where the key is read first, towards R; the keyspace's
-    /// own unless set.
+    /// Selects a sloppy or strict quorum, also for the preceding read if there is one. The default
+    /// is the keyspace's setting.
     #[must_use]
     pub fn consistency(mut self, consistency: impl Into<Option<Consistency>>) -> DeleteOptions {
         self.consistency = consistency.into();
         self
     }
 
-    /// The time this call has, retries included.
+    /// Sets the timeout of this call, including retries.
     #[must_use]
     pub fn timeout(mut self, timeout: impl Into<Option<Duration>>) -> DeleteOptions {
         self.timeout = timeout.into();
@@ -199,48 +201,48 @@ impl DeleteOptions {
 }
 
 impl ScanOptions {
-    /// The whole keyspace, from its start, at the keyspace's own level.
+    /// Scans the whole keyspace from the start, at the keyspace's read consistency level.
     #[must_use]
     pub fn new() -> ScanOptions {
         ScanOptions::default()
     }
 
-    /// Only keys that begin with this.
+    /// Restricts the scan to keys with this prefix.
     #[must_use]
     pub fn prefix(mut self, prefix: impl Into<Bytes>) -> ScanOptions {
         self.prefix = prefix.into();
         self
     }
 
-    /// Go on where an earlier scan stood; see [`Scan::cursor`](crate::Scan::cursor).
+    /// Resumes from the cursor of an earlier scan; see [`Scan::cursor`](crate::Scan::cursor).
     #[must_use]
     pub fn from(mut self, cursor: impl Into<Option<Cursor>>) -> ScanOptions {
         self.from = cursor.into();
         self
     }
 
-    /// At most so many keys in all.
+    /// Limits the total number of keys.
     #[must_use]
     pub fn limit(mut self, limit: impl Into<Option<u64>>) -> ScanOptions {
         self.limit = limit.into();
         self
     }
 
-    /// Leave the values away.
+    /// Omits the values.
     #[must_use]
     pub fn keys_only(mut self) -> ScanOptions {
         self.keys_only = true;
         self
     }
 
-    /// R: how many replicas must answer for each partition.
+    /// Sets the read consistency level (R) for each partition.
     #[must_use]
     pub fn level(mut self, level: impl Into<Option<Level>>) -> ScanOptions {
         self.level = level.into();
         self
     }
 
-    /// The time each page has, retries included.
+    /// Sets the timeout of each page, including retries.
     #[must_use]
     pub fn timeout(mut self, timeout: impl Into<Option<Duration>>) -> ScanOptions {
         self.timeout = timeout.into();

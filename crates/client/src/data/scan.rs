@@ -1,5 +1,5 @@
-//! Owns a scan: its pages, its place, and the text form of a place. How a page is asked for and
-//! tried again is in `perform.rs`.
+//! Scans: pages, cursors, and the text form of a cursor. Page requests are sent and retried by
+//! `retry/perform.rs`.
 
 use core::fmt;
 use core::str::FromStr;
@@ -12,8 +12,8 @@ use crate::data::level;
 use crate::routing::route::Target;
 use crate::{Client, Error, Replicas, ScanOptions, Version};
 
-/// A scan in progress, made by [`Client::scan`]. Keys come partition by partition, in key order
-/// within each. It is no snapshot: writes made meanwhile may or may not be seen.
+/// A scan in progress, created by [`Client::scan`]. Keys are returned partition by partition, in
+/// key order within each. A scan is not a snapshot: concurrent writes may or may not be seen.
 #[derive(Debug)]
 pub struct Scan {
     client: Client,
@@ -24,25 +24,25 @@ pub struct Scan {
 /// One page of a scan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
-    /// Keys and their versions; may be empty in the middle of a scan.
+    /// The entries. May be empty in the middle of a scan.
     pub rows: Vec<Row>,
-    /// Where the next page begins; absent when this is the last one.
+    /// The start of the next page; `None` on the last page.
     pub next: Option<Cursor>,
-    /// How the page came about.
+    /// The replica counts of the page.
     pub replicas: Replicas,
 }
 
-/// One key of a scan.
+/// One entry of a scan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
     /// The key.
     pub key: Bytes,
-    /// Its versions, newest first; their values are empty in a scan of keys only.
+    /// The key's versions, newest first. Their values are empty in a keys-only scan.
     pub versions: Vec<Version>,
 }
 
-/// A place in a scan, valid in later processes too. Its text form is `PARTITION` or
-/// `PARTITION.KEY`, the key in hexadecimal.
+/// A position in a scan, which stays valid across processes. Its text form is `PARTITION` or
+/// `PARTITION.KEY`, with the key in hexadecimal.
 ///
 /// ```
 /// use kvorum_client::Cursor;
@@ -54,15 +54,15 @@ pub struct Row {
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Cursor {
-    /// The partition to go on with.
+    /// The partition to continue in.
     pub partition: u32,
-    /// The last key seen in it; absent: from its start.
+    /// The last key returned from that partition; `None` to start at its first key.
     pub after: Option<Bytes>,
 }
 
-/// The text is no cursor.
+/// The text is not a valid cursor.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a place in a scan")]
+#[error("`{0}` is not a scan cursor")]
 pub struct UnknownCursor(pub String);
 
 impl Scan {
@@ -70,11 +70,11 @@ impl Scan {
         Scan { client, options, complete: false }
     }
 
-    /// The next page; nothing when the scan is complete. After an error the scan stands where it
-    /// stood, and may be asked again.
+    /// Fetches the next page, or returns `None` if the scan is complete. An error leaves the
+    /// position unchanged, so the call can be retried.
     ///
     /// # Errors
-    /// As for a get: any but [`Error::Indeterminate`].
+    /// Any error except [`Error::Indeterminate`], as for a get.
     pub async fn next_page(&mut self) -> Result<Option<Page>, Error> {
         if self.complete || self.options.limit == Some(0) {
             return Ok(None);
@@ -103,7 +103,7 @@ impl Scan {
         Ok(Some(page))
     }
 
-    /// Where the next page begins; absent before the first page and after the last.
+    /// Returns the start of the next page; `None` before the first page and after the last.
     #[must_use]
     pub fn cursor(&self) -> Option<&Cursor> {
         self.options.from.as_ref().filter(|_| !self.complete)

@@ -30,19 +30,19 @@ pub fn delete(key: &[u8], written: &Written, existed: Option<bool>) -> impl Seri
     keyed(key, Write { deleted: Some(true), existed, ..Write::new(written) })
 }
 
-/// A row of a scan, with its values as in [`get`].
+/// An entry of a scan, with its values as in [`get`].
 #[must_use]
 pub fn row(row: &Row, now_ms: u64) -> impl Serialize {
     keyed(&row.key, Values { values: values(&row.versions, now_ms) })
 }
 
-/// A row of a scan without its values.
+/// An entry of a scan without its values.
 #[must_use]
 pub fn key(key: &[u8]) -> impl Serialize {
     keyed(key, ())
 }
 
-/// What each replica holds of a key.
+/// Each replica's state for a key.
 #[must_use]
 pub fn why(key: &[u8], why: &Why) -> impl Serialize {
     keyed(key, why)

@@ -1,11 +1,11 @@
-//! Owns pauses between attempts: growing and jittered, so that many clients do not return at once.
-//! Jitter is *full*, over the whole pause: of the common ways it makes the least work (Brooker,
+//! Exponential backoff between attempts, with jitter so that clients do not retry in lockstep. It
+//! uses *full* jitter, which causes the least total work of the common variants (Brooker,
 //! "Exponential Backoff And Jitter", 2015).
 
 use core::time::Duration;
 use std::hash::{BuildHasher, RandomState};
 
-/// Pauses, each drawn from nothing to a bound that doubles up to the longest.
+/// Generates delays, each uniform between zero and a bound that doubles up to a maximum.
 #[derive(Debug)]
 pub(crate) struct Backoff {
     bound: Duration,
@@ -18,14 +18,14 @@ impl Backoff {
         Backoff { bound: first, longest, random: RandomState::new().hash_one(first) }
     }
 
-    /// How long to wait now.
+    /// Returns the next delay.
     pub(crate) fn pause(&mut self) -> Duration {
         let bound = self.bound;
         self.bound = (bound * 2).min(self.longest);
         bound.mul_f64(self.draw())
     }
 
-    /// From 0 to 1 (SplitMix64: Steele, Lea and Flood, 2014).
+    /// Returns a random number in [0, 1) (SplitMix64: Steele, Lea and Flood, 2014).
     fn draw(&mut self) -> f64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.random;
@@ -61,7 +61,7 @@ mod tests {
         for (index, one) in clients.iter().enumerate() {
             assert!(clients[..index].iter().all(|other| one != other), "{one:?}");
         }
-        // 100 of 1000 on average in each tenth; 50 is five standard deviations away.
+        // Each decile expects 100 of the 1,000 samples; 50 is five standard deviations away.
         for tenth in 0..10 {
             let within = |pause: &&Duration| pause.as_millis() / 100 == tenth;
             let count = clients.iter().flatten().filter(within).count();

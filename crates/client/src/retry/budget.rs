@@ -1,44 +1,43 @@
-//! Owns the retry budget of a client: how many tries beyond the first it may make. When those it
-//! asks are in trouble, calls that fail are few retries each, but many together, and would keep
-//! them there; so the client as a whole makes at most a tenth more requests than it has calls,
-//! after a small reserve. The idea is Finagle's `RetryBudget` and gRPC's retry throttling (proposal
-//! A6).
+//! The retry budget of a client. A few retries per call add up across many calls, and can keep a
+//! struggling cluster overloaded. So after a small reserve, the client sends at most 10% more
+//! requests than it has calls. Based on Finagle's `RetryBudget` and gRPC's retry throttling
+//! (proposal A6).
 //!
-//! Which tries cost something is decided in `perform.rs`.
+//! `perform.rs` decides which attempts are charged.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// What a retry costs. A token is counted in tenths.
+/// The cost of a retry, in tenths of a token.
 const RETRY: u32 = 10;
-/// What each call earns by its first try: a tenth of a retry.
+/// The credit for a call's first attempt: a tenth of a retry.
 const FIRST_TRY: u32 = 1;
-/// A bucket of tokens, shared by all calls of a client.
+/// A token bucket, shared by all calls of a client.
 #[derive(Debug)]
 pub(crate) struct Budget {
     tenths: AtomicU32,
-    /// What the bucket holds, and has in it at the start, so that a client with few calls can ride
-    /// over a disturbance.
+    /// The capacity. The bucket starts full, so that a client with few calls can retry through a
+    /// transient failure.
     full: u32,
 }
 
 impl Budget {
-    /// A bucket that holds so many retries.
+    /// Creates a full bucket with capacity for `retries` retries.
     pub(crate) fn full(retries: u16) -> Budget {
         let full = u32::from(retries) * RETRY;
         Budget { tenths: AtomicU32::new(full), full }
     }
 
-    /// A call makes its first try.
+    /// Credits a call's first attempt.
     pub(crate) fn earn(&self) {
-        // As long as nothing fails nothing is written, and calls on many threads share the line.
+        // Skip the write while the bucket is full, so that threads can share the cache line.
         if self.tenths.load(Ordering::Relaxed) < self.full {
             let earned = |tenths: u32| Some((tenths + FIRST_TRY).min(self.full));
-            // The closure always gives a value.
+            // The closure always returns `Some`.
             let _ = self.tenths.fetch_update(Ordering::Relaxed, Ordering::Relaxed, earned);
         }
     }
 
-    /// Takes out the cost of one retry. False, and nothing is taken, if that much is not there.
+    /// Deducts the cost of one retry. Returns false, and deducts nothing, if the budget is too low.
     pub(crate) fn pay(&self) -> bool {
         let paid = |tenths: u32| tenths.checked_sub(RETRY);
         self.tenths.fetch_update(Ordering::Relaxed, Ordering::Relaxed, paid).is_ok()

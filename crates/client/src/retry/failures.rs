@@ -1,16 +1,16 @@
-//! Owns what a call that is tried several times tells of its failures in the end.
+//! Collects the failures of a call's attempts, and picks the error to return.
 
 use crate::transport::session::Failure;
 use crate::{Attempt, Error, Outcome};
 
-/// What has failed so far.
+/// The failures of a call so far.
 #[derive(Debug, Default)]
 pub(crate) struct Failures {
-    /// Of each endpoint that could not be reached, the last failure.
+    /// The last failure of each unreachable endpoint.
     unreached: Vec<Attempt>,
-    /// The last failure of a node that could.
+    /// The last failure of a reachable node.
     last: Option<Error>,
-    /// The last that leaves open what was applied.
+    /// The last indeterminate failure.
     open: Option<Error>,
 }
 
@@ -28,33 +28,33 @@ impl Failures {
         }
     }
 
-    /// Whether something may have been applied.
+    /// Whether any attempt was indeterminate.
     pub(crate) fn leave_it_open(&self) -> bool {
         self.open.is_some()
     }
 
-    /// The error to hand on. That something may have been applied is not undone by a later try that
-    /// certainly was not; and what a node said tells more than that another could not be reached.
+    /// Returns the most significant error. An indeterminate attempt takes precedence over later
+    /// definite failures, and a node's error over a connection failure.
     ///
     /// # Panics
-    /// If nothing has failed.
+    /// If no failure was added.
     pub(crate) fn into_error(self) -> Error {
         self.open.or(self.last).unwrap_or_else(|| {
-            let last = self.unreached.last().expect("a call fails only after a failure");
+            let last = self.unreached.last().expect("at least one failure was recorded");
             let source = last.cause.clone();
             Error::Connect { attempts: self.unreached, source }
         })
     }
 }
 
-/// What it means that there is no connection with the node of this address.
+/// Returns the error for a failed connection to `address`.
 pub(crate) fn unreachable(address: &str, failure: Failure) -> Error {
     let cause = failure.into_cause();
     let attempt = Attempt { endpoint: address.to_owned(), cause: cause.clone() };
     Error::Connect { attempts: vec![attempt], source: cause }
 }
 
-/// A node's words without the outcome at their head, which the error's variant says.
+/// Strips the outcome prefix from a node's message, since the error variant conveys it.
 pub(crate) fn plain(message: String) -> String {
     let headless =
         ["rejected: ", "indeterminate: "].iter().find_map(|head| message.strip_prefix(head));
@@ -105,7 +105,7 @@ mod tests {
             failures.add(unreachable(endpoint, Failure::Ended));
         }
         let Error::Connect { attempts, .. } = failures.into_error() else {
-            panic!("nobody was reached")
+            panic!("expected a connection error")
         };
         let tried: Vec<&str> = attempts.iter().map(|attempt| attempt.endpoint.as_str()).collect();
         assert_eq!(tried, ["c:3", "b:2"]);

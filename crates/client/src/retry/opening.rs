@@ -1,5 +1,5 @@
-//! Owns the nodes that one call has gone past because they were slow to accept a session. They stay
-//! candidates: far away every node is slow, and the first to accept is then the one to ask.
+//! Tracks the nodes that a call skipped because they were slow to accept a session. They remain
+//! candidates: over a high-latency link every node is slow, and the first to accept should be used.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::transport::session::{Failure, Session};
 /// A node, and its session once the node has accepted it.
 pub(crate) type Opened = (Arc<Node>, Result<Arc<Session>, Failure>);
 
-/// Sessions that are still connecting. Most calls have none, so they cost nothing until the first.
+/// Sessions that are still connecting. Allocated lazily, because most calls have none.
 #[derive(Default)]
 pub(crate) struct Opening(Option<JoinSet<Opened>>);
 
@@ -28,9 +28,9 @@ impl Opening {
         });
     }
 
-    /// Waits until one of them has accepted its session, this further node included. That one's own
-    /// failure ends the wait too, for then another can be asked. Nothing when the time is up and
-    /// there was no further node.
+    /// Adds `further`, and waits for the first node to accept its session. A failure of `further`
+    /// also ends the wait, so that the caller can try the next node. Returns `None` if there is no
+    /// `further` node and the time is up.
     pub(crate) async fn first(
         &mut self,
         further: Option<Arc<Node>>,

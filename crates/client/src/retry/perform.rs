@@ -1,13 +1,13 @@
-//! Owns what becomes of a call that fails: which failures are tried again, where, and for how long.
-//! What is safe to try again is; nothing else.
+//! The retry loop of a call: which failures are retried, on which node, and for how long. Only safe
+//! retries are made.
 //!
-//! Reads always are. A write is when it is certain that nothing was applied: the node said so, or
-//! never saw it. The first failure that leaves this open ends the call, unless the write carries an
-//! id, by which the nodes see to it that it is applied once however often it is asked for.
+//! Reads are always safe to retry. A write is safe to retry if it was definitely not applied: the
+//! node rejected it or never received it. The first indeterminate failure ends the call, unless the
+//! write carries an ID that lets the nodes deduplicate it.
 //!
-//! Each try after one that reached a node is paid for from the client's budget. What never left
-//! costs nothing: it was no load to anybody, `node.rs` spaces the attempts to connect, and without
-//! it a client could not get past dead nodes.
+//! Every attempt after one that reached a node is charged to the client's retry budget. Unsent
+//! requests are free: they cause no load, `routing/node.rs` backs off between connection attempts,
+//! and otherwise a client could not get past dead nodes.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -28,20 +28,20 @@ use crate::routing::route::Target;
 use crate::transport::session::{Failure, Lost, Session};
 use crate::{Error, Outcome, Retry};
 
-/// How much longer than the request's own timeout an answer is awaited, so that the node's account
-/// of what its replicas did arrives.
+/// Extra time to wait beyond the request's own timeout, so that the node's report on its replicas
+/// can arrive.
 const GRACE: Duration = Duration::from_millis(250);
-/// How long a node may take to accept a session before another is asked as well. What waits for it
-/// has not left, so whoever accepts first gets it: no call spends its whole time on a node that
-/// hangs, nor fails because all are far away.
+/// How long to wait for a node to accept a session before also trying another. The request is still
+/// unsent, so it goes to the first node that accepts. A call thus neither spends its whole timeout
+/// on a hung node, nor fails because all nodes are far away.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// Pauses: after an overloaded node, after every round over all nodes, and from the second round on
-/// before each retry. So the few retries that the budget allows are spread over seconds, in which a
-/// failure may be found out or mended.
+/// Backoff bounds. A call backs off after an overloaded node, after each round over all nodes, and
+/// before every retry from the second round on. This spreads the few retries that the budget allows
+/// over seconds, during which a failure may be detected or fixed.
 const FIRST_PAUSE: Duration = Duration::from_millis(25);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
-/// Carries out one operation, with retries, within `timeout`. The answer is one to the operation.
+/// Performs one operation, with retries, within `timeout`. The response type matches the operation.
 pub(crate) async fn perform(
     core: &Core,
     target: Target<'_>,
@@ -64,7 +64,7 @@ pub(crate) async fn perform(
         let has_next = tour.has_next();
         let patience = has_next.then(|| PATIENCE.min(left / 4));
         let (node, session) = if opening.is_empty() {
-            let node = next.expect("there is an endpoint, so a walk has a first node");
+            let node = next.expect("a client has an endpoint, so there is a first node");
             let session = node.session();
             (node, session)
         } else {
@@ -93,11 +93,11 @@ pub(crate) async fn perform(
             return Err(failures.into_error());
         }
         next = tour.next();
-        // With nobody else to ask, those that are still connecting are waited for.
+        // If no other node is left, wait for those that are still connecting.
         let is_around = next.is_none() && (again != Again::Freely || opening.is_empty());
         overloaded |= again == Again::AfterAPause;
-        // A write in doubt goes on as an overloaded node is asked again: who waits for it wants to
-        // know what became of it.
+        // An indeterminate write gets further rounds, as after overload: the caller needs to know
+        // its outcome.
         let goes_round =
             core.config.retry == Retry::UntilTimeout || overloaded || failures.leave_it_open();
         if is_around && !goes_round {
@@ -124,14 +124,14 @@ pub(crate) async fn perform(
     }
 }
 
-/// What it would mean to ask for an operation twice.
+/// Whether an operation is safe to repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Nature {
-    /// Nothing: it changes nothing.
+    /// Safe: it changes nothing.
     Read,
-    /// It might be applied twice, or after a later write.
+    /// Unsafe: it might be applied twice, or after a later write.
     Write,
-    /// The nodes know it by its id, and see to it that this does not happen.
+    /// Safe: the nodes deduplicate it by its ID.
     WriteWithId,
 }
 
@@ -146,9 +146,9 @@ impl Nature {
     }
 }
 
-/// How long a node is told to try, and how long its answer is awaited. A try that hangs, where
-/// there is another node, must leave time for that; the node is told a little less, so that its own
-/// account arrives. All others must be waited for.
+/// Returns the timeout to send to the node, and how long to wait for its response. If another node
+/// can be tried, a hung attempt must leave time for that, and the node gets a slightly shorter
+/// timeout so that its own error arrives first. Otherwise the attempt gets all the remaining time.
 fn share(left: Duration, has_another: bool) -> (Duration, Duration) {
     if has_another {
         let wait = left / 2;
@@ -158,9 +158,9 @@ fn share(left: Duration, has_another: bool) -> (Duration, Duration) {
     }
 }
 
-/// The operation as it is sent in one try. `age_ms` tells how long ago the first began, once an
-/// earlier one may have been applied: one that certainly was not is none that the nodes have to
-/// look for. `first_asked` is the process that got it.
+/// Builds the request for one attempt. `age_ms` is the time since the first attempt. It is set only
+/// once an earlier attempt may have been applied, since the nodes need not look for one that was
+/// not. `first_asked` is the process that received that attempt.
 fn request(
     operation: &Operation,
     timeout: Duration,
@@ -182,7 +182,7 @@ fn request(
     operation
 }
 
-/// A failed attempt, and what is to be done about it.
+/// A failed attempt, and whether to retry it.
 struct Failed {
     error: Error,
     again: Again,
@@ -191,14 +191,15 @@ struct Failed {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Again {
     Never,
-    /// With another node, and at no cost: it never left, or what it was asked over broke.
+    /// On another node, without charging the budget: the request was never sent, or its connection
+    /// broke.
     Freely,
     Elsewhere,
     AfterAPause,
 }
 
-/// One request to one node, and to which process of it, should that matter. A node that has not
-/// accepted the session in time joins those that are `opening`.
+/// Sends one request to one node. For a write with an ID, also returns the node's process ID. A
+/// node that does not accept the session in time is added to `opening`.
 async fn attempt(
     node: &Arc<Node>,
     session: Result<Arc<Session>, Failure>,
@@ -223,17 +224,17 @@ async fn attempt(
     }
 }
 
-/// What helps when nobody can tell whether a write took effect.
+/// Advice for an indeterminate write.
 const READ_FIRST: &str = "Read the key before you write it again";
-/// What helps when a node says nothing to a question.
-pub(crate) const TRY_ANOTHER: &str = "Try again, or ask another node";
+/// Advice for an unresponsive node.
+pub(crate) const TRY_ANOTHER: &str = "Try again, or use another node";
 
-/// That a node has said nothing.
+/// Describes a node that did not respond within `wait`.
 pub(crate) fn silence(node: &Node, wait: Duration) -> String {
-    format!("{} did not answer within {:.1} s", node.address(), wait.as_secs_f64())
+    format!("{} did not respond within {:.1} s", node.address(), wait.as_secs_f64())
 }
 
-/// What an answer, or that there is none, comes to.
+/// Classifies the result of an attempt.
 fn judged(
     node: &Node,
     answer: Result<Answer, Lost>,
@@ -245,14 +246,14 @@ fn judged(
         Ok(Answer::Error(refusal)) => Err(refused(node, refusal, nature)),
         Ok(answer) if fits(&answer) => Ok(answer),
         Ok(_) => {
-            let message = "it answered another question than it was asked".into();
+            let message = "the response does not match the request".into();
             let kind = Kind::Unspecified.into();
             Err(refused(node, v1::Error { kind, message }, nature))
         }
         Err(Lost::TooLong(bytes)) => {
             let message = format!(
-                "the request has {bytes} bytes, and no node takes more than {MAX_REQUEST_BYTES}; \
-                 cut its value into several"
+                "the request has {bytes} bytes, but the limit is {MAX_REQUEST_BYTES}; split its \
+                 value"
             );
             Err(Failed {
                 error: Error::Invalid { endpoint: endpoint(node), message },
@@ -265,7 +266,7 @@ fn judged(
             Err(hung(node, format!("{}. {helps}", silence(node, wait)), nature))
         }
         Err(Lost::Broken(failure)) if nature == Nature::Read => {
-            // No more of them break than were under way.
+            // Free, because these retries are bounded by the number of reads that were in flight.
             Err(Failed { error: unreachable(node.address(), failure), again: Again::Freely })
         }
         Err(Lost::Broken(failure)) => Err(hung(
@@ -287,7 +288,7 @@ fn judged(
     }
 }
 
-/// Whether an answer is one to this request.
+/// Returns a predicate for responses that match the request.
 fn fitting(request: &Operation) -> fn(&Answer) -> bool {
     match request {
         Operation::Get(_) => |answer| matches!(answer, Answer::Get(_)),
@@ -297,12 +298,12 @@ fn fitting(request: &Operation) -> fn(&Answer) -> bool {
     }
 }
 
-/// What the error means that a node tells of a request which is not made again.
+/// Converts a node's error for a request that is not retried.
 pub(crate) fn refusal(node: &Node, refusal: v1::Error, is_read: bool) -> Error {
     refused(node, refusal, if is_read { Nature::Read } else { Nature::Write }).error
 }
 
-/// What a node's own error means.
+/// Converts a node's error, and decides whether to retry.
 fn refused(node: &Node, refusal: v1::Error, nature: Nature) -> Failed {
     let is_read = nature == Nature::Read;
     let (kind, message, endpoint) = (refusal.kind(), plain(refusal.message), endpoint(node));
@@ -318,14 +319,14 @@ fn refused(node: &Node, refusal: v1::Error, nature: Nature) -> Failed {
             (Error::DataLoss { endpoint, message, outcome: Outcome::Unknown }, Again::Never)
         }
         Kind::TimedOut | Kind::Indeterminate => return hung(node, message, nature),
-        // A kind of a later version says nothing about what was applied.
+        // An unknown kind, from a later version, does not reveal whether the write was applied.
         Kind::Unspecified if is_read => (Error::Protocol { endpoint, message }, Again::Elsewhere),
         Kind::Unspecified => (Error::Indeterminate { endpoint, message }, Again::Never),
     };
     Failed { error, again }
 }
 
-/// What it means that a node saw the request and did not finish it.
+/// Returns the failure for a request that a node received but did not complete.
 fn hung(node: &Node, message: String, nature: Nature) -> Failed {
     let endpoint = endpoint(node);
     match nature {
@@ -345,7 +346,7 @@ fn endpoint(node: &Node) -> String {
     node.address().to_owned()
 }
 
-/// The pauses of one call. Most calls have none, so they cost nothing until the first.
+/// The backoff of one call. Initialised lazily, because most calls never retry.
 struct Pauses {
     deadline: Instant,
     backoff: Option<Backoff>,
@@ -356,7 +357,7 @@ impl Pauses {
         Pauses { deadline, backoff: None }
     }
 
-    /// How long to wait now; nothing if no time would be left afterwards.
+    /// Returns the next delay, or `None` if it would end after the deadline.
     fn next(&mut self) -> Option<Duration> {
         let backoff = self.backoff.get_or_insert_with(|| Backoff::new(FIRST_PAUSE, LONGEST_PAUSE));
         let pause = backoff.pause();

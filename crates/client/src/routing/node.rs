@@ -1,5 +1,5 @@
-//! Owns one node as the client sees it: its address, the sessions with it, and when to leave it
-//! alone. Which node a request goes to is decided in `route.rs`.
+//! The client's view of one node: its address, its sessions, and when to avoid it. `route.rs`
+//! decides which node a request goes to.
 
 use core::time::Duration;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -17,16 +17,16 @@ use crate::transport::upgrade::Upgrade;
 
 const STREAM_WINDOW: u32 = 1024 * 1024;
 const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
-/// A connection without traffic is probed after this time, and given up after the next.
+/// An idle connection is pinged after this interval, and closed if the ping times out.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Pauses between attempts to connect.
+/// Backoff bounds between connection attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
-/// How long a node that left a call without an answer is the last to be asked.
+/// How long a node is tried last after it failed to respond.
 const SILENCE_MS: u64 = 2000;
 
-/// A node: its sessions are opened when needed and replaced when over.
+/// A node. Its sessions are opened on demand, and replaced when they end.
 #[derive(Debug)]
 pub(crate) struct Node {
     address: String,
@@ -40,17 +40,17 @@ pub(crate) struct Node {
     cluster: ClusterPin,
 }
 
-/// One of the connections.
+/// One connection to the node.
 #[derive(Debug)]
 struct Link {
     session: Option<(Arc<Session>, Upgrade)>,
-    /// Not before this time, because of this failure.
+    /// After a failed connection attempt: the earliest time to retry, and the failure.
     closed: Option<(Instant, Failure)>,
     backoff: Backoff,
 }
 
 impl Node {
-    /// `ended` is told whenever a session with the node is over.
+    /// `ended` is notified whenever a session with the node ends.
     pub(crate) fn new(
         address: &str,
         connections: usize,
@@ -95,8 +95,8 @@ impl Node {
         &self.cluster
     }
 
-    /// A session, new or old, that may still be connecting. While the node is left alone after a
-    /// failure to connect: that failure.
+    /// Returns a new or existing session, which may still be connecting. While backing off from a
+    /// failed connection attempt, returns that failure.
     pub(crate) fn session(&self) -> Result<Arc<Session>, Failure> {
         let turn =
             if self.links.len() == 1 { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
@@ -113,7 +113,7 @@ impl Node {
             };
             link.session = None;
             if was_open {
-                // It may well be back already.
+                // The node may be back already, so reconnect immediately.
                 link.backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
             } else {
                 let pause = link.backoff.pause();
@@ -135,13 +135,13 @@ impl Node {
         Session::open(way, self.cluster.clone(), Arc::clone(&self.ended))
     }
 
-    /// The node left a call without an answer: ask others first for a while.
+    /// Deprioritises the node for a while, after it failed to respond.
     pub(crate) fn avoid(&self) {
         self.avoided_until_ms.store(self.age_ms() + SILENCE_MS, Ordering::Relaxed);
     }
 
     pub(crate) fn is_avoided(&self) -> bool {
-        // Most nodes never are, and need no look at the clock.
+        // Most nodes are never avoided, so skip reading the clock.
         let until = self.avoided_until_ms.load(Ordering::Relaxed);
         until > 0 && self.age_ms() < until
     }

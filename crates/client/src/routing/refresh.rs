@@ -1,5 +1,5 @@
-//! Owns keeping the topology fresh: fetched at the start, when partitions have moved, when a
-//! session breaks, and every 30 seconds. A topology that cannot be had leaves the last one in use.
+//! Refreshes the topology: at startup, when partitions move, when a session breaks, and every 30
+//! seconds. If a refresh fails, the previous topology stays in use.
 
 use core::time::Duration;
 use std::sync::{Arc, Weak};
@@ -12,16 +12,16 @@ use crate::admin::calls;
 use crate::client::Core;
 use crate::routing::table::Table;
 
-/// How long a topology is used before it is asked for again.
+/// Interval between periodic refreshes.
 const PERIOD: Duration = Duration::from_secs(30);
-/// How long to wait while there is no topology yet.
+/// Interval between attempts while there is no topology yet.
 const IMPATIENT_PERIOD: Duration = Duration::from_secs(1);
-/// Not more often than this, however many sessions break or partitions move.
+/// Minimum interval, however many sessions break or partitions move.
 const SHORTEST_PERIOD: Duration = Duration::from_millis(250);
-/// So many members are asked, one after the other, to tell when partitions have moved.
+/// Number of members that are tried in turn for the long poll on partition moves.
 const WITNESSES: usize = 2;
 
-/// Asks for the topology once and installs it.
+/// Fetches the topology once and installs it.
 pub(crate) async fn refresh(core: &Core) -> Result<(), Error> {
     install(core, calls::topology(&core.routes, core.config.timeout).await?);
     Ok(())
@@ -34,18 +34,18 @@ fn install(core: &Core, topology: TopologyResponse) {
     }
 }
 
-/// Keeps the topology fresh for as long as the client lives.
+/// Refreshes the topology for as long as the client lives.
 pub(crate) async fn keep_fresh(core: Weak<Core>) {
     let mut is_due = core.upgrade().is_some_and(|core| core.routes.table().is_none());
     let mut told: Option<TopologyResponse> = None;
     loop {
         let Some(alive) = core.upgrade() else { return };
-        // A topology that is of no use is not asked for again and again.
+        // Remember the epoch, so that an unusable topology is not fetched repeatedly.
         let heard = told.as_ref().map_or(0, |topology| topology.epoch);
         if let Some(topology) = told {
             install(&alive, topology);
         } else if is_due {
-            // Calls fail for reasons of their own when no node can be asked.
+            // If no node is reachable, calls report their own errors.
             let _ = refresh(&alive).await;
         }
         let (table, ended) = (alive.routes.table(), Arc::clone(&alive.routes.ended));
@@ -62,12 +62,12 @@ pub(crate) async fn keep_fresh(core: Weak<Core>) {
     }
 }
 
-/// The next topology, as soon as there is one. Until the client has it, requests for partitions
-/// that have moved are forwarded, and take two hops more.
+/// Long-polls for the next topology. Until the client has it, requests for moved partitions are
+/// forwarded, which costs two extra hops.
 async fn moved(table: Option<Arc<Table>>, heard: u64) -> Option<TopologyResponse> {
     let table = table?;
     let up = || table.nodes.iter().filter(|listed| listed.up && !listed.node.is_avoided());
-    // By chance, so that clients do not all wait at one node.
+    // Start at a random node, so that clients do not all poll the same one.
     let first = (getrandom::u32().unwrap_or(0) as usize).checked_rem(up().count())?;
     let witnesses: Vec<_> = up().skip(first).chain(up().take(first)).take(WITNESSES).collect();
     for listed in witnesses {

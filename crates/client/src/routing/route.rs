@@ -1,5 +1,5 @@
-//! Owns the order in which nodes are asked for one request. It knows nothing of what the request is
-//! or what became of it.
+//! The order in which nodes are tried for one request. It is independent of the operation and its
+//! outcome.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -11,26 +11,26 @@ use crate::routing::table::Table;
 use crate::transport::identity::ClusterPin;
 use crate::{Config, Error, Route};
 
-/// At most so many nodes that neither hold the key nor are endpoints are asked for one request.
+/// Maximum number of nodes tried per request that are neither replicas nor endpoints.
 const BYSTANDERS: usize = 3;
 
 /// The nodes a client knows.
 #[derive(Debug)]
 pub(crate) struct Routes {
     endpoints: Vec<Arc<Node>>,
-    /// Absent while there is no topology, and always when only the endpoints are to be used.
+    /// `None` until there is a topology, and always if only the endpoints are used.
     table: RwLock<Option<Arc<Table>>>,
     turn: AtomicUsize,
-    /// Whether calls begin at the first endpoint, not in turn.
+    /// Whether calls always start at the first endpoint, instead of round-robin.
     in_order: bool,
-    /// Told whenever a session with any node is over.
+    /// Notified whenever a session with any node ends.
     pub(crate) ended: Arc<Notify>,
     pub(crate) cluster: ClusterPin,
     /// Connections to each node.
     connections: usize,
 }
 
-/// What a request is about, as far as its way depends on it.
+/// The routing key of a request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Target<'a> {
     Key(&'a [u8]),
@@ -38,15 +38,15 @@ pub(crate) enum Target<'a> {
     Anything,
 }
 
-/// One walk over the nodes for one request, each once.
+/// Iterates over the candidate nodes for one request, each once.
 pub(crate) struct Tour<'a> {
     routes: &'a Routes,
     table: Option<Arc<Table>>,
     partition: Option<u32>,
     turn: usize,
-    /// The node handed out first.
+    /// The node that was returned first.
     first: Option<Arc<Node>>,
-    /// Those after it. Most requests need no second node, so they are listed only when asked for.
+    /// The remaining nodes. Computed lazily, because most requests need only one node.
     rest: Option<std::vec::IntoIter<Arc<Node>>>,
 }
 
@@ -82,19 +82,19 @@ impl Routes {
             Target::Partition(partition) => Some(partition),
             Target::Anything => None,
         });
-        // A key that has a place needs no turn.
+        // Requests that are routed by partition do not advance the round-robin.
         let has_turn = partition.is_none() && !self.in_order;
         let turn = if !has_turn { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
         Tour { routes: self, table, partition, turn, first: None, rest: None }
     }
 
-    /// The node of an address, if it is known.
+    /// Returns the node with this address, if it is known.
     pub(crate) fn find(&self, address: &str) -> Option<Arc<Node>> {
         let endpoint = self.endpoints.iter().find(|node| node.address() == address).cloned();
         endpoint.or_else(|| self.table()?.find(address).cloned())
     }
 
-    /// The node of an address, known or new.
+    /// Returns the node with this address, creating it if necessary.
     pub(crate) fn node(&self, address: &str) -> Result<Arc<Node>, Error> {
         let new =
             || Node::new(address, self.connections, Arc::clone(&self.ended), self.cluster.clone());
@@ -115,7 +115,7 @@ impl Routes {
 }
 
 impl Tour<'_> {
-    /// The next node to ask.
+    /// Returns the next node to try.
     pub(crate) fn next(&mut self) -> Option<Arc<Node>> {
         let Some(first) = &self.first else {
             let first = self.favourite().or_else(|| self.all().into_iter().next());
@@ -130,7 +130,7 @@ impl Tour<'_> {
         self.rest.as_mut().and_then(Iterator::next)
     }
 
-    /// Whether there is another node after those handed out.
+    /// Whether another node remains.
     pub(crate) fn has_next(&self) -> bool {
         let listed = self.table.as_ref().map_or(0, |table| table.nodes.len());
         match &self.rest {
@@ -139,7 +139,7 @@ impl Tour<'_> {
         }
     }
 
-    /// The first node of `all`, when it can be told without making the list.
+    /// Fast path for the first node of `all`, without building the list.
     fn favourite(&self) -> Option<Arc<Node>> {
         let endpoints = &self.routes.endpoints;
         let node = match (&self.table, self.partition) {
@@ -151,8 +151,8 @@ impl Tour<'_> {
         (!node.is_avoided()).then(|| Arc::clone(node))
     }
 
-    /// Every node worth asking, once: those that hold the key, some others, the endpoints, those
-    /// that are down. Whoever was silent lately comes last.
+    /// Lists every candidate once: live replicas, some other nodes, the endpoints, then replicas
+    /// that are down. Recently unresponsive nodes come last.
     fn all(&self) -> Vec<Arc<Node>> {
         let endpoints = &self.routes.endpoints;
         let in_turn = (0..endpoints.len()).map(|i| &endpoints[(self.turn + i) % endpoints.len()]);

@@ -1,5 +1,5 @@
-//! Owns a topology made usable: for each partition the nodes that hold it. Where it comes from is
-//! in `refresh.rs`, how a request uses it in `route.rs`.
+//! The routing table: the replicas of each partition. `refresh.rs` fetches the topology, and
+//! `route.rs` uses the table.
 
 use std::sync::Arc;
 
@@ -8,13 +8,13 @@ use kvorum_wire::v1::TopologyResponse;
 
 use crate::routing::node::Node;
 
-/// The nodes of a cluster, and who holds what.
+/// The nodes of a cluster, and the replica set of each partition.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) epoch: u64,
     partitions: Partitions,
     pub(crate) nodes: Vec<Listed>,
-    /// For each partition the holders, as indexes into `nodes`, the best to ask first.
+    /// Each partition's replicas, as indexes into `nodes`, in the order to try them.
     rows: Vec<Box<[u32]>>,
 }
 
@@ -26,8 +26,8 @@ pub(crate) struct Listed {
 }
 
 impl Table {
-    /// The table of a topology; `node` finds or makes the node of an address. Nothing if the
-    /// topology is of a cluster that has no layout yet, or makes no sense.
+    /// Builds the table; `node` finds or creates the node for an address. Returns `None` if the
+    /// cluster has no layout yet, or the topology is invalid.
     pub(crate) fn new(
         topology: TopologyResponse,
         dc: Option<&str>,
@@ -38,8 +38,8 @@ impl Table {
             return None;
         }
         let mut nodes: Vec<Listed> = Vec::new();
-        // Where each listed node stands in `nodes`. Who has not been heard of since the node that
-        // tells was started has no address yet.
+        // Maps topology indexes to indexes in `nodes`. A member has no address if the reporting
+        // node has not heard from it since starting.
         let mut places: Vec<Option<u32>> = Vec::new();
         for listed in &topology.nodes {
             let has_address = !listed.client.is_empty();
@@ -53,7 +53,7 @@ impl Table {
             let held = row.nodes.iter().map(|&index| places.get(index as usize).copied());
             held.collect::<Option<Vec<_>>>().map(|held| {
                 let mut row: Vec<u32> = held.into_iter().flatten().collect();
-                // Stable: among equals the layout's order of preference stays.
+                // The sort is stable, so ties keep the layout's order of preference.
                 row.sort_by_key(|&index| {
                     let listed = &nodes[index as usize];
                     (!listed.up, !listed.local)
@@ -69,13 +69,13 @@ impl Table {
         u32::from(self.partitions.of(Token::of(key)).0)
     }
 
-    /// Who holds a partition, the best to ask first; nobody for a number past the last.
+    /// Returns a partition's replicas in the order to try them; empty if it is out of range.
     pub(crate) fn holders(&self, partition: u32) -> impl Iterator<Item = &Listed> {
         let row = self.rows.get(partition as usize).map_or(&[][..], |row| row);
         row.iter().map(|&index| &self.nodes[index as usize])
     }
 
-    /// The node of this address, if it is listed.
+    /// Returns the node with this address, if it is listed.
     pub(crate) fn find(&self, address: &str) -> Option<&Arc<Node>> {
         self.nodes.iter().map(|listed| &listed.node).find(|node| node.address() == address)
     }

@@ -1,6 +1,6 @@
-//! Which cluster a client belongs to: the one in its configuration, or else that of the first node
-//! that reports one. An address may lead to another cluster, through a forwarded port, a reused IP
-//! address or a typo. The node there counts as unreachable.
+//! Pins a client to one cluster: the configured one, or else that of the first node that reports
+//! one. An address may lead to another cluster, through a forwarded port, a reused IP address or a
+//! typo. Such a node counts as unreachable.
 
 use std::sync::{Arc, OnceLock};
 
@@ -26,7 +26,7 @@ impl ClusterPin {
         self.id()?.parse().ok()
     }
 
-    /// Checks the cluster id that a node reports; an empty one says nothing.
+    /// Checks the cluster ID that a node reports. An empty one is accepted.
     pub(crate) fn check(&self, reported: &str) -> Result<(), Status> {
         if reported.is_empty() {
             return Ok(());

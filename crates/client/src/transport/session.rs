@@ -1,12 +1,13 @@
-//! Owns one session with one node: a stream on which the requests of many tasks travel, many to a
-//! message. It never tries anything again and does not reconnect: once over, it stays over.
+//! One session with one node: a stream that multiplexes the requests of many tasks, batched into
+//! messages. A session never retries or reconnects.
 //!
-//! A call puts its request in the outbox and waits for its slot. The outgoing stream *is* the
-//! outbox: when polled it yields what is queued. One lock guards both, held for as long as it takes
-//! to move a request; a call takes it twice, a message once.
+//! A call puts its request in the outbox and waits on its slot. The outgoing stream drains the
+//! outbox when polled. One lock guards the outbox and the slots, and is held only to move requests:
+//! twice per call, and once per message.
 //!
-//! Nothing leaves before the node has accepted the session. So a request is certainly unsent when
-//! the node does not exist, refuses, or is stopped while its kernel still accepts connections.
+//! No request is sent before the node has accepted the session. So a request is definitely unsent
+//! if the node does not exist, rejects the session, or is stopped while its kernel still accepts
+//! connections.
 
 mod calls;
 mod connection;
@@ -36,10 +37,10 @@ use outbox::Outbox;
 
 use crate::transport::identity::ClusterPin;
 
-/// How long a node may take to accept a session, connection and name lookup included.
+/// Timeout for a node to accept a session, including name lookup and connecting.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A session. It ends when this is dropped.
+/// A session. Dropping it ends the session.
 #[derive(Debug)]
 pub(crate) struct Session {
     shared: Arc<Shared>,
@@ -49,7 +50,7 @@ pub(crate) struct Session {
 #[derive(Debug)]
 struct Shared {
     state: Mutex<State>,
-    /// There may be room in the outbox again, or the session is over.
+    /// Notified when the outbox may have capacity again, or the session ends.
     room: Notify,
     /// A copy of `state.over` that is read without the lock.
     over: AtomicBool,
@@ -64,13 +65,12 @@ struct Shared {
 struct State {
     calls: Calls,
     outbox: Outbox,
-    /// When the node was asked for the session: it tells since when requests are waited for by the
-    /// time since.
+    /// When the session was requested. Requests carry their start time relative to this.
     asked: Option<Instant>,
     open: bool,
     welcome: Welcome,
     over: Option<Failure>,
-    /// The outgoing stream, when it found nothing to send.
+    /// The waker of the outgoing stream, if it found nothing to send.
     sender: Option<Waker>,
 }
 
@@ -82,7 +82,8 @@ enum Progress {
 }
 
 impl Session {
-    /// Begins to connect; requests may be queued at once. `ended` is told when the session is over.
+    /// Starts connecting; requests may be queued immediately. `ended` is notified when the session
+    /// ends.
     pub(crate) fn open(way: Way, cluster: ClusterPin, ended: Arc<Notify>) -> Session {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
@@ -103,9 +104,9 @@ impl Session {
         Session { shared, reader: tokio::spawn(task).abort_handle() }
     }
 
-    /// Sends one request and waits for its answer, until the deadline. Where another node could be
-    /// asked, `accepted_by` is when this one must have accepted the session: until then the request
-    /// has certainly not left, and may go elsewhere.
+    /// Sends one request, and waits for its response until the deadline. If another node could be
+    /// tried, `accepted_by` limits how long this one may take to accept the session. Before that
+    /// the request is definitely unsent, and can go elsewhere.
     pub(crate) async fn call(
         &self,
         operation: Operation,
@@ -120,7 +121,7 @@ impl Session {
         let mut call = match self.shared.push(operation, begin)? {
             Ok(call) => call,
             Err(operation) => {
-                // What is seldom waited for is boxed: every call would carry and copy its state.
+                // Box the rarely awaited futures, so that their state does not enlarge every call.
                 match Box::pin(timeout_at(deadline, self.push_when_room(operation, begin))).await {
                     Ok(call) => call?,
                     Err(_) => return Err(Lost::Unsent(self.shared.hindrance())),
@@ -140,7 +141,7 @@ impl Session {
         }
     }
 
-    /// Until the node has accepted the session, or the session is over.
+    /// Waits until the node has accepted the session, or the session has ended.
     pub(crate) async fn opened(&self) -> Result<(), Failure> {
         let mut progress = self.shared.progress.subscribe();
         let decided = progress.wait_for(|&progress| progress != Progress::Connecting).await;
@@ -148,7 +149,7 @@ impl Session {
         if open { Ok(()) } else { Err(self.failure().map_or(Failure::Ended, |over| over.0)) }
     }
 
-    /// Why the session is over, if it is, and whether the node had accepted it before.
+    /// If the session has ended, returns the cause, and whether the node had accepted it.
     pub(crate) fn failure(&self) -> Option<(Failure, bool)> {
         if !self.shared.over.load(Ordering::Acquire) {
             return None;
@@ -157,23 +158,23 @@ impl Session {
         state.over.clone().map(|failure| (failure, state.open))
     }
 
-    /// Which process of the node it is with; not known before the node has accepted it.
+    /// The ID of the node's process; unknown until the node has accepted the session.
     pub(crate) fn process(&self) -> Option<u64> {
         self.shared.lock().welcome.process
     }
 
-    /// Whether the node has accepted it; it may be over since.
+    /// Whether the node has accepted the session. It may have ended since.
     pub(crate) fn is_accepted(&self) -> bool {
         self.shared.open.load(Ordering::Acquire)
     }
 
-    /// Whether the node accepted it before its cluster was settled. It gets no further calls: the
-    /// node may end up in another cluster.
+    /// Whether the node accepted the session before it knew its cluster. Such a session gets no
+    /// further calls, because the node may end up in another cluster.
     pub(crate) fn is_provisional(&self) -> bool {
         self.shared.provisional.load(Ordering::Acquire)
     }
 
-    /// Whether it goes by gRPC, to a node that serves plain streams.
+    /// Whether this is a gRPC session with a node that offers the raw TCP transport.
     pub(crate) fn offers_plain(&self) -> bool {
         self.shared.lock().welcome.offers_plain
     }
@@ -185,7 +186,7 @@ impl Session {
     ) -> Result<Call<'_>, Lost> {
         loop {
             let mut room = core::pin::pin!(self.shared.room.notified());
-            // From here on no notice is missed, so that looking once more is enough.
+            // Register before checking, so that no notification is missed.
             room.as_mut().enable();
             match self.shared.push(operation, begin)? {
                 Ok(call) => return Ok(call),
@@ -199,13 +200,13 @@ impl Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.reader.abort();
-        // The stream must end too: the connection lives as long as its streams.
+        // End the stream too, because the connection lives as long as its streams.
         self.shared.end(Failure::Ended);
     }
 }
 
 impl Shared {
-    /// The whole life of the session; returns why it is over.
+    /// Runs the session, and returns the reason why it ended.
     async fn converse(self: &Arc<Self>, way: Way, cluster: &ClusterPin) -> Failure {
         let (mut connection, welcome) = match Connection::open(self, way, cluster).await {
             Ok(accepted) => accepted,
@@ -222,7 +223,7 @@ impl Shared {
         }
     }
 
-    /// The node is about to be asked for the session. Gives what is to be sent on it.
+    /// Records the time of the session request, and returns the outgoing stream.
     fn ask(self: &Arc<Self>) -> Outgoing {
         self.lock().asked = Some(Instant::now());
         Outgoing { shared: Arc::clone(self), greeted: false }
@@ -269,7 +270,7 @@ impl Shared {
         wakers.into_iter().chain(sender).for_each(Waker::wake);
     }
 
-    /// Queues a request that is waited for since then, or hands it back when there is no room.
+    /// Queues a request that started at `since`, or returns it if the outbox is full.
     fn push(
         &self,
         operation: Operation,
@@ -291,31 +292,31 @@ impl Shared {
         Ok(Ok(Call { shared: self, id: Some(id) }))
     }
 
-    /// Why a request still has not left when its time is up.
+    /// Returns the reason why a request is still unsent at its deadline.
     fn hindrance(&self) -> Failure {
         if self.lock().open { Failure::OutboxFull } else { Failure::Unaccepted }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing panics while it holds the lock, unless an invariant of this file is broken.
+        // The lock is poisoned only if an invariant of this file is broken.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// One call in flight. Dropped, it is given up.
+/// One call in flight. Dropping it cancels the call.
 struct Call<'a> {
     shared: &'a Shared,
-    /// Absent once the slot is released.
+    /// `None` once the slot is released.
     id: Option<u64>,
 }
 
 impl Call<'_> {
-    /// Whether the node may have seen the request.
+    /// Cancels the call, and returns whether the node may have seen the request.
     fn give_up(&mut self) -> bool {
         self.id.take().is_some_and(|id| self.shared.lock().calls.abandon(id))
     }
 
-    /// Gives the call up if it has certainly not left; whether it did.
+    /// Cancels the call only if it is still unsent, and returns whether it was.
     fn withdraw(&mut self) -> bool {
         let withdrawn = self.id.is_some_and(|id| self.shared.lock().calls.withdraw(id));
         if withdrawn {
@@ -329,7 +330,7 @@ impl Future for Call<'_> {
     type Output = Result<Answer, Lost>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let id = self.id.expect("a call is not polled after its end");
+        let id = self.id.expect("a call is not polled after completion");
         let result = self.shared.lock().calls.poll(id, context);
         if result.is_ready() {
             self.id = None;
@@ -344,10 +345,10 @@ impl Drop for Call<'_> {
     }
 }
 
-/// What the session sends.
+/// The session's outgoing stream.
 struct Outgoing {
     shared: Arc<Shared>,
-    /// Whether the empty first message has left, with which a session begins.
+    /// Whether the empty message that opens a session has been sent.
     greeted: bool,
 }
 

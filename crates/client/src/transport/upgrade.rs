@@ -1,15 +1,16 @@
-//! Owns when a busy session gives way to one on a plain stream, which costs less for each message.
+//! Upgrades a busy session from gRPC to a raw TCP stream, which is cheaper per message.
 //!
-//! Every session begins by gRPC, which all nodes and proxies speak. Its successor is opened beside
-//! it, and gets calls only when the node has accepted it. So no call waits for the attempt, or
-//! fails with it. The old session ends with its last call.
+//! Every session starts on gRPC, which all nodes and proxies support. Its successor is opened
+//! alongside, and gets calls only after the node has accepted it, so no call waits for the upgrade
+//! or fails with it. The old session ends with its last call.
 
 use crate::transport::session::Session;
 
-/// The first attempt is made after so many calls, and each further one after so many times as many.
+/// The first upgrade is attempted after this many calls. The threshold is multiplied by the same
+/// factor for each further attempt.
 const CALLS: u64 = 32;
 
-/// What is known of one session's successor.
+/// The upgrade state of one session.
 #[derive(Debug)]
 pub(crate) struct Upgrade {
     calls: u64,
@@ -22,7 +23,7 @@ impl Upgrade {
         Self { calls: 0, due_at: CALLS, successor: None }
     }
 
-    /// Counts a call on `session`. Gives the session that takes its place, when that is ready.
+    /// Counts a call on `session`. Returns the successor once it is ready.
     pub(crate) fn count(
         &mut self,
         session: &Session,

@@ -1,4 +1,4 @@
-//! Writes that are asked for again although they may be applied already.
+//! Retries of indeterminate writes.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ fn client<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Client {
     Client::lazy(config(endpoints)).unwrap()
 }
 
-/// What the writes that a node saw carried.
+/// The attempt fields of the writes that a node received.
 fn attempts(fake: &Fake) -> Vec<Option<v1::Attempt>> {
     let attempt = |operation: &Operation| match operation {
         Operation::Put(put) => Some(put.attempt),
@@ -28,7 +28,7 @@ fn attempts(fake: &Fake) -> Vec<Option<v1::Attempt>> {
     fake.log().operations().filter_map(attempt).collect()
 }
 
-/// The ids, and how long ago the first attempt began.
+/// The IDs of those writes, and the time since their first attempts.
 fn ids_and_ages(fake: &Fake) -> (Vec<u64>, Vec<Option<u64>>) {
     attempts(fake)
         .into_iter()
@@ -75,7 +75,7 @@ async fn it_is_asked_for_elsewhere_at_once() {
     }
 }
 
-/// Of each write that a node saw: which process was asked first.
+/// The `first_asked` process of each write that a node received.
 fn first_asked(fake: &Fake) -> Vec<Option<u64>> {
     attempts(fake).into_iter().map(|attempt| attempt.unwrap().first_asked).collect()
 }
@@ -96,7 +96,7 @@ async fn retries_name_the_process_that_may_have_begun_it() {
     assert_eq!(
         all.iter().filter(|asked| asked.is_none()).count(),
         2,
-        "those that may begin it: {all:?}"
+        "two attempts precede any indeterminate result: {all:?}"
     );
     assert_eq!(
         all.iter().filter(|asked| **asked == Some(u64::MAX)).count(),
@@ -128,7 +128,7 @@ async fn a_silent_node_leaves_time_for_another() {
         Some(Operation::Put(put)) => put.timeout_ms,
         other => panic!("{other:?}"),
     };
-    // The silent one had until shortly before the client turned away.
+    // The unresponsive node's timeout ended shortly before the client moved on.
     assert_eq!(told(&silent), 300);
     assert!((1..=400).contains(&told(&other)), "{}", told(&other));
 }
@@ -207,7 +207,7 @@ async fn somebody_in_front_of_a_screen_waits_for_a_write_in_doubt_too() {
     assert_eq!(fake.log().count(), 4);
     fake.script(|_| error(Kind::Rejected));
     assert!(matches!(once().put("key", "value").await, Err(Error::Rejected { .. })));
-    assert_eq!(fake.log().count(), 5, "no doubt, no second round");
+    assert_eq!(fake.log().count(), 5, "a rejected write gets no second round");
 }
 
 #[tokio::test]

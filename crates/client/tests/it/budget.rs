@@ -1,4 +1,4 @@
-//! How many retries a client makes in all.
+//! The retry budget that all calls of a client share.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use kvorum_wire::v1::error::Kind;
 use crate::fake::{Fake, error, nobody};
 
 fn client<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Client {
-    // Longer than all pauses of one call together.
+    // Longer than the total backoff of one call.
     let config = Config::new(endpoints).timeout(Duration::from_secs(20)).retry_reserve(10);
     Client::lazy(config.route(Route::Endpoints)).unwrap()
 }
@@ -24,7 +24,7 @@ async fn a_node_that_is_always_overloaded_gets_ten_retries_and_one_for_ten_calls
             assert_eq!(fake.log().count(), 1 + 10, "the reserve");
         }
     }
-    // The first call earned nothing, for the bucket was full.
+    // The first call earned nothing, because the bucket was full.
     assert_eq!(fake.log().count(), 100 + 10 + 9);
 }
 
@@ -62,5 +62,5 @@ async fn nodes_that_cannot_be_reached_cost_nothing() {
     }
     fake.script(|_| error(Kind::Overloaded));
     client.put("key", "value").await.unwrap_err();
-    assert_eq!(fake.log().count(), 50 + 1 + 10, "the budget was whole");
+    assert_eq!(fake.log().count(), 50 + 1 + 10, "the budget was still full");
 }

@@ -1,4 +1,4 @@
-//! Questions about the cluster itself.
+//! Admin calls about the cluster.
 
 use kvorum_client::{Client, Config, Error, Route, Watched};
 use kvorum_wire::v1;
@@ -35,7 +35,7 @@ async fn who_watches_is_told_what_happens_until_the_node_goes_away() {
         ..Default::default()
     };
     let status = v1::StatusResponse { epoch: 5, ..Default::default() };
-    // The empty one is what a later version tells.
+    // The empty update represents one from a later version.
     let updates = [(Some(Update::Present(status)), 2), (None, 0), (Some(Update::Event(event)), 0)];
     fake.watched(updates.map(|(update, missed)| told(update, missed)).to_vec());
     let mut watch = client([&nobody().await, &fake.address]).watch_status().await.unwrap();

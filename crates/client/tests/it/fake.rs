@@ -1,5 +1,4 @@
-//! A node that does as it is told: it records what it is asked and answers by a script. It stores
-//! nothing.
+//! A scripted fake node. It records requests and stores no data.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -17,14 +16,14 @@ use tokio::sync::{mpsc, watch};
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
 
-/// What a node does with a request.
+/// How the node handles a request.
 pub(crate) enum Reply {
     Answer(Answer),
-    /// It never answers.
+    /// The node never responds.
     Silence,
     /// The session breaks.
     Break,
-    /// The node has not read it, and ends the session in good order.
+    /// The node ends the session gracefully, without reading the request.
     End,
 }
 
@@ -37,14 +36,14 @@ enum End {
 
 type Script = Box<dyn FnMut(&Operation) -> Reply + Send>;
 
-/// What a node was asked.
+/// The requests that a node received.
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     pub(crate) sessions: usize,
-    /// The requests of each message that was not empty.
+    /// The requests of each non-empty message.
     pub(crate) messages: Vec<Vec<Operation>>,
     pub(crate) topologies: usize,
-    /// The name and the timeout of each change of a keyspace.
+    /// The keyspace name and timeout of each keyspace change.
     pub(crate) changes: Vec<(String, u32)>,
     pub(crate) refused: usize,
     /// Sessions that the client ended, or that broke.
@@ -70,20 +69,20 @@ pub(crate) struct Fake {
 struct Inner {
     script: Mutex<Script>,
     log: watch::Sender<Log>,
-    /// Whether new sessions are accepted, kept waiting, or refused.
+    /// Whether new sessions are accepted, kept waiting, or rejected.
     door: watch::Sender<Door>,
     topology: Mutex<v1::TopologyResponse>,
     status: Mutex<Result<v1::StatusResponse, Status>>,
-    /// What becomes of every change of a keyspace; none: nothing is ever answered.
+    /// The result of every keyspace change; `None` never responds.
     change: Mutex<Option<Result<v1::Keyspace, Status>>>,
-    /// What it tells whoever watches.
+    /// The updates that a watch receives.
     watched: Mutex<Vec<v1::WatchStatusResponse>>,
-    /// None: nothing is ever answered.
+    /// The result of a hints call; `None` never responds.
     hints: Mutex<Option<Result<v1::HintsResponse, Status>>>,
     /// Bumped to break all sessions.
     breaks: watch::Sender<u64>,
     reversed: Mutex<bool>,
-    /// As what process it introduces itself.
+    /// The process ID that the node reports.
     process: Mutex<Option<u64>>,
     offers_plain: Mutex<bool>,
 }
@@ -96,7 +95,7 @@ pub(crate) enum Door {
 }
 
 impl Fake {
-    /// A node that answers by this script.
+    /// Starts a node that responds according to `script`.
     pub(crate) async fn start(script: impl FnMut(&Operation) -> Reply + Send + 'static) -> Fake {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -122,7 +121,7 @@ impl Fake {
         fake
     }
 
-    /// A node that does whatever it is asked.
+    /// Starts a node on which every request succeeds.
     pub(crate) async fn willing() -> Fake {
         Fake::start(|operation| Reply::Answer(done(operation))).await
     }
@@ -131,7 +130,7 @@ impl Fake {
         *self.inner.script.lock().unwrap() = Box::new(script);
     }
 
-    /// It says that it serves plain streams, which is left to whoever stands before it.
+    /// Advertises the raw TCP transport. A proxy in front of the node must serve it.
     pub(crate) fn offer_plain(&self) {
         *self.inner.offers_plain.lock().unwrap() = true;
     }
@@ -140,17 +139,17 @@ impl Fake {
         self.inner.door.send_replace(door);
     }
 
-    /// Whoever watches is told this from now on.
+    /// Sets the updates that later watches receive.
     pub(crate) fn watched(&self, told: Vec<v1::WatchStatusResponse>) {
         *self.inner.watched.lock().unwrap() = told;
     }
 
-    /// Answers of one message leave in reversed order.
+    /// Sends the responses of each message in reverse order.
     pub(crate) fn answer_in_reverse(&self) {
         *self.inner.reversed.lock().unwrap() = true;
     }
 
-    /// It introduces itself as this process from now on.
+    /// Sets the process ID that later sessions report.
     pub(crate) fn process(&self, process: u64) {
         *self.inner.process.lock().unwrap() = Some(process);
     }
@@ -175,7 +174,7 @@ impl Fake {
         *self.inner.hints.lock().unwrap() = hints.into();
     }
 
-    /// A change of a keyspace, of any kind.
+    /// Handles any keyspace change.
     async fn changed(
         &self,
         name: String,
@@ -193,14 +192,14 @@ impl Fake {
         self.inner.log.borrow()
     }
 
-    /// Waits until the log is like this, or fails the test.
+    /// Waits until the log satisfies the predicate, or fails the test.
     pub(crate) async fn until(&self, what: &str, like_this: impl FnMut(&Log) -> bool) {
         let mut log = self.inner.log.subscribe();
         let waited = tokio::time::timeout(Duration::from_secs(20), log.wait_for(like_this));
-        assert!(waited.await.is_ok(), "waited in vain for {what}: {:?}", self.log());
+        assert!(waited.await.is_ok(), "timed out waiting for {what}: {:?}", self.log());
     }
 
-    /// Answers of one message, or how the session ends.
+    /// Returns the responses to one message, or how the session ends.
     fn handle(&self, message: v1::SessionRequest) -> Result<v1::SessionResponse, End> {
         let mut responses = Vec::new();
         let mut end = None;
@@ -227,7 +226,7 @@ impl Fake {
     }
 }
 
-/// The answer of a node that did what it was asked. A get finds its own key as the value.
+/// A successful response. A get returns its key as the value.
 pub(crate) fn done(operation: &Operation) -> Answer {
     match operation {
         Operation::Get(get) => Answer::Get(found(get.key.clone())),
@@ -371,7 +370,7 @@ impl Kv for Fake {
 impl Admin for Fake {
     type WatchStatusStream = Channel<v1::WatchStatusResponse>;
 
-    /// Tells what it was given to tell, and ends.
+    /// Sends the scripted updates, then ends the stream.
     async fn watch_status(
         &self,
         _: Request<v1::WatchStatusRequest>,

@@ -1,4 +1,4 @@
-//! Nodes that are slow to accept a session, as all are that are far away.
+//! Nodes that are slow to accept a session, as over a high-latency link.
 
 use std::time::Duration;
 
@@ -8,13 +8,14 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::fake::{Door, Fake, error};
 
-/// It gives up before a node that hangs is given up, so no second round can help.
+/// The call's timeout is shorter than the connect timeout, so a second round cannot help.
 fn client(endpoints: [&str; 2]) -> Client {
     let config = Config::new(endpoints).route(Route::Endpoints);
     Client::lazy(config.timeout(Duration::from_millis(1900))).unwrap()
 }
 
-/// The way to a node, or to nothing that answers. Who comes to it opens the door of the slow one.
+/// Starts a proxy to `target`, or one that never responds. Connecting to it lets `slow` accept
+/// sessions.
 async fn way(target: Option<&Fake>, slow: &Fake) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();

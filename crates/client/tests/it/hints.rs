@@ -1,4 +1,4 @@
-//! Hints: every member is asked, and those that do not tell are named.
+//! Hints: every member is queried, and unresponsive ones are listed.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use crate::fake::{Fake, nobody};
 
 const TIMEOUT: Duration = Duration::from_millis(700);
 
-/// The hints, as told through the first of these members (name, state, address).
+/// Fetches the hints through `seen_by`, which lists these members (name, state, address).
 async fn hints(seen_by: &Fake, members: &[(&str, &str, &String)]) -> Result<Hints, Error> {
     let member = |&(name, state, client): &(&str, &str, &String)| v1::Member {
         name: name.into(),
@@ -110,7 +110,7 @@ async fn what_is_no_answer_of_that_member_counts_as_none() {
     assert!(hints.queues.is_empty(), "{hints:?}");
     assert_eq!(unanswered(&hints), [("n2", "up"), ("n3", "up"), ("n4", "joining")]);
     assert!(
-        hints.unanswered[1].error.to_string().contains("n9 answers there, not n3"),
+        hints.unanswered[1].error.to_string().contains("n9 responds there, not n3"),
         "{hints:?}"
     );
 }

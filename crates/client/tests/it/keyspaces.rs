@@ -1,4 +1,4 @@
-//! Keyspaces: a change is made once, or the caller is told that nobody knows.
+//! Keyspace changes are applied at most once, or reported as indeterminate.
 
 use std::time::{Duration, Instant};
 
@@ -69,7 +69,7 @@ async fn a_change_that_may_have_been_made_is_not_asked_for_again() {
         [said(Code::Unknown, "indeterminate"), Status::unavailable("the connection broke")]
     {
         first.change(Err(status));
-        // A client begins with its first endpoint.
+        // A client starts with its first endpoint.
         let error =
             client([&first.address, &second.address]).drop_keyspace("carts").await.unwrap_err();
         assert!(matches!(&error, Error::Indeterminate { .. }), "{error}");

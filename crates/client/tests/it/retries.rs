@@ -1,4 +1,4 @@
-//! What is tried again, and what is not.
+//! Which failures are retried.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ fn client<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Client {
     Client::lazy(Config::new(endpoints).route(Route::Endpoints)).unwrap()
 }
 
-/// A node whose first answers are these, and that is willing afterwards.
+/// Starts a node that sends these replies first, and succeeds afterwards.
 pub(crate) async fn first(replies: impl IntoIterator<Item = Reply>) -> Fake {
     let mut replies = replies.into_iter().collect::<Vec<_>>().into_iter();
     Fake::start(move |operation| replies.next().unwrap_or_else(|| Reply::Answer(done(operation))))
@@ -149,7 +149,7 @@ async fn a_write_without_an_answer_is_open_when_its_time_is_up() {
     assert_eq!(other.log().count(), 0);
     let log = silent.log();
     let Some(Operation::Put(put)) = log.operations().next() else { panic!("{log:?}") };
-    assert!((1..=100).contains(&put.timeout_ms), "what was left of it: {}", put.timeout_ms);
+    assert!((1..=100).contains(&put.timeout_ms), "remaining timeout: {}", put.timeout_ms);
     let all = v1::Level { level: Some(v1::level::Level::Name(v1::level::Name::All.into())) };
     assert_eq!(put.level, Some(all));
 }
@@ -161,7 +161,7 @@ async fn a_read_without_an_answer_has_time_left_for_another_node() {
     let client = Client::lazy(config.timeout(Duration::from_millis(400))).unwrap();
     assert_eq!(client.get("key").await.unwrap().value().unwrap(), "key");
     assert_eq!(silent.log().count(), 1);
-    // The silent one is left alone for a while, although it would be its turn.
+    // The unresponsive node is avoided for a while, even when it is its turn.
     for _ in 0..4 {
         client.get("key").await.unwrap();
     }
@@ -188,7 +188,7 @@ async fn a_write_that_never_left_in_time_is_certainly_not_applied() {
     assert_eq!(error.outcome(), Outcome::NotApplied, "{error}");
     fake.door(Door::Open);
     client.get("key").await.unwrap();
-    assert_eq!(fake.log().count(), 1, "the put did not leave later");
+    assert_eq!(fake.log().count(), 1, "the put was not sent later");
 }
 
 #[tokio::test]
@@ -213,7 +213,7 @@ async fn every_call_once_around_passes_over_endpoints_that_cannot_be_reached() {
     refusing.door(Door::Refusing);
     refusing.status(Err(tonic::Status::unavailable("not yet")));
     let endpoints = [nobody().await, refusing.address.clone(), willing.address.clone()];
-    // A client for each call: none has learnt from an earlier one whom to leave alone.
+    // A new client for each call, so that none has learnt which nodes to avoid.
     let client = || {
         let config = Config::new(&endpoints).route(Route::Endpoints).retry(Retry::OnceAround);
         Client::lazy(config).unwrap()
@@ -252,7 +252,7 @@ async fn retries_end_with_the_timeout() {
 
 #[tokio::test]
 async fn a_put_does_not_spend_its_time_on_an_endpoint_that_accepts_connections_and_is_silent() {
-    // The system accepts connections for it; nobody answers.
+    // The kernel accepts connections, but the listener never responds.
     let hung = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (hung, fake) = (hung.local_addr().unwrap().to_string(), Fake::willing().await);
     let config = Config::new([&hung, &fake.address])
@@ -262,5 +262,5 @@ async fn a_put_does_not_spend_its_time_on_an_endpoint_that_accepts_connections_a
     for _ in 0..3 {
         client.put("key", "value").await.unwrap();
     }
-    assert_eq!(fake.log().count(), 3, "each was asked for once");
+    assert_eq!(fake.log().count(), 3, "each put was sent once");
 }

@@ -1,4 +1,4 @@
-//! Which node is asked.
+//! Which node a request is sent to.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use kvorum_wire::v1;
 
 use crate::fake::{Fake, Reply, nobody};
 
-/// Two partitions: the lower half of the circle is held by `low`, the upper by `high`.
+/// Two partitions: `low` holds the lower half of the ring, and `high` the upper half.
 fn halves(low: &str, high: &str) -> v1::TopologyResponse {
     let node =
         |client: &str| v1::TopologyNode { client: client.into(), up: true, ..Default::default() };
@@ -69,7 +69,7 @@ async fn replicas_are_asked_although_another_node_has_no_address_yet() {
         client.get(key).await.unwrap();
     }
     assert_eq!(endpoint.log().count(), 0);
-    // Nobody is known to hold the others.
+    // The other keys have no known replica.
     client.get(keys().find(|key| !is_high(key)).unwrap()).await.unwrap();
 }
 
@@ -114,8 +114,8 @@ async fn a_broken_session_refreshes_the_topology() {
     endpoint.topology(halves(&new.address, &new.address));
     assert_eq!(endpoint.log().topologies, 1);
     old.break_sessions();
-    endpoint.until("another question", |log| log.topologies == 2).await;
-    // The answer is on its way when the question is logged; the old node never stops answering.
+    endpoint.until("another topology request", |log| log.topologies == 2).await;
+    // The request is logged before its response arrives, and the old node keeps serving.
     assert_switches_to(&client, &new).await;
 }
 
@@ -126,10 +126,11 @@ async fn a_client_follows_partitions_that_move_without_waiting_for_its_next_refr
     let client = Client::connect(Config::new([&old.address])).await.unwrap();
     old.topology(v1::TopologyResponse { epoch: 2, ..halves(&new.address, &new.address) });
     assert_switches_to(&client, &new).await;
-    // Like older nodes, these answer at once that nothing has changed. They are left alone then.
+    // Like older nodes, the fakes end a long poll immediately. The client must not keep polling
+    // them.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(old.log().topologies, 2, "at the start, and for the next one");
-    assert!(new.log().topologies <= 2, "it is listed twice, and each is asked once");
+    assert_eq!(old.log().topologies, 2, "one initial fetch and one long poll");
+    assert!(new.log().topologies <= 2, "the node is listed twice, and each entry is polled once");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Scans: pages, places, limits.
+//! Scans: pages, cursors and limits.
 
 use kvorum_client::{Client, Config, Cursor, Error, Retry, Route, Scan, ScanOptions};
 use kvorum_wire::v1;
@@ -8,7 +8,7 @@ use kvorum_wire::v1::response::Result as Answer;
 
 use crate::fake::{Fake, Reply, error};
 
-/// Three partitions of one key each, a partition to a page.
+/// Three partitions with one key each, and one partition per page.
 fn page(operation: &Operation) -> Reply {
     let Operation::Scan(scan) = operation else { panic!("{operation:?}") };
     let partition = scan.cursor.as_ref().map_or(0, |cursor| cursor.partition);

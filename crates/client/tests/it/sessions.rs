@@ -14,7 +14,7 @@ async fn client(fake: &Fake) -> Client {
     Client::lazy(Config::new([&fake.address]).route(Route::Endpoints)).unwrap()
 }
 
-/// So many puts of values of this length, begun before the node accepts the session.
+/// Starts `count` puts with values of `length` bytes before the node accepts the session.
 async fn queue_puts(fake: &Fake, client: &Client, count: usize, length: usize) -> JoinSet<u64> {
     fake.door(Door::Shut);
     let mut puts = JoinSet::new();
@@ -25,7 +25,7 @@ async fn queue_puts(fake: &Fake, client: &Client, count: usize, length: usize) -
             client.put(number.to_string(), value).await.unwrap().timestamp.0
         });
     }
-    // On a current-thread runtime every task has run once when this one comes round again.
+    // On a current-thread runtime, every task has run once by the time this one resumes.
     tokio::task::yield_now().await;
     puts
 }
@@ -89,7 +89,7 @@ async fn a_restored_value_names_its_end_and_for_earlier_nodes_its_lifetime() {
     let log = fake.log();
     let Some(Operation::Put(put)) = log.operations().next() else { panic!("{log:?}") };
     assert_eq!((put.expires_at, put.copy), (Some(u64::MAX), Some(v1::Copied { number: 3, at: 4 })));
-    assert!(put.ttl_ms.is_some_and(|ttl_ms| ttl_ms > 0), "0 would be for ever");
+    assert!(put.ttl_ms.is_some_and(|ttl_ms| ttl_ms > 0), "0 would mean no expiry");
 }
 
 #[tokio::test]
@@ -110,7 +110,7 @@ async fn what_is_queued_travels_in_one_message() {
 async fn a_message_holds_at_most_256_kib_and_callers_wait_when_the_outbox_is_full() {
     let fake = Fake::willing().await;
     let client = client(&fake).await;
-    // Four times what the outbox holds.
+    // Four times the outbox's capacity.
     let mut puts = queue_puts(&fake, &client, 400, 10_000).await;
     fake.door(Door::Open);
     while let Some(done) = puts.join_next().await {

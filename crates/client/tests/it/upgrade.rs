@@ -1,4 +1,4 @@
-//! A busy session moves to a plain stream where that can be had, and no call notices.
+//! A busy session upgrades transparently to the raw TCP transport, if it is available.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -30,8 +30,8 @@ async fn answer(socket: TcpStream) {
     plain::serve(socket, plain::SESSION, 1 << 20, handler).await;
 }
 
-/// Makes 400 puts through a proxy that hands gRPC on to the node. Gives how many of them came by
-/// gRPC, and how often a plain stream was asked for.
+/// Sends 400 puts through a proxy that forwards gRPC to the node. Returns how many arrived by gRPC,
+/// and how often a raw TCP stream was requested.
 async fn put_through_proxy(node: &Fake, manner: Plain) -> (usize, usize) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = Config::new([listener.local_addr().unwrap().to_string()]);
@@ -59,7 +59,7 @@ async fn put_through_proxy(node: &Fake, manner: Plain) -> (usize, usize) {
         }
     });
     let client = Client::connect(config.route(Route::Endpoints)).await.unwrap();
-    // Some are under way whenever the session is exchanged.
+    // Keep some puts in flight while the session is replaced.
     let puts = || async {
         for _ in 0..100 {
             client.put("k", "v").await.unwrap();

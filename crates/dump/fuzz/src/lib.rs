@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use kvorum_dump::{OutputFormat, laws};
 
-/// Checks the bytes as a TSV file, and as a pair that is exported to one.
+/// Checks the bytes as a TSV file, and as a record that is exported to one.
 pub fn tsv(bytes: &[u8]) {
     check(OutputFormat::Tsv, bytes);
 }
 
-/// Checks the bytes as a file of JSON lines, and as a pair that is exported to one.
+/// Checks the bytes as a JSON Lines file, and as a record that is exported to one.
 pub fn jsonl(bytes: &[u8]) {
     check(OutputFormat::Jsonl, bytes);
 }

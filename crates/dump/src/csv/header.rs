@@ -1,6 +1,5 @@
-//! Which columns hold the key and the value. A header says it by its names, flags by naming them;
-//! two columns without a header are key and value. Where none of this helps, nobody can tell, and
-//! the message says what to do.
+//! Determines the key and value columns: from the header's names, from the options, or by position
+//! if there are two columns and no header. Otherwise it returns an error with advice.
 
 use std::collections::HashSet;
 
@@ -8,30 +7,30 @@ use ::csv::ByteRecord;
 
 use crate::limits::MAX_HEADER;
 
-/// The columns that were asked for.
+/// The column names given in the options.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Columns {
     pub(crate) key: Option<String>,
     pub(crate) value: Option<String>,
 }
 
-/// What the columns of a file are.
+/// The column mapping of a file.
 #[derive(Debug)]
 pub(super) struct Header {
     pub(super) width: usize,
     pub(super) key: usize,
     pub(super) layout: Layout,
-    /// Whether a blank stands behind each separator, as some people type it.
+    /// Whether a space follows each separator, as in hand-written files.
     pub(super) is_spaced: bool,
-    /// Whether a row says so.
+    /// Whether the file has a header row.
     is_written: bool,
-    /// Columns of which nothing is taken.
+    /// Columns that are not imported.
     unused: Vec<String>,
 }
 
 #[derive(Debug)]
 pub(super) enum Layout {
-    /// One column, and perhaps one that says when the value ends.
+    /// One value column, and optionally an expiry column.
     Value { value: usize, end: Option<usize> },
     /// These columns, as one JSON object.
     Object(Vec<(usize, String)>),
@@ -40,7 +39,8 @@ pub(super) enum Layout {
 type Rows = [(u64, ByteRecord)];
 
 impl Header {
-    /// Looks for it in the first rows. Also gives how many rows come before the first pair.
+    /// Searches the first rows for the header. Also returns the number of rows before the first
+    /// record.
     pub(super) fn find(first: &Rows, columns: &Columns) -> Result<(Header, usize), String> {
         let key = columns.key.as_deref().unwrap_or("key");
         let is_title =
@@ -58,7 +58,7 @@ impl Header {
             }
         }
         let Some((line, row)) = first.get(titles).or(first.first()) else {
-            // Nothing to read, so nothing to misread.
+            // An empty file is valid.
             return Ok((Header::pairs(), 0));
         };
         let there = names(row).join(", ");
@@ -70,8 +70,7 @@ impl Header {
             Some(key) => Err(format!("no column is called `{key}`; line {line} has: {there}")),
             None if columns.value.is_none() && has_pairs => Ok((Header::pairs(), 0)),
             None => Err(format!(
-                "it does not say which column is the key; name one of line {line} with --key: \
-                 {there}"
+                "cannot determine the key column; pick one from line {line} with --key: {there}"
             )),
         }
     }
@@ -84,7 +83,7 @@ impl Header {
 
     fn written(names: &[String], key: usize, columns: &Columns) -> Result<Header, String> {
         if names.iter().map(String::len).sum::<usize>() > MAX_HEADER {
-            return Err(format!("its header is longer than {} MiB", MAX_HEADER >> 20));
+            return Err(format!("the header is longer than {} MiB", MAX_HEADER >> 20));
         }
         let width = names.len();
         let others: Vec<(usize, String)> = names
@@ -113,12 +112,12 @@ impl Header {
                 let mut seen = HashSet::new();
                 if let Some((_, name)) = others.iter().find(|(_, name)| !seen.insert(name)) {
                     return Err(format!(
-                        "two columns are called `{name}`; --value names the one to take"
+                        "two columns are called `{name}`; select the value column with --value"
                     ));
                 }
                 if others.is_empty() {
                     return Err(format!(
-                        "it has no column but the key `{}`; is there another separator?",
+                        "the only column is the key `{}`; does the file use another separator?",
                         names[key]
                     ));
                 }
@@ -128,7 +127,7 @@ impl Header {
         Ok(Header { width, key, layout, is_spaced: false, is_written: true, unused })
     }
 
-    /// What a person should know of how the columns are understood.
+    /// Returns a note on how the columns were interpreted, if the user should know.
     pub(super) fn note(&self, first: &Rows, above: usize) -> Option<String> {
         let (_, row) = first.first()?;
         if !self.is_written {
@@ -142,10 +141,10 @@ impl Header {
         let mut notes = Vec::new();
         if above > 1 {
             let line = first[above - 1].0;
-            notes.push(format!("what stands above the header in line {line} is passed over"));
+            notes.push(format!("the lines above the header in line {line} are skipped"));
         }
         if !self.unused.is_empty() {
-            notes.push(format!("of these columns nothing is imported: {}", self.unused.join(", ")));
+            notes.push(format!("these columns are not imported: {}", self.unused.join(", ")));
         }
         (!notes.is_empty()).then(|| notes.join("; "))
     }
@@ -155,7 +154,8 @@ fn names(row: &ByteRecord) -> Vec<String> {
     row.iter().map(|cell| String::from_utf8_lossy(cell).trim().to_owned()).collect()
 }
 
-/// Exactly the name, or else one that differs in letter case, or in blanks for underscores.
+/// Finds a column by its exact name, or else ignoring case and treating spaces and hyphens as
+/// underscores.
 fn position(names: &[String], name: &str) -> Option<usize> {
     let plain = |name: &str| name.to_lowercase().replace([' ', '-'], "_");
     let alike = || names.iter().position(|one| plain(one) == plain(name));

@@ -1,6 +1,6 @@
-//! Where one row ends and the next begins: a quoted cell may hold line breaks. Rows are handed on
-//! one by one, so that it is known on which line each begins, and a quote that is never closed does
-//! not swallow the file.
+//! Finds row boundaries, given that a quoted cell may contain line breaks. Rows are passed on one
+//! at a time, so that each row's line number is known, and an unclosed quote cannot swallow the
+//! file.
 
 use std::io::{self, BufRead, Read};
 
@@ -9,8 +9,7 @@ use crate::lines::LONGEST;
 
 const SEPARATORS: &[u8] = b",;\t|";
 
-/// What stands between the cells: of the separators the one that the first line with any has most
-/// often.
+/// Detects the separator: the most frequent candidate in the first line that has any.
 pub(super) fn separator(head: &[u8]) -> u8 {
     let count = |line: &[u8], separator: u8| {
         let (mut is_quoted, mut count) = (false, 0);
@@ -24,39 +23,40 @@ pub(super) fn separator(head: &[u8]) -> u8 {
         return named;
     }
     let best = |line: &[u8]| {
-        // Of equals the last is the largest, and the comma is to be.
+        // `max_by_key` returns the last maximum, so reverse the list to prefer the comma.
         let counts = SEPARATORS.iter().rev().map(|separator| (count(line, *separator), *separator));
         counts.max_by_key(|(count, _)| *count).filter(|(count, _)| *count > 0)
     };
     head.split(|byte| *byte == b'\n').find_map(best).map_or(b',', |(_, separator)| separator)
 }
 
-/// `sep=;` in the first line, by which Excel tells itself.
+/// Parses Excel's `sep=;` directive in the first line.
 fn named_separator(first: &[u8]) -> Option<u8> {
     let line = first.split(|byte| matches!(byte, b'\r' | b'\n')).next()?;
     let name = line.get(..4).filter(|name| name.eq_ignore_ascii_case(b"sep="));
     name.and(line.get(4).copied()).filter(|_| line.len() == 5)
 }
 
-/// Rows, each read by itself and ended by a newline.
+/// A reader that yields one newline-terminated row at a time.
 #[derive(Debug)]
 pub(super) struct Rows<R> {
     text: R,
     separator: u8,
-    /// Of the row at hand.
+    /// The line on which the current row starts.
     line: u64,
     next_line: u64,
     row: Vec<u8>,
     at: usize,
 }
 
-/// Where in a row a byte stands.
+/// The state of the row scanner.
 #[derive(Clone, Copy, PartialEq)]
 enum Place {
     CellStart,
     Bare,
     Quoted,
-    /// Behind a quote in a quoted cell: its end, or half of a quote that it holds.
+    /// After a quote in a quoted cell: either the closing quote, or the first half of an escaped
+    /// one.
     Quote,
 }
 
@@ -65,12 +65,12 @@ impl<R: BufRead> Rows<R> {
         Rows { text, separator, line: 0, next_line: 1, row: Vec::new(), at: 0 }
     }
 
-    /// On which line the row begins that was read last.
+    /// Returns the line on which the last row read starts.
     pub(super) fn line(&self) -> u64 {
         self.line
     }
 
-    /// Reads the next row that is not blank; an empty one is the end.
+    /// Reads the next non-blank row. Leaves `row` empty at the end of the input.
     fn advance(&mut self) -> io::Result<()> {
         (self.at, self.line) = (0, self.next_line);
         self.row.clear();
@@ -81,7 +81,7 @@ impl<R: BufRead> Rows<R> {
             let read = self.text.by_ref().take(left).read_until(b'\n', &mut self.row)?;
             let unclosed = |why: &str| {
                 let told = format!(
-                    "the row that begins on line {} {why}; is a quote not closed there?",
+                    "the row that starts on line {} {why}; is a closing quote missing?",
                     self.line
                 );
                 Err(io::Error::new(io::ErrorKind::InvalidData, told))
@@ -90,7 +90,7 @@ impl<R: BufRead> Rows<R> {
                 return if place == Place::Quoted { unclosed("has no end") } else { Ok(()) };
             }
             if self.row.len() > LONGEST {
-                return unclosed("is too long for any pair");
+                return unclosed("is too long for any entry");
             }
             self.next_line += 1;
             for &byte in &self.row[begin..] {
@@ -126,7 +126,7 @@ impl<R: BufRead> Rows<R> {
             (Place::CellStart | Place::Quote, b'"') => Place::Quoted,
             (Place::Quoted, b'"') => Place::Quote,
             (Place::Quoted, _) => Place::Quoted,
-            // The parser begins a new row after a carriage return.
+            // The parser starts a new row after a carriage return.
             _ if byte == self.separator || byte == b'\r' => Place::CellStart,
             _ => Place::Bare,
         }
@@ -134,7 +134,7 @@ impl<R: BufRead> Rows<R> {
 }
 
 impl<R: BufRead> Read for Rows<R> {
-    /// Never of two rows at once.
+    /// Never returns bytes of two rows in one call.
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         if self.at == self.row.len() {
             self.advance()?;

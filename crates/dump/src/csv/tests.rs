@@ -44,7 +44,7 @@ fn a_blank_behind_each_separator_is_no_part_of_a_cell() {
         csv("key, value\na, b\nc, \"d \"\"e\"\"\"\nf,  g"),
         [pair(2, "a", "b"), pair(3, "c", "d \"e\""), pair(4, "f", " g")]
     );
-    assert_eq!(csv("key,value\na, b"), [pair(2, "a", " b")], "here it is one");
+    assert_eq!(csv("key,value\na, b"), [pair(2, "a", " b")], "here the space is data");
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn a_quote_that_is_not_closed_names_its_line() {
     let error = read(Format::Csv, b"key,value\na,b\nc,\"d\ne,f\n", Columns::default()).unwrap_err();
     assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
     let error = error.to_string();
-    assert!(error.contains("begins on line 3") && error.contains("quote"), "{error}");
+    assert!(error.contains("starts on line 3") && error.contains("quote"), "{error}");
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn other_columns_become_one_object_of_texts() {
     );
     assert_eq!(shown(Format::Csv, file.as_bytes(), by("id", Some("zip"))), [pair(2, "1", "01234")]);
     let entries = read(Format::Csv, file.as_bytes(), by("id", Some("zip"))).unwrap();
-    assert_eq!(entries[0].note.as_deref(), Some("of these columns nothing is imported: name"));
+    assert_eq!(entries[0].note.as_deref(), Some("these columns are not imported: name"));
     assert_eq!(csv("key,value,more\na,b,c"), [pair(2, "a", "b")]);
 }
 
@@ -100,7 +100,7 @@ fn a_column_may_say_when_values_end() {
 #[test]
 fn a_row_that_does_not_fit_its_header_is_told() {
     let told = |row: &str| csv(&format!("key,value\n{row}\n")).remove(0).2;
-    assert!(told("a,b,c").contains("3 cells, and there are 2 columns"));
+    assert!(told("a,b,c").contains("3 cells, but there are 2 columns"));
     assert!(told("a").contains("1 cells"));
     assert!(told(",b").contains("key is empty"));
     assert_eq!(told("a,b,,"), "b");

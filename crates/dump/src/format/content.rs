@@ -1,16 +1,15 @@
-//! What the first part of a file tells of its format, for files that are called something else.
+//! Detects a file's format from its first bytes, for files with a misleading name.
 
 use super::Format;
 
-/// So much of a file is looked at.
+/// Number of bytes inspected.
 pub(crate) const HEAD: usize = 64 * 1024;
-/// And of that, so many lines that are not blank.
+/// Number of non-blank lines inspected within those bytes.
 const LINES: usize = 20;
 
-/// Another format that the file has, as far as can be told: nothing of it could be read in this
-/// one.
+/// Returns the format that the file appears to have, if none of it could be read as `format`.
 pub(crate) fn looks_like(head: &[u8], format: Format) -> Option<Format> {
-    // A tab at the end of a line stands before an empty value.
+    // Do not trim the lines: a trailing tab precedes an empty value.
     let lines = head
         .split(|byte| matches!(byte, b'\n' | b'\r'))
         .filter(|line| !line.trim_ascii().is_empty());
@@ -33,22 +32,22 @@ pub(crate) fn looks_like(head: &[u8], format: Format) -> Option<Format> {
     }
 }
 
-/// Whether the file tells of some value when it ends. Then one of which it tells nothing does not
-/// end: so an export says it that was made when "never" was not written yet.
+/// Whether the file specifies an expiry for any value. If so, values without one never expire:
+/// older exports omitted the field instead of writing null.
 pub(crate) fn names_expiry(head: &[u8]) -> bool {
     let name = b"\"expires_at\"";
     head.windows(name.len()).any(|text| text == name)
 }
 
-/// Whether a line looks like text of a time before UTF-8. It is no more than a suspicion: any bytes
+/// Whether a line looks like text in a legacy code page. This is only a heuristic, since any bytes
 /// may be stored.
 pub(crate) fn looks_like_old_text(line: &[u8]) -> bool {
     str::from_utf8(line).is_err()
         && !line.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t')
 }
 
-pub(crate) const OLD_TEXT: &str = "this is no UTF-8 and looks like an old code page; it is stored \
-                                   as it is, --encoding windows-1252 would convert it";
+pub(crate) const OLD_TEXT: &str = "the line is not UTF-8 and looks like a legacy code page; it is stored unchanged, --encoding \
+     windows-1252 would convert it";
 
 #[cfg(test)]
 mod tests {

@@ -1,21 +1,21 @@
-//! What the name of a file tells of its format, in any letter case.
+//! Derives a file's format from its extension, ignoring case.
 
 use std::path::Path;
 
 use super::{Format, OutputFormat};
 use crate::Error;
 
-/// What packs a file of another format.
+/// Extensions of compressed files.
 const PACKED: [&str; 4] = ["gz", "gzip", "zst", "zstd"];
 
-/// Endings of files that hold something else than an export writes.
+/// Extensions of formats that an export cannot write.
 const UNWRITABLE: [&str; 16] = [
     "bz2", "csv", "db", "gz", "gzip", "json", "ods", "parquet", "sql", "sqlite", "xls", "xlsx",
     "xz", "zip", "zst", "zstd",
 ];
 
 impl Format {
-    /// What is asked for, or what the file's name tells.
+    /// Returns the requested format, or else the one that the extension implies.
     pub(crate) fn of(asked: Option<Format>, file: &Path) -> Format {
         let named = match ending(file).as_deref() {
             Some("jsonl" | "ndjson" | "json") => Format::Jsonl,
@@ -27,11 +27,12 @@ impl Format {
 }
 
 impl OutputFormat {
-    /// The format `asked` for, or else JSON Lines for `.jsonl` and `.ndjson` and TSV otherwise.
+    /// Returns the requested format, or else JSON Lines for `.jsonl` and `.ndjson` and TSV
+    /// otherwise.
     ///
     /// # Errors
-    /// [`Error::UnsupportedExtension`] if the extension implies compression, or, unless a format
-    /// is asked for, a format that cannot be written.
+    /// [`Error::UnsupportedExtension`] if the extension implies compression or, unless a format is
+    /// requested, a format that cannot be written.
     pub fn choose(asked: Option<OutputFormat>, file: Option<&Path>) -> Result<OutputFormat, Error> {
         let last = file.and_then(last_ending).unwrap_or_default();
         let is_packed = PACKED.contains(&&*last);
@@ -47,7 +48,7 @@ impl OutputFormat {
     }
 }
 
-/// The ending, without that of what packs it.
+/// Returns the extension, ignoring a compression suffix.
 fn ending(file: &Path) -> Option<String> {
     let last = last_ending(file)?;
     if PACKED.contains(&&*last) { last_ending(Path::new(file.file_stem()?)) } else { Some(last) }

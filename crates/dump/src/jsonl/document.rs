@@ -1,48 +1,47 @@
-//! Cuts JSON that is not one object to a line into its objects: those of an array, and those that
-//! are spread over lines. What an object says is `jsonl.rs`'s matter. No more is held than
-//! one of them.
+//! Splits JSON that is not one object per line, such as arrays and multi-line objects, into
+//! objects. It buffers one object at a time; `jsonl.rs` interprets them.
 
 use std::io::{self, BufRead};
 
 use crate::limits::MAX_DEPTH;
 use crate::lines::{ENDLESS, LONGEST, endless};
 
-/// The objects of a text, whatever stands between them.
+/// Iterates over the objects of an input, skipping the delimiters between them.
 #[derive(Debug)]
 pub(super) struct Documents<R> {
     text: R,
     line: u64,
-    /// The lines on which arrays begin that have not ended.
+    /// The starting lines of the currently open arrays.
     arrays: Vec<u64>,
 }
 
-/// What is being cut out.
+/// The object being extracted.
 #[derive(Default)]
 struct Cut {
     bytes: Vec<u8>,
     is_too_long: bool,
-    /// How many brackets are open.
+    /// The number of open brackets.
     depth: usize,
     is_in_text: bool,
     is_escaped: bool,
 }
 
 impl<R: BufRead> Documents<R> {
-    /// `lines` are already read.
+    /// `lines` is the number of lines already consumed.
     pub(super) fn new(text: R, lines: u64) -> Documents<R> {
         Documents { text, line: lines + 1, arrays: Vec::new() }
     }
 
-    /// The line that is read next, perhaps from its middle on.
+    /// Returns the line that is read next, possibly from its middle.
     pub(super) fn line(&self) -> u64 {
         self.line
     }
 
-    /// The next object and the line on which it begins; without its text if it is longer than any
-    /// pair. What is no object is given too, for somebody to complain about.
+    /// Returns the next object's starting line and text, or no text if it is too long. Non-objects
+    /// are returned too, so that the caller can report them.
     ///
     /// # Errors
-    /// The text cannot be read, or ends within an array: then it may be half a file.
+    /// If the input cannot be read, or ends inside an array, which suggests a truncated file.
     pub(super) fn next(&mut self) -> io::Result<Option<(u64, Option<Vec<u8>>)>> {
         let Some(begin) = self.skip_to_object()? else { return Ok(None) };
         let (mut cut, mut length) = (Cut::default(), 0);
@@ -79,7 +78,7 @@ impl<R: BufRead> Documents<R> {
         Ok(Some((begin, (!cut.is_too_long).then_some(cut.bytes))))
     }
 
-    /// Passes over blanks, commas and the brackets of arrays; gives the line of what comes then.
+    /// Skips whitespace, commas and array brackets, and returns the line of the next value.
     fn skip_to_object(&mut self) -> io::Result<Option<u64>> {
         loop {
             let bytes = self.text.fill_buf()?;
@@ -117,18 +116,19 @@ fn too_deep(line: u64) -> io::Error {
 }
 
 fn unended(line: u64) -> io::Error {
-    let message = format!("the array that begins on line {line} has no end; is the file whole?");
+    let message =
+        format!("the array that starts on line {line} has no end; is the file truncated?");
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
 impl Cut {
-    /// Whether this byte is the first behind something that has no brackets, such as a number.
+    /// Whether this byte follows the end of a bare value, such as a number.
     fn ends_before(&self, byte: u8) -> bool {
         let is_bare = self.depth == 0 && !self.is_in_text && !self.bytes.is_empty();
         is_bare && (byte.is_ascii_whitespace() || matches!(byte, b',' | b']'))
     }
 
-    /// Whether an object ends with it.
+    /// Appends a byte, and returns whether it completes an object.
     fn take(&mut self, byte: u8) -> bool {
         if self.bytes.len() < LONGEST {
             self.bytes.push(byte);
@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     fn cut(text: &str) -> Vec<(u64, String)> {
-        // A buffer of three bytes ends everywhere.
+        // A three-byte buffer puts buffer boundaries everywhere.
         let mut documents = Documents::new(io::BufReader::with_capacity(3, text.as_bytes()), 0);
         std::iter::from_fn(|| documents.next().unwrap())
             .map(|(line, text)| (line, String::from_utf8(text.unwrap()).unwrap()))

@@ -1,6 +1,5 @@
-//! An object that is not quite as an export writes it: names in other letter case, fields that mean
-//! nothing here, times in other spellings. And what is wrong with one that is no pair, in words for
-//! people.
+//! A lenient parser for objects that deviate from the export format: field names in another case,
+//! unknown fields, or other time formats. It also produces readable errors for invalid objects.
 
 use serde_json::{Map, Value as Json};
 
@@ -9,35 +8,33 @@ use crate::Expiry;
 
 const SHAPE: &str = "such as {\"key\":\"a\",\"value\":\"b\"}";
 
-/// The pair, and a note of fields that are ignored. `error` is why the line is not exactly right.
+/// Returns the record, and a note about ignored fields. `error` is the strict parser's error.
 pub(super) fn parse(text: &[u8], error: &str) -> Result<(Record, Option<String>), BadLine> {
     if str::from_utf8(text).is_err() {
-        let told = "it is no UTF-8 text; --encoding windows-1252 would convert an old code page";
+        let told =
+            "the line is not valid UTF-8; --encoding windows-1252 would convert a legacy code page";
         return Err(BadLine(told.into()));
     }
     let twice =
         error.split("duplicate field `").nth(1).and_then(|rest| rest.split('`').next().map(quote));
     if let Some(name) = twice {
-        return Err(BadLine(format!("{name} is there twice")));
+        return Err(BadLine(format!("{name} occurs twice")));
     }
     match serde_json::from_slice(text) {
         Ok(Json::Object(fields)) => {
             let mut ignored = Vec::new();
             let object = object(fields, &mut ignored)?;
-            let note = format!(
-                "fields that mean nothing to an import are ignored: {}",
-                ignored.join(", ")
-            );
+            let note = format!("unknown fields are ignored: {}", ignored.join(", "));
             Ok((pair(object)?, Some(note).filter(|_| !ignored.is_empty())))
         }
         Ok(other) => {
-            Err(BadLine(format!("this is {}, and an object is expected, {SHAPE}", named(&other))))
+            Err(BadLine(format!("found {}, but expected an object, {SHAPE}", named(&other))))
         }
         Err(error) if error.is_eof() => {
-            Err(BadLine(format!("the JSON is cut short: expected an object, {SHAPE}")))
+            Err(BadLine(format!("the JSON is truncated: expected an object, {SHAPE}")))
         }
         Err(error) => Err(BadLine(format!(
-            "this is no JSON from column {} on: expected {SHAPE}",
+            "invalid JSON at column {}: expected an object, {SHAPE}",
             error.column()
         ))),
     }
@@ -74,7 +71,7 @@ fn object(fields: Map<String, Json>, ignored: &mut Vec<String>) -> Result<Object
 fn values(field: Json, ignored: &mut Vec<String>) -> Result<Vec<Value>, BadLine> {
     let wrong = |found: &Json| {
         BadLine(format!(
-            "\"values\" has {}, and an array is expected, such as [{{\"value\":\"a\"}}]",
+            "\"values\" has {}, but must be an array of objects, such as [{{\"value\":\"a\"}}]",
             named(found)
         ))
     };
@@ -105,7 +102,7 @@ fn text(name: &str, field: Json) -> Result<String, BadLine> {
             named(&field)
         ))),
         _ => Err(BadLine(format!(
-            "{} is {}, and a text in quotes is expected",
+            "{} is {}, but must be text in quotes",
             quote(name),
             named(&field)
         ))),
@@ -116,10 +113,9 @@ fn encoding(name: &str, field: &Json) -> Result<Encoding, BadLine> {
     match field.as_str().map(str::to_lowercase).as_deref() {
         Some("utf8" | "utf-8") => Ok(Encoding::Utf8),
         Some("base64") => Ok(Encoding::Base64),
-        _ => Err(BadLine(format!(
-            "{} is {field}; use \"base64\", or leave it away for text",
-            quote(name)
-        ))),
+        _ => {
+            Err(BadLine(format!("{} is {field}; use \"base64\", or omit it for text", quote(name))))
+        }
     }
 }
 
@@ -144,7 +140,7 @@ fn named(json: &Json) -> String {
         Json::Null => "null".into(),
         Json::Bool(value) => format!("{value}"),
         Json::Number(number) => format!("the number {number}"),
-        Json::String(_) => "a text".into(),
+        Json::String(_) => "text".into(),
         Json::Array(_) => "an array".into(),
         Json::Object(_) => "an object".into(),
     }

@@ -84,10 +84,10 @@ fn objects_are_read_from_lines_an_array_or_over_lines() {
     assert_eq!(jsonl(&blank).iter().map(|(line, ..)| *line).collect::<Vec<_>>(), [3, 5]);
     let spread = "\n{\n  \"key\": \"a\",\n  \"value\": \"1\"\n}\n{\"key\":\"b\",\n\"value\":\"2\"}";
     assert_eq!(jsonl(spread).iter().map(|(line, ..)| *line).collect::<Vec<_>>(), [2, 6]);
-    // A line that is cut off takes no other with it.
+    // A truncated line does not affect the next one.
     let broken = jsonl(&format!("{{\"key\":\"x\",\"value\":\"\n{b}"));
     assert!(
-        broken.len() == 2 && broken[0].2.contains("cut short") && broken[1].1 == "b",
+        broken.len() == 2 && broken[0].2.contains("truncated") && broken[1].1 == "b",
         "{broken:?}"
     );
 }
@@ -107,7 +107,7 @@ fn a_broken_line_takes_no_other_with_it_behind_a_first_line_of_any_length() {
             .collect::<Vec<_>>(),
         [2]
     );
-    // An array may stand in one line.
+    // An array may be on a single line.
     let array = format!("[{first},{first}]");
     assert_eq!(read(Format::Jsonl, array.as_bytes(), Columns::default()).unwrap().len(), 2);
 }
@@ -134,23 +134,20 @@ fn fields_without_a_meaning_are_noted_once_and_ignored() {
 #[test]
 fn what_is_no_pair_is_told_in_plain_words() {
     for (line, told) in [
-        ("{", "cut short"),
-        ("7", "the number 7, and an object is expected"),
-        ("{\"key\":\"k\" \"value\"", "no JSON from column 12 on"),
+        ("{", "truncated"),
+        ("7", "the number 7, but expected an object"),
+        ("{\"key\":\"k\" \"value\"", "invalid JSON at column 12:"),
         (r#"{"value":"v"}"#, "no \"key\""),
         (r#"{"key":"k"}"#, "no \"value\""),
         (r#"{"key":"k","value":1}"#, "\"value\" is the number 1; write it in quotes: \"1\""),
-        (
-            r#"{"key":"k","value":{"a":1}}"#,
-            "\"value\" is an object, and a text in quotes is expected",
-        ),
+        (r#"{"key":"k","value":{"a":1}}"#, "\"value\" is an object, but must be text in quotes"),
         (r#"{"key":"k","value":"v","encoding":"hex"}"#, "use \"base64\""),
-        (r#"{"key":"k","value":"v?","encoding":"base64"}"#, "no base64"),
+        (r#"{"key":"k","value":"v?","encoding":"base64"}"#, "not valid base64"),
         (r#"{"key":"k","value":"v","values":[]}"#, "exclude"),
         (r#"{"key":"k","values":[]}"#, "empty"),
-        (r#"{"key":"k","values":["v"]}"#, "\"values\" has a text"),
-        (r#"{"key":"k","key":"l","value":"v"}"#, "\"key\" is there twice"),
-        (r#"{"key":"k","value":"v"} x"#, "no JSON from column 25 on"),
+        (r#"{"key":"k","values":["v"]}"#, "\"values\" has text"),
+        (r#"{"key":"k","key":"l","value":"v"}"#, "\"key\" occurs twice"),
+        (r#"{"key":"k","value":"v"} x"#, "invalid JSON at column 25:"),
         (r#"{"key":"k","value":"v","expires_at":-1}"#, "write milliseconds since 1970"),
         (r#"{"key":"k","value":"v","expires_at":4102444800}"#, "4102444800 is in February 1970"),
     ] {

@@ -1,19 +1,19 @@
-//! Notices lines of TSV that probably mean something other than what is stored: what spreadsheets
-//! and other programs write. It never changes a pair, because an export may contain the same bytes.
+//! Warns about TSV lines that are probably misinterpreted, such as the output of spreadsheets and
+//! other programs. It never changes a record, because an export may contain the same bytes.
 
 use super::{TsvOptions, unescaped};
 use crate::format::content::{OLD_TEXT, looks_like_old_text};
 
-pub(super) const HEADER: &str = "this names columns, and is stored as a pair; tsv has no header, \
-                                 --from-line 2 would pass it over";
+pub(super) const HEADER: &str = "this line names columns, but is stored as an entry; tsv has no header, --from-line 2 would \
+     skip it";
 const QUOTES: &str =
-    "its quotes are stored too; if a spreadsheet put them there, --format csv takes them away";
+    "the quotes are stored too; if a spreadsheet added them, --format csv removes them";
 const ESCAPES: &str = "the escapes \\t, \\n, \\r and \\\\ are decoded, here and below; if these \
                        are plain backslashes, as in Windows paths, use --no-escapes";
-const EMPTY_COLUMNS: &str = "it ends with empty columns, whose tabs are stored in the value; \
-                             --format csv drops them";
+const EMPTY_COLUMNS: &str =
+    "the line ends with empty columns, whose tabs are stored in the value; --format csv drops them";
 
-/// Words that are usual in the names of columns.
+/// Words that are common in column names.
 const COLUMN_WORDS: [&str; 12] = [
     "key",
     "value",
@@ -28,7 +28,8 @@ const COLUMN_WORDS: [&str; 12] = [
     "description",
     "number",
 ];
-/// The longest name of a column, in bytes, and how many lines are compared with a header.
+/// The maximum length of a column name in bytes, and the number of lines sampled to detect a
+/// header.
 const LONGEST_NAME: usize = 64;
 const SAMPLE: usize = 20;
 
@@ -60,7 +61,7 @@ impl Notes {
         Notes { options, key, has_header: has_header(&lines), given: Vec::new() }
     }
 
-    /// The note on a line that is not blank.
+    /// Returns the note for a non-blank line, if any.
     pub(super) fn of(&mut self, line: u64, text: &[u8]) -> Option<String> {
         let is_header = std::mem::take(&mut self.has_header);
         if line < self.options.from_line {
@@ -85,7 +86,7 @@ impl Notes {
             }
             notes.push(match kind {
                 Kind::Columns if is_wide => format!(
-                    "it has {} columns, and everything after the first tab is stored as the \
+                    "the line has {} columns, and everything after the first tab is stored as the \
                      value; for a table with a header, use {as_csv}",
                     cells(text).count()
                 ),
@@ -107,14 +108,15 @@ fn cells(line: &[u8]) -> impl Iterator<Item = &[u8]> {
     line.split(|byte| *byte == b'\t')
 }
 
-/// The cell as the name of a column, if it could be one.
+/// Returns the cell as a column name, if it could be one.
 fn name(cell: &[u8]) -> Option<&str> {
     let name = str::from_utf8(cell).ok()?.trim_matches('"');
     let is_plain = name.chars().all(|c| c.is_alphabetic() || " _-.".contains(c));
     (is_plain && (2..=LONGEST_NAME).contains(&name.len())).then_some(name)
 }
 
-/// Whether the first two cells are names, and one is a usual name or stands above numbers.
+/// Whether the first two cells are names, and one of them is a common name or heads a column of
+/// numbers.
 fn has_header(lines: &[&[u8]]) -> bool {
     let [first, rest @ ..] = lines else { return false };
     let names: Vec<_> = cells(first).take(2).filter_map(name).collect();
@@ -128,8 +130,8 @@ fn has_header(lines: &[&[u8]]) -> bool {
             || (0..2).any(has_numbers))
 }
 
-/// Whether a spreadsheet put quotes around a cell: around all, or around one with a quote, a comma,
-/// a tab or a line break. The last two leave the quote open.
+/// Whether a spreadsheet quoted a cell. Spreadsheets quote either all cells, or those with a quote,
+/// a comma, a tab or a line break. The last two leave the quote unclosed.
 fn is_quoted(line: &[u8]) -> bool {
     cells(line).enumerate().any(|(column, cell)| match cell {
         [b'"', inner @ .., b'"'] => {

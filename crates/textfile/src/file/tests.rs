@@ -39,7 +39,7 @@ fn a_byte_order_mark_is_taken_away_once() {
     assert_eq!(read(&[MARK, TEXT.as_bytes()].concat()), TEXT.as_bytes());
     assert_eq!(read(&[MARK, MARK, b"a"].concat()), [MARK, b"a"].concat());
     assert_eq!(read(MARK), b"");
-    // Behind a mark everything is text, whatever it looks like.
+    // Everything after a byte-order mark is text, even if it looks compressed.
     let odd = gzip(b"a");
     assert_eq!(read(&[MARK, &odd].concat()), odd);
 }
@@ -59,9 +59,9 @@ fn what_is_packed_is_unpacked_and_then_decoded() {
     let marked = utf16(&format!("\u{feff}{TEXT}"), u16::to_le_bytes);
     assert_eq!(read(&gzip(&marked)), TEXT.as_bytes());
     assert_eq!(read(&zstd(&marked)), TEXT.as_bytes());
-    // Several packed files one after the other are one, as `cat` makes them.
+    // Concatenated compressed files are read as one.
     assert_eq!(read(&[gzip(b"a\tb\n"), gzip(b"c\td\n")].concat()), b"a\tb\nc\td\n");
-    // Between frames of zstd there may be some that hold nothing.
+    // Skippable frames may occur between zstd frames.
     let skipped = [&0x184d_2a50_u32.to_le_bytes()[..], &3_u32.to_le_bytes(), b"xyz"].concat();
     let frames = [zstd(b"a\tb\n"), skipped, zstd(b"c\td\n")].concat();
     assert_eq!(read(&frames), b"a\tb\nc\td\n");
@@ -83,10 +83,10 @@ fn an_old_code_page_stays_as_it_is_unless_it_is_named() {
     assert_eq!(read_as(b"caf\xe9", "windows-1252").unwrap(), "caf\u{e9}".as_bytes());
     assert_eq!(read_as(&gzip(b"caf\xe9"), "latin1").unwrap(), "caf\u{e9}".as_bytes());
     assert_eq!(read_as(b"\x93\xfa", "shift_jis").unwrap(), "\u{65e5}".as_bytes());
-    // A mark knows better.
+    // A byte-order mark overrides the named encoding.
     assert_eq!(read_as("\u{feff}caf\u{e9}".as_bytes(), "latin1").unwrap(), "caf\u{e9}".as_bytes());
     let error = read_as(b"abc\xff", "utf-8").unwrap_err();
-    assert!(error.contains("byte 4 is no UTF-8"), "{error}");
+    assert!(error.contains("byte 4 is not valid UTF-8"), "{error}");
 }
 
 #[test]
@@ -151,12 +151,12 @@ fn a_small_text_is_read_whole_or_refused_with_its_reason() {
     };
     assert_eq!(read(b"\xef\xbb\xbf0123456789").unwrap(), "0123456789");
     assert!(read(b"0123456789a").unwrap_err().contains("longer than 10 bytes"));
-    assert!(read(b"a\nb\nc\xe9").unwrap_err().starts_with("line 3 is no UTF-8"));
+    assert!(read(b"a\nb\nc\xe9").unwrap_err().starts_with("line 3 is not valid UTF-8"));
     assert!(read_to_string(directory.path(), 10).unwrap_err().to_string().contains("directory"));
 }
 
 proptest! {
-    /// Whoever writes bytes asks `needs_mark` of the first row, and they come back.
+    /// Any bytes round-trip if the writer adds a byte-order mark when `needs_mark` requires one.
     #[test]
     fn any_bytes_come_back_behind_a_mark_where_they_need_one(
         bytes in prop::collection::vec(

@@ -32,7 +32,7 @@ struct Event<'a> {
 pub(super) struct Log {
     is_json: bool,
     dry_run: bool,
-    /// The previous reason without its figures.
+    /// The previous reason, with its numbers removed.
     previous: String,
 }
 
@@ -41,7 +41,7 @@ impl Log {
         Self { is_json, dry_run, previous: String::new() }
     }
 
-    /// Prints an event, unless it repeats the previous wait or error with other figures.
+    /// Prints an event, unless it repeats the previous wait or error apart from its numbers.
     pub(super) fn event(
         &mut self,
         action: Action,
@@ -62,7 +62,7 @@ impl Log {
         let what = match action {
             Action::Wait => "wait".to_owned(),
             Action::Add => "add a node".to_owned(),
-            Action::Decommission => format!("take {node} away"),
+            Action::Decommission => format!("decommission {node}"),
             Action::Remove => format!("stop {node}"),
             Action::Error => {
                 KVCTL.complain(&format!("{time} {reason}"));
@@ -72,7 +72,7 @@ impl Log {
         print((one_line(&format!("{time} {what}: {reason}")) + "\n").as_bytes())
     }
 
-    /// Reports a failure after which `autoscale` goes on.
+    /// Reports a non-fatal failure.
     pub(super) fn failure(&mut self, node: Option<&str>, failure: Failure) -> Result<(), Failure> {
         match failure {
             Failure::Said(_, message) => self.event(Action::Error, node, &message),

@@ -1,4 +1,4 @@
-//! Owns the command line of `kvctl keyspace`.
+//! The command line of `kvctl keyspace`.
 
 use std::time::Duration;
 
@@ -10,31 +10,31 @@ use crate::args::Counting;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyspaceCommand {
-    /// Make a keyspace
+    /// Create a keyspace
     #[command(after_help = "Examples:
   kvctl keyspace create sessions --ttl 30m
   kvctl keyspace create carts --mode causal -w all
   kvctl keyspace create ledger --min-r 2 --min-w 2
-  kvctl keyspace create accounts --strict        never a stand-in for a replica
+  kvctl keyspace create accounts --strict        never use fallback nodes
   kvctl put -k sessions user:1 token             use it, through any node
 
-A mode is for ever. lww: the last writer wins. causal: concurrent values are
-kept side by side until a write replaces those it has seen. To create what
-exists already, with the same settings, changes nothing; with other settings
-it is refused.
+The mode cannot be changed later. lww: the last writer wins. causal: concurrent
+values are kept as siblings until a write with their context replaces them.
+Creating a keyspace that already exists succeeds if the settings are the same,
+and is rejected otherwise.
 
---sloppy, the default: where too few replicas can be reached, other nodes stand
-in for them. So writes are taken whatever fails, and what R + W > N promises
-does not hold meanwhile. --strict: only replicas count, and a read returns only
-what as many replicas as a write needs durably hold. A single put, get or del
-may say otherwise.")]
+--sloppy (the default) uses a sloppy quorum: if too few replicas are reachable,
+fallback nodes are used instead. Writes stay available during failures, but R +
+W > N no longer guarantees that reads see them. With --strict, only replicas
+count, and a read returns only values that are durable on a write quorum. An
+individual put, get or del can override this setting.")]
     Create(CreateArgs),
     /// List all keyspaces
     #[command(after_help = "Examples:
   kvctl keyspace list
   kvctl keyspace list -o json")]
     List {
-        /// The names alone, one to a line
+        /// Print only the names, one per line
         #[arg(long)]
         names: bool,
     },
@@ -43,57 +43,58 @@ may say otherwise.")]
   kvctl keyspace show carts
   kvctl keyspace show carts -o json
 
-Exits with 1 when it does not exist.")]
+Exits with 1 if the keyspace does not exist.")]
     Show {
-        /// Its name
+        /// Keyspace name
         name: String,
     },
-    /// Change the settings of a keyspace; its mode stays
+    /// Change the settings of a keyspace, except its mode
     #[command(after_help = "Examples:
   kvctl keyspace alter sessions --ttl 1h
   kvctl keyspace alter sessions --no-ttl
   kvctl keyspace alter carts -r one -w all
-  kvctl keyspace alter carts -r default          a majority again
+  kvctl keyspace alter carts -r default          reset to a majority
   kvctl keyspace alter ledger --min-w 1
-  kvctl keyspace alter ledger --strict           only replicas count
-  kvctl keyspace alter ledger --sloppy           stand-ins too, when needed
+  kvctl keyspace alter ledger --strict           never use fallback nodes
+  kvctl keyspace alter ledger --sloppy           use fallback nodes if necessary
 
-A lifetime holds for values that are written from now on. What --strict and
---sloppy mean, kvctl keyspace create --help tells.")]
+A new TTL applies only to values written afterwards. For --strict and --sloppy,
+see kvctl keyspace create --help.")]
     Alter(AlterArgs),
-    /// Remove a keyspace and all its data
+    /// Delete a keyspace and all its data
     #[command(after_help = "Examples:
   kvctl keyspace drop sessions
   kvctl keyspace drop sessions --yes
 
-On a terminal it asks first, unless --yes is given. A keyspace that is made
-later with the same name is empty.")]
+Asks for confirmation on a terminal, unless --yes is given. A keyspace created
+later with the same name starts empty.")]
     Drop(DropArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateArgs {
-    /// Its name: letters, digits, - _ . up to 64, a letter or digit first
+    /// Keyspace name: up to 64 letters, digits, `-`, `_` or `.`, starting with a letter or digit
     pub(crate) name: String,
-    /// What becomes of concurrent writes
+    /// How concurrent writes are resolved
     #[arg(long, value_enum, ignore_case = true, default_value_t = ModeArg::Lww)]
     pub(crate) mode: ModeArg,
-    /// Replicas per data centre, as the cluster has them: `kvctl layout replicate` changes that
+    /// Replication factor per data centre; must match the cluster's, which `kvctl layout replicate`
+    /// sets
     #[arg(long, value_name = "N|DC=N,...")]
     pub(crate) replication: Option<String>,
-    /// How many replicas must answer a read that does not say [default: a majority]
+    /// Default read consistency level [default: a majority]
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
-    /// How many replicas must hold a write that does not say [default: a majority]
+    /// Default write consistency level [default: a majority]
     #[arg(short, long = "write-level", value_name = "LEVEL")]
     pub(crate) write: Option<Level>,
-    /// The least number of replicas a read may ask for
+    /// Minimum number of replicas that a read may request
     #[arg(long = "min-r", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) min_read: Option<u32>,
-    /// The least number of replicas a write may ask for
+    /// Minimum number of replicas that a write may request
     #[arg(long = "min-w", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) min_write: Option<u32>,
-    /// How long values live that do not say, such as 500ms 30s 5m 2h
+    /// Default TTL for values, such as 500ms, 30s, 5m or 2h
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
@@ -102,17 +103,17 @@ pub(crate) struct CreateArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct AlterArgs {
-    /// Its name
+    /// Keyspace name
     pub(crate) name: String,
     #[command(flatten)]
     pub(crate) settings: AlterSettings,
 }
 
-/// At least one of them is needed.
+/// At least one setting is required.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub(crate) struct AlterSettings {
-    /// How many replicas must answer a read that does not say; `default`: a majority
+    /// Default read consistency level; `default` resets it to a majority
     #[arg(
         short,
         long = "read-level",
@@ -120,7 +121,7 @@ pub(crate) struct AlterSettings {
         value_parser = level_or_default
     )]
     pub(crate) read: Option<LevelOrDefault>,
-    /// How many replicas must hold a write that does not say; `default`: a majority
+    /// Default write consistency level; `default` resets it to a majority
     #[arg(
         short,
         long = "write-level",
@@ -128,13 +129,13 @@ pub(crate) struct AlterSettings {
         value_parser = level_or_default
     )]
     pub(crate) write: Option<LevelOrDefault>,
-    /// The least number of replicas a read may ask for
+    /// Minimum number of replicas that a read may request
     #[arg(long = "min-r", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) min_read: Option<u32>,
-    /// The least number of replicas a write may ask for
+    /// Minimum number of replicas that a write may request
     #[arg(long = "min-w", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     pub(crate) min_write: Option<u32>,
-    /// How long values live that do not say
+    /// Default TTL for values
     #[arg(
         long,
         value_name = "DURATION",
@@ -142,39 +143,39 @@ pub(crate) struct AlterSettings {
         conflicts_with = "no_ttl"
     )]
     pub(crate) ttl: Option<Duration>,
-    /// Values that do not say live for ever
+    /// Remove the default TTL
     #[arg(long)]
     pub(crate) no_ttl: bool,
-    // Flattened they would not belong to the group.
-    /// Only the key's own replicas count, never stand-ins
+    // Not a flattened `Counting`, whose flags would not be part of the required group.
+    /// Strict quorum: count only the key's replicas, never fallback nodes
     #[arg(long, conflicts_with = "sloppy")]
     pub(crate) strict: bool,
-    /// Other nodes stand in for replicas that cannot be reached
+    /// Sloppy quorum: use fallback nodes for unreachable replicas
     #[arg(long)]
     pub(crate) sloppy: bool,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct DropArgs {
-    /// Its name
+    /// Keyspace name
     pub(crate) name: String,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long)]
     pub(crate) yes: bool,
 }
 
-/// The modes that the command knows; which of them a cluster has is the cluster's to say.
+/// The modes that kvctl accepts. The cluster decides which of them it supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ModeArg {
     /// The last writer wins
     Lww,
-    /// Concurrent values are kept side by side
+    /// Concurrent values are kept as siblings
     Causal,
-    /// Linearizable; refused until there is compare-and-set
+    /// Linearizable; rejected until compare-and-set is implemented
     Strong,
 }
 
-/// A level, or what the cluster takes when none is set.
+/// A consistency level, or `None` for the cluster's default.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LevelOrDefault(pub(crate) Option<Level>);
 

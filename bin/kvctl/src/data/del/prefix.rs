@@ -1,5 +1,5 @@
-//! `kvctl del --prefix`: all keys that begin the same, as a scan finds them. It is no snapshot, and
-//! no transaction.
+//! `kvctl del --prefix`: deletes the keys that a prefix scan returns. This is neither a snapshot
+//! nor a transaction.
 
 use kvorum_bulk::{DeleteError, delete_keys};
 use kvorum_cli::{Exit, Failure};
@@ -10,8 +10,8 @@ use crate::output::ask;
 use crate::output::{amended, number_of_keys, print, print_json, quoted};
 use crate::target::{Target, doing};
 
-/// The keys are found at the level at which they are deleted: who lowers it for want of nodes needs
-/// both.
+/// The scan uses the write consistency level: a user who lowers it because nodes are down needs it
+/// lowered for both.
 pub(super) async fn run(
     target: &Target,
     prefix: Bytes,
@@ -23,16 +23,16 @@ pub(super) async fn run(
         let there = count::keys(target, scan.clone(), "-w").await?;
         let which = match (there, prefix.is_empty()) {
             (0, _) => return say(target, 0),
-            (_, true) => format!("all {} there are", number_of_keys(there)),
-            (_, false) => format!("{} that begin with {}", number_of_keys(there), quoted(&prefix)),
+            (_, true) => format!("all {}", number_of_keys(there)),
+            (_, false) => format!("{} with prefix {}", number_of_keys(there), quoted(&prefix)),
         };
         if !ask::confirmed(format!("delete {which} in keyspace `{}`?", target.keyspace)).await? {
             return Err(Failure::new(Exit::Refused, "nothing was deleted"));
         }
     } else if !yes && prefix.is_empty() {
-        // As a script has it whose variable is not set.
+        // Typically a script with an unset variable.
         let message =
-            "cannot delete by an empty prefix: every key begins so; say --yes if you mean all";
+            "cannot delete by an empty prefix: it matches every key; pass --yes to delete them all";
         return Err(Failure::new(Exit::Usage, message));
     }
     match delete_keys(&target.client, scan, &options).await {
@@ -51,9 +51,9 @@ fn failure(error: &DeleteError) -> Failure {
     let tally = match (error.deleted, error.indeterminate) {
         (0, 0) => return failure,
         (_, 0) => format!("{deleted} were deleted"),
-        (_, unknown) => format!("{deleted} were deleted and {unknown} may be"),
+        (_, unknown) => format!("{deleted} were deleted and {unknown} may have been"),
     };
-    amended(failure, |message| format!("{message}; {tally}, the same command goes on"))
+    amended(failure, |message| format!("{message}; {tally}, rerun the command to continue"))
 }
 
 fn say(target: &Target, deleted: u64) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! What people and programs are shown of a key.
+//! Tests of the text and JSON output of `why`.
 
 use super::*;
 
@@ -39,7 +39,7 @@ fn why() -> Why {
         hint("n2", vec![version(false, Some(3000), false)], false),
     ];
     let silent =
-        WhyReplica { error: Some("it did not answer in time".into()), hints, ..replica("n3") };
+        WhyReplica { error: Some("it did not respond in time".into()), hints, ..replica("n3") };
     let agreement = |node: &str, in_step: Option<u64>, compared: Option<u64>| Agreement {
         partition: 7,
         node: node.into(),
@@ -66,21 +66,22 @@ fn people_see_what_each_replica_holds_and_what_it_has_replaced() {
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines[0], "mode causal, partition ?");
     let agreements = [
-        "the partition on n2: nothing of it has been missing here for 5.0 s",
-        "the partition on n3: differed from here 1.0 s ago",
-        "the partition on n4: not compared yet",
+        "partition on n2: in sync for 5.0 s",
+        "partition on n3: differed 1.0 s ago",
+        "partition on n4: not compared yet",
     ];
     assert_eq!(lines[lines.len() - 3..], agreements);
-    assert!(lines[2].starts_with("n1       a value for 2.0 s more"), "{text}");
+    assert!(lines[2].starts_with("n1       value, expires in 2.0 s"), "{text}");
     assert!(lines[2].contains("n1 (00000000000000ab)  1970-01-01 00:00:00.007"), "{text}");
-    assert!(lines[3].contains("a deletion"), "{text}");
+    assert!(lines[3].contains("tombstone"), "{text}");
     assert!(
         lines[4].contains("replaced")
             && lines[4].ends_with("00000000000000cd       up to 1970-01-01 00:00:00.003"),
         "{text}"
     );
     assert!(
-        lines[5].contains("nothing") && lines[6].contains("no answer: it did not answer in time"),
+        lines[5].contains("nothing")
+            && lines[6].contains("no response: it did not respond in time"),
         "{text}"
     );
     assert_eq!(lines.len(), 13, "{text}");
@@ -91,7 +92,7 @@ fn times_are_shown_as_people_read_them() {
     let at = |millis: u64, counter: u64| clock(Timestamp(millis << 16 | counter));
     assert_eq!(at(1_797_556_342_594, 0), "2026-12-18 01:12:22.594");
     assert_eq!(at(1_797_556_342_594, 2), "2026-12-18 01:12:22.594 +2");
-    assert_eq!(at((1 << 48) - 1, 0), "281474976710655.0", "what no calendar here knows");
+    assert_eq!(at((1 << 48) - 1, 0), "281474976710655.0", "beyond the range of the calendar");
 }
 
 #[test]
@@ -102,15 +103,14 @@ fn people_see_what_waits_for_a_replica_and_whose_hints_are_not_known() {
         text.lines().filter(|line| line.starts_with("n3  ") && line.contains(" hint ")).collect();
     let [value, deletion, short_lived] = waiting[..] else { panic!("{text}") };
     assert!(
-        value.contains("a hint at n1: a value  ") && value.contains(" 5  n1 (00000000000000ab)"),
+        value.contains("hint on n1: value  ") && value.contains(" 5  n1 (00000000000000ab)"),
         "{text}"
     );
     assert!(
-        value.ends_with("  1970-01-01 00:00:00.007")
-            && deletion.contains("a hint at n1: a deletion"),
+        value.ends_with("  1970-01-01 00:00:00.007") && deletion.contains("hint on n1: tombstone"),
         "{text}"
     );
-    assert!(short_lived.contains("a hint at n2: a value for 2.0 s more"), "{text}");
+    assert!(short_lived.contains("hint on n2: value, expires in 2.0 s"), "{text}");
     let notes = missing(&told);
     assert!(
         notes[0].contains("from `n3`, `n4`:") && notes[1].contains("2 more members"),
@@ -126,14 +126,14 @@ fn the_json_has_all_of_it() {
     assert_eq!(value["key"], "k");
     assert_eq!(value["replicas"][0]["versions"][0]["expires_at"], 3000);
     assert_eq!(value["replicas"][0]["context"][1]["timestamp"], "3.0");
-    assert_eq!(value["replicas"][2]["error"], "it did not answer in time");
+    assert_eq!(value["replicas"][2]["error"], "it did not respond in time");
     assert_eq!(value["replicas"][0]["hints"], serde_json::json!([]));
     let hints = &value["replicas"][2]["hints"];
     assert_eq!((&hints[0]["holder"], &hints[1]["holder"]), (&"n1".into(), &"n2".into()));
     assert_eq!((&hints[0]["owed"], &hints[1]["owed"]), (&true.into(), &false.into()));
     assert_eq!(
         hints[0]["versions"][1], value["replicas"][0]["versions"][1],
-        "a version is told as elsewhere"
+        "hints use the same version shape as replicas"
     );
     assert_eq!(
         (&value["silent"], &value["unasked"]),

@@ -42,8 +42,8 @@ impl<'a> Report<'a> {
         let format = reader.format();
         if let Some(found) = reader.suspected_format() {
             progress.complain(&format!(
-                "note: {name} is read as {format}, and looks like {found}: --format {found} reads \
-                 that"
+                "note: {name} is read as {format}, but looks like {found}: use --format {found} if \
+                 it is"
             ));
         }
         Report {
@@ -92,7 +92,7 @@ impl<'a> Report<'a> {
         let summary = self.progress.summary(totals);
         let text = match expired {
             0 => format!("imported {}", summary.text()),
-            _ => format!("imported {}, left away {expired} that had expired", summary.text()),
+            _ => format!("imported {}, skipped {expired} that had expired", summary.text()),
         };
         let json = Imported {
             imported: summary.pairs,
@@ -108,37 +108,40 @@ impl<'a> Report<'a> {
             _ => format!("{bad_lines} lines"),
         };
         let message =
-            format!("cannot import {lines} of {}; correct and import them again", self.name);
+            format!("cannot import {lines} of {}; fix the input and import it again", self.name);
         Err(Failure::new(Exit::Refused, message))
     }
 
     fn empty_note(&self) -> String {
         match self.from_line {
-            1 => format!("{} is empty: it has no pairs", self.name),
-            line => format!("{} has no pairs from line {line} on", self.name),
+            1 => format!("{} is empty: it has no entries", self.name),
+            line => format!("{} has no entries from line {line} on", self.name),
         }
     }
 
     fn expired_note(&self, count: u64) -> String {
         let keys = self.expired_keys.join(", ");
         let more = if count > EXPIRED_KEYS_SHOWN as u64 { ", ..." } else { "" };
-        format!("{count} of {} had expired and are not imported: {keys}{more}", self.name)
+        format!(
+            "skipped {count} of the entries in {} because they had expired: {keys}{more}",
+            self.name
+        )
     }
 
-    /// Which TTL the `count` values without an expiry got, if the keyspace has a default.
+    /// Explains which TTL the `count` values without an expiry got, if the keyspace has a default.
     fn ttl_note(&self, count: u64) -> Option<String> {
         let ttl = self.keyspace.ttl.filter(|_| self.explains_ttl && count > 0)?;
         let ttl = humantime::format_duration(ttl);
         let keyspace = &self.keyspace.name;
         Some(if self.has_expiries {
             format!(
-                "values without expires_at, where others have one, never expire ({count} of them); \
-                 --ttl '{ttl}' would give them the lifetime of `{keyspace}`"
+                "values without expires_at never expire, because others in the file have one \
+                 ({count} of them); --ttl '{ttl}' would give them the default TTL of `{keyspace}`"
             )
         } else {
             format!(
-                "values without expires_at live for {ttl}, as `{keyspace}` says ({count} of them); \
-                 --no-ttl would keep them for ever"
+                "values without expires_at expire after {ttl}, the default TTL of `{keyspace}` \
+                 ({count} of them); --no-ttl would keep them forever"
             )
         })
     }

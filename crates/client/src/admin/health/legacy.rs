@@ -1,4 +1,4 @@
-//! Judges health from the status and the ring, for nodes that predate the `ShowHealth` call.
+//! Derives health from the status and the ring, for nodes that predate the `ShowHealth` call.
 
 use crate::{Ring, Status};
 
@@ -29,7 +29,7 @@ pub(super) fn problems(status: &Status, ring: Option<&Ring>) -> Vec<String> {
     }
     match ring {
         None => problems.push("there is no layout yet".to_owned()),
-        // Missing replicas are on their way, unless a node is down, which is reported above.
+        // Missing replicas are being streamed, unless a node is down, which is reported above.
         Some(_) if status.phase == "moving" => {}
         Some(ring) => problems.extend(thin(ring)),
     }
@@ -39,9 +39,9 @@ pub(super) fn problems(status: &Status, ring: Option<&Ring>) -> Vec<String> {
     problems
 }
 
-/// The data centres whose members hold fewer copies than the replication asks for.
+/// Describes the data centres that hold fewer replicas than the replication factor.
 fn thin(ring: &Ring) -> Vec<String> {
-    // Who has left keeps its place until it is stopped.
+    // A decommissioned node stays in the ring until it is stopped.
     let members = ring.shares.iter().filter(|share| share.weight > 0);
     let mut centres: Vec<&str> = members.map(|share| share.dc.as_str()).collect();
     centres.sort_unstable();
@@ -61,7 +61,7 @@ fn thin(ring: &Ring) -> Vec<String> {
     centres.into_iter().filter_map(lacks).collect()
 }
 
-/// How many replicas a data centre has by `3`, or `dc1=3,dc2=2`.
+/// Returns a data centre's replication factor, from a setting such as `3` or `dc1=3,dc2=2`.
 fn factor(replication: &str, dc: &str) -> u64 {
     let part = replication.split(',').find_map(|part| match part.split_once('=') {
         Some((name, count)) => (name.trim() == dc).then_some(count),

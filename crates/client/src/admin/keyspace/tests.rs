@@ -1,4 +1,5 @@
-//! Keyspaces on the wire. How changes are asked for is tested in `tests/it/keyspaces.rs`.
+//! Tests of the wire encoding of keyspaces. `tests/it/keyspaces.rs` tests how changes are
+//! submitted.
 
 use super::*;
 

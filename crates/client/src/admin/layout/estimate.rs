@@ -1,13 +1,13 @@
-//! How long the moves of a layout take: as long as the node needs that is done last.
+//! Estimates the duration of rebalancing, which is that of the slowest node.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::{Client, Layout, NodeRepair, RepairOptions};
 
-/// About what a node fetches in a second without a rate and without requests, if values are small.
+/// Typical transfer rate for small values, in bytes per second, on an idle node without a limit.
 const USUAL_RATE: u64 = 16 << 20;
-/// How long the nodes may take to tell their rates: one that hangs must not hold up the layout.
+/// Timeout for fetching the nodes' rates, so that a hung node does not delay the layout report.
 const RATES_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The expected duration of rebalancing on an otherwise idle cluster.
@@ -18,12 +18,12 @@ pub struct RebalanceEstimate {
     pub duration: Duration,
     /// The name of that node.
     pub node: String,
-    /// Its rate limit, if it has one.
+    /// That node's rate limit, if it has one.
     pub bytes_per_second: Option<u64>,
 }
 
 impl RebalanceEstimate {
-    /// None if nothing is to be fetched, or the nodes do not report their rates in time.
+    /// Returns `None` if no data needs to move, or the nodes do not report their rates in time.
     pub(super) async fn ask(client: &Client, layout: &Layout) -> Option<Self> {
         if layout.moves.is_empty() {
             return None;
@@ -37,7 +37,7 @@ impl RebalanceEstimate {
     }
 
     /// Estimates from each node's rate limit in bytes per second, which `rate_of` looks up by name;
-    /// none or 0 means unlimited. Returns none if no replica is to be fetched.
+    /// `None` or 0 means unlimited. Returns `None` if no replica needs to be fetched.
     pub fn new(layout: &Layout, rate_of: impl Fn(&str) -> Option<u64>) -> Option<Self> {
         let mut coming: BTreeMap<&str, u64> = BTreeMap::new();
         for node in layout.moves.iter().filter_map(|it| it.to.as_deref()) {

@@ -22,7 +22,7 @@ impl Client {
             change,
             NodeChange::Replicate(_) | NodeChange::Set { .. } | NodeChange::Replace { .. }
         );
-        // The health call and the safety check came with the same version.
+        // The health call and the safety check were added in the same version.
         if !is_unchecked || options.force || !matches!(self.health().await, Ok(None)) {
             return Ok(());
         }
@@ -49,7 +49,7 @@ fn reduction(before: &Layout, after: &Layout) -> Option<String> {
     })
 }
 
-/// The replicas of each partition by data centre, once all moves are done.
+/// Returns the replicas per partition in each data centre, once all moves are done.
 fn replicas(layout: &Layout) -> BTreeMap<&str, u32> {
     let mut replicas = BTreeMap::new();
     for node in &layout.nodes {

@@ -8,13 +8,14 @@ use crate::{Client, Error, Layout, LayoutNode, Problem, RebalanceEstimate};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// A layout with the outlook for its moves.
+/// A layout with a forecast for its moves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LayoutReport {
     /// The layout.
     pub layout: Layout,
-    /// None if nothing is to be fetched, rebalancing is stuck, or the rates are unknown.
+    /// The estimated duration. `None` if no data needs to move, rebalancing is stuck, or the rates
+    /// are unknown.
     pub estimate: Option<RebalanceEstimate>,
     /// Whether rebalancing cannot finish; the layout's warnings give the reason.
     pub is_stuck: bool,
@@ -25,10 +26,10 @@ pub struct LayoutReport {
 #[non_exhaustive]
 pub enum RebalanceError {
     /// The named node is being decommissioned, and is down with undelivered hints.
-    #[error("{0} is down, and keeps writes that others wait for")]
+    #[error("{0} is down, and holds hints that other nodes are waiting for")]
     NodeDown(String),
     /// The named node kept responding with an older layout.
-    #[error("{0} has not heard of the change yet")]
+    #[error("{0} has not seen the change yet")]
     StaleLayout(String),
     /// No node responded.
     #[error(transparent)]
@@ -36,13 +37,13 @@ pub enum RebalanceError {
 }
 
 impl Client {
-    /// Adds the outlook to the cluster's current layout.
+    /// Adds a forecast to the cluster's current layout.
     pub async fn layout_report(&self, layout: Layout) -> LayoutReport {
         let is_stuck = self.is_stuck(&layout).await;
         self.report(layout, is_stuck).await
     }
 
-    /// Adds the outlook to a layout from [`Client::plan_nodes`].
+    /// Adds a forecast to a layout from [`Client::plan_nodes`].
     pub async fn plan_report(&self, layout: Layout) -> LayoutReport {
         let is_stuck = needs_a_down_node(&layout);
         self.report(layout, is_stuck).await

@@ -1,5 +1,5 @@
-//! Owns the calls in flight on one session: a table of slots, each the place where one answer
-//! arrives. It knows no socket and no queue.
+//! The calls in flight on one session: a slab with one slot for each pending response. It performs
+//! no I/O or queueing.
 
 use core::task::{Context, Poll, Waker};
 
@@ -7,8 +7,8 @@ use kvorum_wire::v1::response::Result as Answer;
 
 use super::{Failure, Lost};
 
-/// The slots. A slot's number and the generation of its use make the request's id, so that an
-/// answer nobody waits for any more finds nobody.
+/// The slots. A request ID combines a slot's index and generation, so a late response to a
+/// cancelled call matches no slot.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
     slots: Vec<Slot>,
@@ -26,13 +26,13 @@ enum Stage {
     Free,
     /// Accepted, not yet taken by the connection.
     Queued(Option<Waker>),
-    /// Taken by the connection: the node may have seen it.
+    /// Taken by the connection, so the node may have seen it.
     Sent(Option<Waker>),
     Done(Result<Answer, Lost>),
 }
 
 impl Calls {
-    /// A slot for a new call; returns its id.
+    /// Allocates a slot for a new call, and returns its ID.
     pub(crate) fn insert(&mut self) -> u64 {
         let index = self.free.pop().unwrap_or_else(|| {
             let index = u32::try_from(self.slots.len()).expect("calls in flight fit in 32 bits");
@@ -40,22 +40,22 @@ impl Calls {
             index
         });
         let slot = &mut self.slots[index as usize];
-        assert!(matches!(slot.stage, Stage::Free), "a free slot is in nobody's use");
+        assert!(matches!(slot.stage, Stage::Free), "a slot on the free list is unused");
         slot.stage = Stage::Queued(None);
         u64::from(slot.generation) << 32 | u64::from(index)
     }
 
-    /// The call leaves for the node. False if its caller has given it up: it must not leave.
+    /// Marks a call as sent. Returns false if it was cancelled, and must not be sent.
     pub(crate) fn mark_sent(&mut self, id: u64) -> bool {
         let Some(slot) = self.slot(id) else { return false };
         let Stage::Queued(waker) = &mut slot.stage else {
-            unreachable!("a call leaves once");
+            unreachable!("a call is sent once");
         };
         slot.stage = Stage::Sent(waker.take());
         true
     }
 
-    /// The node has answered. Returns whom to wake. Answers to ids not sent are ignored.
+    /// Stores a response, and returns the caller's waker. Ignores IDs that are not in flight.
     pub(crate) fn complete(&mut self, id: u64, answer: Answer) -> Option<Waker> {
         let slot = self.slot(id)?;
         let Stage::Sent(waker) = &mut slot.stage else { return None };
@@ -64,8 +64,8 @@ impl Calls {
         waker
     }
 
-    /// The session is over: every call without an answer fails, each by what may have become of it.
-    /// What was on its way to a node that ended the session was never read.
+    /// Fails all pending calls when the session ends, as either unsent or broken. If the node ended
+    /// the session gracefully, it has not read the unanswered requests, so they count as unsent.
     pub(crate) fn fail_all(&mut self, failure: &Failure) -> Vec<Waker> {
         let is_unread = matches!(failure, Failure::Ended);
         let mut wakers = Vec::new();
@@ -82,9 +82,9 @@ impl Calls {
         wakers
     }
 
-    /// The result, once; the slot is free then.
+    /// Polls for the result, and frees the slot when it is ready.
     pub(crate) fn poll(&mut self, id: u64, context: &Context<'_>) -> Poll<Result<Answer, Lost>> {
-        let slot = self.slot(id).expect("a call is polled until it has its result, not after");
+        let slot = self.slot(id).expect("a call is not polled after completion");
         match &mut slot.stage {
             Stage::Queued(waker) | Stage::Sent(waker) => {
                 match waker {
@@ -100,12 +100,12 @@ impl Calls {
         }
     }
 
-    /// The caller gives up. Whether the node may have seen the call.
+    /// Cancels a call, and returns whether the node may have seen it.
     pub(crate) fn abandon(&mut self, id: u64) -> bool {
         !matches!(self.release(id), Stage::Queued(_))
     }
 
-    /// The caller gives up if the call has not left. Whether that is so.
+    /// Cancels a call only if it is still queued, and returns whether it was.
     pub(crate) fn withdraw(&mut self, id: u64) -> bool {
         let is_queued = self.slot(id).is_some_and(|slot| matches!(slot.stage, Stage::Queued(_)));
         if is_queued {
@@ -149,7 +149,7 @@ mod tests {
         let (a, b) = (calls.insert(), calls.insert());
         assert!(calls.mark_sent(a) && calls.mark_sent(b));
         assert!(poll(&mut calls, a).is_pending());
-        assert!(calls.complete(b, answer(2)).is_none(), "nobody has polled it yet");
+        assert!(calls.complete(b, answer(2)).is_none(), "the call has not been polled yet");
         assert!(calls.complete(a, answer(1)).is_some());
         assert!(matches!(poll(&mut calls, a), Poll::Ready(Ok(got)) if got == answer(1)));
         assert!(matches!(poll(&mut calls, b), Poll::Ready(Ok(got)) if got == answer(2)));

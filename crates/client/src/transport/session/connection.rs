@@ -1,4 +1,4 @@
-//! Owns how a session reaches its node: by gRPC, or by a plain stream.
+//! The transport of a session: gRPC, or a raw TCP stream.
 
 use std::sync::Arc;
 
@@ -16,25 +16,25 @@ use super::{CONNECT_TIMEOUT, Failure, Outgoing, Shared};
 use crate::transport::channel::Channel;
 use crate::transport::identity::{ClusterPin, reported};
 
-/// The header by which a node tells which process of it this is.
+/// The header in which a node reports its process ID.
 const PROCESS_HEADER: &str = "kvorum-process";
-/// The longest message that is accepted from a node.
+/// The maximum size of a message from a node.
 const RECEIVE_BYTES: usize = 64 * 1024 * 1024;
 
-/// The way that a session takes.
+/// The transport to open a session on.
 #[derive(Debug)]
 pub(crate) enum Way {
     Grpc(Box<Endpoint>),
-    /// To this address.
+    /// A raw TCP stream to this address.
     Plain(String),
 }
 
-/// What a node says when it accepts a session.
+/// The metadata that a node sends when it accepts a session.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Welcome {
-    /// Which process it is with, if that was told.
+    /// The node's process ID, if reported.
     pub(super) process: Option<u64>,
-    /// Whether another session could take a plain stream.
+    /// Whether the node offers the raw TCP transport.
     pub(super) offers_plain: bool,
     /// Whether the node could not report its cluster yet.
     pub(super) is_provisional: bool,
@@ -46,7 +46,7 @@ pub(super) enum Connection {
 }
 
 impl Connection {
-    /// Until the node has accepted the session.
+    /// Connects, and waits until the node has accepted the session.
     pub(super) async fn open(
         session: &Arc<Shared>,
         way: Way,
@@ -67,7 +67,8 @@ impl Connection {
         Ok((connection, Welcome { process, offers_plain, is_provisional }))
     }
 
-    /// The node's next message; none when it has ended the session. Requests leave meanwhile.
+    /// Waits for the node's next message, sending requests meanwhile. Returns `None` when the node
+    /// ends the session.
     pub(super) async fn answers(&mut self) -> Result<Option<SessionResponse>, Status> {
         match self {
             Self::Plain(call, requests) => call.answer(requests).await,

@@ -1,4 +1,4 @@
-//! Owns why a session is over, and what that means for a call on it.
+//! The reasons why a session fails, and their effect on its calls.
 
 use std::sync::Arc;
 
@@ -8,34 +8,34 @@ use crate::Cause;
 use crate::error::Root;
 use crate::retry::failures::plain;
 
-/// Why a session is over or could not take a request.
+/// The reason why a session ended, or could not take a request.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum Failure {
     #[error("{}", Root(&**.0))]
     Connect(Cause),
-    #[error("it did not answer in time")]
+    #[error("the node did not respond in time")]
     Unaccepted,
-    /// Shared, since a status is large and every call that it fails gets a copy.
+    /// In an `Arc`, because a status is large and every failed call gets a clone.
     #[error("{}", describe(.0))]
     Status(Arc<Status>),
-    /// In good order: a node does so when it has answered all that it has read.
+    /// A graceful close. The node has responded to every request that it read.
     #[error("the node ended the session")]
     Ended,
-    #[error("the request waited for the connection until its time was up. Try again later")]
+    #[error("the request timed out in the connection's send queue. Try again later")]
     OutboxFull,
 }
 
-/// What became of a call that has no answer.
+/// The fate of a call that got no response.
 #[derive(Debug, Clone)]
 pub(crate) enum Lost {
-    /// It has so many bytes, more than any node takes in one message, and was not sent: it would
-    /// have ended the session for all others on it.
+    /// The request, of this many bytes, exceeds the message size limit. It was not sent, because it
+    /// would have ended the session for all other calls.
     TooLong(usize),
-    /// The node certainly never saw it.
+    /// The node definitely never saw the request.
     Unsent(Failure),
-    /// The session broke after it had left.
+    /// The session broke after the request was sent.
     Broken(Failure),
-    /// It left, and no answer came in time.
+    /// The request was sent, and timed out.
     Silent,
 }
 
@@ -64,20 +64,20 @@ impl From<Status> for Failure {
     }
 }
 
-/// What a status says: a node's own words, or beneath a broken connection its innermost cause.
+/// Describes a status: the node's message, or the innermost cause of a broken connection.
 fn describe(status: &Status) -> String {
     use std::error::Error as _;
     match (status.code(), status.source()) {
         (_, Some(source)) => Root(source).to_string(),
         (Code::Unimplemented, None) => wrong_port(status)
-            .unwrap_or_else(|| "it is no kvorum node, or not its port for clients".into()),
+            .unwrap_or_else(|| "the endpoint is not a Kvorum node, or not its client port".into()),
         (code, None) if status.message().is_empty() => code.description().to_lowercase(),
         (_, None) => plain(status.message().into()),
     }
 }
 
-/// A node's own words for a call that came to one of its other ports: which port that is, and which
-/// serves clients.
+/// If a call reached a node's non-client port, returns the node's message, which names that port
+/// and the client port.
 pub(crate) fn wrong_port(status: &Status) -> Option<String> {
     status.metadata().contains_key("kvorum-wrong-port").then(|| status.message().to_owned())
 }

@@ -1,5 +1,5 @@
-//! Owns the requests that wait to leave: how many there may be, and how many leave in one message.
-//! It knows no lock and no stream.
+//! The send queue of a session: its capacity, and batching into messages. It has no lock and
+//! performs no I/O.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -10,9 +10,9 @@ use tokio::time::Instant;
 
 use super::calls::Calls;
 
-/// No message is longer, unless a single request is.
+/// Maximum size of a message, unless a single request is larger.
 pub(super) const MESSAGE_BYTES: usize = 256 * 1024;
-/// Nothing is taken in while this much is queued.
+/// No request is accepted while this many bytes are queued.
 pub(super) const OUTBOX_BYTES: usize = 1024 * 1024;
 
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub(super) struct Outbox {
 #[derive(Debug)]
 struct Queued {
     request: Request,
-    /// Since when it is waited for.
+    /// When the call started.
     since: Instant,
 }
 
@@ -33,17 +33,16 @@ impl Outbox {
         self.bytes >= OUTBOX_BYTES
     }
 
-    /// Queues a request; the last one may go beyond the bound.
+    /// Queues a request. The last one may exceed the capacity.
     pub(super) fn push(&mut self, id: u64, operation: Operation, since: Instant) {
-        assert!(!self.is_full(), "a full outbox is not pushed to");
+        assert!(!self.is_full(), "the caller checks that the outbox is not full");
         self.bytes += weight(&operation);
         let request = Request { id, operation: Some(operation) };
         self.requests.push_back(Queued { request, since });
     }
 
-    /// The next message's requests: all that is queued, up to a message's length. Those that were
-    /// given up, or have no time left, are left away, the others are marked as sent. `opened` is
-    /// when the node was asked for the session.
+    /// Takes the next batch, up to the message size. Drops cancelled and expired requests, and
+    /// marks the others as sent. `opened` is when the session was requested.
     pub(super) fn take(&mut self, calls: &mut Calls, opened: Instant) -> Vec<Request> {
         let mut taken = Vec::with_capacity(self.requests.len().min(1024));
         let (mut bytes, now) = (0, Instant::now());
@@ -64,15 +63,15 @@ impl Outbox {
             }
         }
         if self.requests.is_empty() {
-            // Back to its start, which the processor's cache still holds.
+            // Reset to the start of the buffer, which is still in the CPU cache.
             self.requests.clear();
         }
         taken
     }
 }
 
-/// Notes in a request since when it is waited for. False if its time is up: nobody will wait for
-/// the answer.
+/// Stamps a request with its start time relative to `opened`. Returns false if it has already timed
+/// out.
 fn tell_when_asked(
     operation: &mut Operation,
     since: Instant,
@@ -89,14 +88,15 @@ fn tell_when_asked(
     *asked_ms = Some(
         ms(since.saturating_duration_since(opened)) - ms(opened.saturating_duration_since(since)),
     );
-    // 0 is as long as the node likes.
+    // 0 selects the node's default timeout.
     timeout_ms == 0 || now - since < Duration::from_millis(timeout_ms.into())
 }
 
-/// Tags, lengths, ids, and the settings of a request; or the cursor's partition.
+/// Upper bound on a request's encoding overhead: tags, lengths, IDs, options and the cursor's
+/// partition.
 pub(super) const FRAME_BYTES: usize = 96;
 
-/// About how many bytes a request is on the wire, never fewer.
+/// Returns an upper bound on a request's size on the wire.
 pub(super) fn weight(operation: &Operation) -> usize {
     let content = match operation {
         Operation::Get(get) => get.keyspace.len() + get.key.len(),

@@ -1,4 +1,4 @@
-//! The outbox, without a connection. What leaves on a real one is tested in `tests/it/sessions.rs`.
+//! Tests of the outbox, without a connection. `tests/it/sessions.rs` tests real sessions.
 
 use kvorum_wire::v1::PutRequest;
 
@@ -22,7 +22,7 @@ fn put() -> Operation {
     Operation::Put(PutRequest { value: vec![0; VALUE].into(), ..Default::default() })
 }
 
-/// Queues puts until there is no room.
+/// Queues puts until the outbox is full.
 fn fill(shared: &Shared) -> Vec<Call<'_>> {
     core::iter::from_fn(|| shared.push(put(), Instant::now()).unwrap().ok()).take(1000).collect()
 }
@@ -59,7 +59,7 @@ fn what_is_given_up_makes_room_too() {
     drop(fill(&shared));
     let mut outgoing = Outgoing { shared: Arc::clone(&shared), greeted: true };
     shared.accepted(Welcome::default());
-    assert_eq!(poll(&mut outgoing), Poll::Pending, "nobody waits for any of it");
+    assert_eq!(poll(&mut outgoing), Poll::Pending, "all calls were cancelled");
     assert_eq!(fill(&shared).len(), OUTBOX_BYTES.div_ceil(VALUE + FRAME_BYTES));
 }
 
