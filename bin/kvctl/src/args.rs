@@ -14,7 +14,7 @@ use kvorum_cli::{duration, endpoint};
 use kvorum_client::{Bytes, Retry};
 
 pub(crate) use options::{
-    CountArgs, Counting, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, ScanArgs, StatusArgs,
+    CountArgs, DelArgs, ExportArgs, GetArgs, ImportArgs, PutArgs, QuorumArgs, ScanArgs, StatusArgs,
 };
 
 use crate::cluster::autoscale::AutoscaleArgs;
@@ -97,12 +97,12 @@ pub(crate) struct Repair {
     #[arg(long)]
     pub(crate) watch: bool,
     /// Set the repair rate per node in bytes per second, or `auto`
-    #[arg(long, value_name = "SIZE", conflicts_with = "watch", value_parser = pace)]
+    #[arg(long, value_name = "SIZE", conflicts_with = "watch", value_parser = parse_rate)]
     pub(crate) rate: Option<u64>,
 }
 
 /// Parses a rate: a size such as `16MiB`, or `auto`, which is returned as 0.
-pub(crate) fn pace(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_rate(text: &str) -> Result<u64, String> {
     let size = text.parse::<bytesize::ByteSize>().map(|size| size.as_u64());
     let size = size.ok().filter(|bytes| *bytes >= 1024);
     let allowed = || "expected a size of at least 1KiB, such as 16MiB, or `auto`".to_owned();

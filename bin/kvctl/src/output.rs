@@ -68,22 +68,22 @@ pub(crate) fn print_written(
         Write::Deleted { are_several: true, .. } => format!("deleted {}", quoted(key)),
         Write::Deleted { .. } => "deleted".to_owned(),
     };
-    let stand_in = if sloppy { ", including a fallback node" } else { "" };
+    let fallback = if sloppy { ", including a fallback node" } else { "" };
     let noun = if answered == 1 { "replica" } else { "replicas" };
     print(
-        format!("{} ({answered} {noun}{stand_in}, {wanted} required)\n", one_line(&done))
+        format!("{} ({answered} {noun}{fallback}, {wanted} required)\n", one_line(&done))
             .as_bytes(),
     )?;
-    note_stand_in(&written.replicas);
+    note_fallback(&written.replicas);
     Ok(())
 }
 
 /// Prints a note if a fallback node responded, so that R + W > N does not apply.
-pub(crate) fn note_stand_in(replicas: &Replicas) {
-    stand_in_note(replicas).into_iter().for_each(|note| KVCTL.complain(note));
+pub(crate) fn note_fallback(replicas: &Replicas) {
+    fallback_note(replicas).into_iter().for_each(|note| KVCTL.complain(note));
 }
 
-fn stand_in_note(replicas: &Replicas) -> Option<&'static str> {
+fn fallback_note(replicas: &Replicas) -> Option<&'static str> {
     replicas.sloppy.then_some("note: a fallback node responded for an unavailable replica")
 }
 
@@ -154,7 +154,7 @@ pub(crate) fn wrapped(text: &str, width: usize) -> String {
 }
 
 /// Whether standard output supports colour.
-pub(crate) fn takes_colour() -> bool {
+pub(crate) fn supports_colour() -> bool {
     let unset = |name| std::env::var_os(name).is_none_or(|value| value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     io::stdout().is_terminal() && unset("NO_COLOR") && !dumb

@@ -11,7 +11,7 @@ use crate::args::{Global, Output};
 use crate::output::quoted;
 
 /// How long to wait for the remaining nodes once one has confirmed the cluster ID.
-const PATIENCE: Duration = Duration::from_millis(300);
+const CLUSTER_CHECK_GRACE: Duration = Duration::from_millis(300);
 
 /// The client, and the global flags that it was built from.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ impl Target {
         retry_indeterminate: bool,
     ) -> Result<Target, Failure> {
         let Global { endpoints, keyspace, output, timeout } = global;
-        let (cluster, mut endpoints) = named_cluster(endpoints)?;
+        let (cluster, mut endpoints) = split_cluster_id(endpoints)?;
         let client = |endpoints: &[String], cluster: Option<&str>| {
             let mut config = Config::new(endpoints).route(Route::Endpoints).retry(retry);
             if let Some(cluster) = cluster {
@@ -46,8 +46,10 @@ impl Target {
                 Failure::of(&format!("use endpoint `{}`", endpoints.join(",")), &error)
             })
         };
-        if let Some(meant) = &cluster {
-            endpoints = belonging(meant, endpoints, |endpoints| client(endpoints, None)).await?;
+        if let Some(expected) = &cluster {
+            endpoints =
+                endpoints_in_cluster(expected, endpoints, |endpoints| client(endpoints, None))
+                    .await?;
         }
         let client = client(&endpoints, cluster.as_deref())?;
         Ok(Target { client, endpoints: endpoints.join(","), keyspace, output, timeout })
@@ -75,48 +77,49 @@ impl Target {
     }
 }
 
-/// Returns the endpoints that confirm membership of the cluster `meant`. Unresponsive ones are
+/// Returns the endpoints that confirm membership of the cluster `expected`. Unresponsive ones are
 /// dropped, because a later request to them could reach another cluster.
-async fn belonging(
-    meant: &str,
+async fn endpoints_in_cluster(
+    expected: &str,
     endpoints: Vec<String>,
     client: impl Fn(&[String]) -> Result<Client, Failure>,
 ) -> Result<Vec<String>, Failure> {
     let mut asked = JoinSet::new();
-    for (place, endpoint) in endpoints.into_iter().enumerate() {
+    for (index, endpoint) in endpoints.into_iter().enumerate() {
         let node = client(std::slice::from_ref(&endpoint))?;
-        asked.spawn(async move { (place, endpoint, node.status().await) });
+        asked.spawn(async move { (index, endpoint, node.status().await) });
     }
-    let (mut there, mut silent) = (BTreeMap::new(), Vec::new());
+    let (mut confirmed, mut failures) = (BTreeMap::new(), Vec::new());
     loop {
         // By the time one node responds, the others have had about as long.
-        let patience = if there.is_empty() { Duration::MAX } else { PATIENCE };
-        let Ok(Some(told)) = tokio::time::timeout(patience, asked.join_next()).await else { break };
-        let (place, endpoint, status) =
-            told.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic()));
+        let wait = if confirmed.is_empty() { Duration::MAX } else { CLUSTER_CHECK_GRACE };
+        let Ok(Some(joined)) = tokio::time::timeout(wait, asked.join_next()).await else { break };
+        let (index, endpoint, status) =
+            joined.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic()));
         match status {
-            Ok(status) if status.cluster.starts_with(meant) => {
-                there.insert(place, endpoint);
+            Ok(status) if status.cluster.starts_with(expected) => {
+                confirmed.insert(index, endpoint);
             }
             Ok(status) => {
                 let other = match &*status.cluster {
                     "" => "no cluster yet".to_owned(),
                     cluster => format!("cluster {cluster}"),
                 };
-                let message = format!("{} belongs to {other}, not to {meant}", status.answered_by);
+                let message =
+                    format!("{} belongs to {other}, not to {expected}", status.answered_by);
                 return Err(Failure::new(Exit::Refused, message));
             }
-            Err(error) => silent.push(error),
+            Err(error) => failures.push(error),
         }
     }
-    match silent.into_iter().reduce(both) {
-        Some(error) if there.is_empty() => Err(Failure::of("check the cluster ID", &error)),
-        _ => Ok(there.into_values().collect()),
+    match failures.into_iter().reduce(merge_errors) {
+        Some(error) if confirmed.is_empty() => Err(Failure::of("check the cluster ID", &error)),
+        _ => Ok(confirmed.into_values().collect()),
     }
 }
 
 /// Merges two errors, so that the result lists all unreachable nodes.
-fn both(first: Error, second: Error) -> Error {
+fn merge_errors(first: Error, second: Error) -> Error {
     match (first, second) {
         (Error::Connect { mut attempts, source }, Error::Connect { attempts: more, .. }) => {
             attempts.extend(more);
@@ -127,7 +130,7 @@ fn both(first: Error, second: Error) -> Error {
 }
 
 /// Splits the cluster ID off endpoints such as `4f2a@10.0.0.1:7400`.
-fn named_cluster(endpoints: Vec<String>) -> Result<(Option<String>, Vec<String>), Failure> {
+fn split_cluster_id(endpoints: Vec<String>) -> Result<(Option<String>, Vec<String>), Failure> {
     let mut named: Option<String> = None;
     let mut addresses = Vec::new();
     for endpoint in endpoints {
@@ -149,6 +152,6 @@ fn named_cluster(endpoints: Vec<String>) -> Result<(Option<String>, Vec<String>)
 }
 
 /// Describes an action on a key for error messages: "read `key`".
-pub(crate) fn doing(verb: &str, key: &[u8]) -> String {
+pub(crate) fn key_action(verb: &str, key: &[u8]) -> String {
     format!("{verb} {}", quoted(key))
 }

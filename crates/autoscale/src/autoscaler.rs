@@ -53,7 +53,7 @@ impl Autoscaler {
             Some(obstacles) => format!("{why}; {obstacles}"),
             None => why,
         };
-        match self.history.judge(&self.policy, now, &status.members, is_rebalancing(status)) {
+        match self.history.decide(&self.policy, now, &status.members, is_rebalancing(status)) {
             Decision::Wait(why) => Decision::Wait(stalls.unwrap_or_else(|| explained(why))),
             Decision::Add(why) => Decision::Add(explained(why)),
             decommission @ Decision::Decommission { .. } => decommission,
@@ -62,7 +62,7 @@ impl Autoscaler {
 
     /// Records that the node of a [`Decision::Add`] was not started.
     pub fn add_failed(&mut self) {
-        self.history.has_not_started();
+        self.history.on_add_failed();
     }
 
     /// Records that a decommission is about to be requested for the serving node `name` of
@@ -82,7 +82,7 @@ impl Autoscaler {
 
     /// Starts the cooldown. Call it after adding, decommissioning or stopping, also on failure.
     pub fn start_cooldown(&mut self, now: Duration) {
-        self.history.has_changed(now);
+        self.history.on_change(now);
     }
 }
 

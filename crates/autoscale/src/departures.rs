@@ -13,7 +13,7 @@ use crate::policy::{is_serving, rank};
 
 /// How long an unacknowledged decommission request may still take effect. Also how long statuses
 /// with an older layout are ignored: `cluster recover` can revert to one.
-const PATIENCE: Duration = Duration::from_secs(60);
+const STALE_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
@@ -71,7 +71,9 @@ impl Departures {
         for member in &status.members {
             let stage = before.remove(&member.id).map(|(_, stage)| stage);
             let stage = match (stage, is_decommissioned(member)) {
-                (Some(Stage::Requested(at)), false) if now < at + PATIENCE => Stage::Requested(at),
+                (Some(Stage::Requested(at)), false) if now < at + STALE_TIMEOUT => {
+                    Stage::Requested(at)
+                }
                 (_, false) => Stage::Serving,
                 // Stop it at the next poll at the earliest: it may be about to rejoin.
                 (None, true) if Some(rank(member)) > last_serving => Stage::Leaving,
@@ -106,7 +108,7 @@ impl Departures {
             ));
         }
         if status.epoch < self.epoch {
-            if now < *self.stale_since.get_or_insert(now) + PATIENCE {
+            if now < *self.stale_since.get_or_insert(now) + STALE_TIMEOUT {
                 return Err(format!("{node} does not have the latest layout yet"));
             }
             self.nodes.retain(|_, (_, stage)| *stage == Stage::Ignored);
@@ -153,12 +155,12 @@ mod tests {
     }
 
     /// Observes one member in successive states, and returns the number of nodes stopped each time.
-    fn stops(departures: &mut Departures, name: &str, looks: &[(&str, u32)]) -> Vec<usize> {
-        let look = |(state, weight): &(&str, u32)| {
+    fn stops(departures: &mut Departures, name: &str, polls: &[(&str, u32)]) -> Vec<usize> {
+        let poll = |(state, weight): &(&str, u32)| {
             let status = status(8, &[node(name, state, *weight)]);
             departures.observe(Duration::ZERO, &status).unwrap().len()
         };
-        looks.iter().map(look).collect()
+        polls.iter().map(poll).collect()
     }
 
     fn decommissioning_n4() -> Departures {
@@ -171,9 +173,9 @@ mod tests {
 
     #[test]
     fn a_node_is_stopped_once_and_only_after_it_has_left() {
-        let looks = [("leaving", 0), ("down", 0), ("left", 0), ("left", 0)];
+        let polls = [("leaving", 0), ("down", 0), ("left", 0), ("left", 0)];
         for mut departures in [decommissioning_n4(), Departures::default()] {
-            assert_eq!(stops(&mut departures, "n4", &looks), [0, 0, 1, 0]);
+            assert_eq!(stops(&mut departures, "n4", &polls), [0, 0, 1, 0]);
             assert_eq!(departures.observe(Duration::ZERO, &status(9, &[])), Ok(vec![]));
         }
         let found_left = [("left", 0); 3];
@@ -181,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_whose_answer_was_lost_is_followed_up() {
+    fn a_decommission_is_tracked_if_its_response_is_lost() {
         let mut departures = Departures::default();
         stops(&mut departures, "n4", &[("up", 1)]);
         departures.request("n4", Duration::ZERO);
@@ -189,9 +191,9 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_an_operator_takes_out_or_back_are_left_alone() {
-        let none = |mut departures, name, looks: &[(&str, u32)]| {
-            assert_eq!(stops(&mut departures, name, looks), vec![0; looks.len()], "{looks:?}");
+    fn an_operators_decommissions_and_rejoins_are_ignored() {
+        let none = |mut departures, name, polls: &[(&str, u32)]| {
+            assert_eq!(stops(&mut departures, name, polls), vec![0; polls.len()], "{polls:?}");
         };
         none(Departures::default(), "n4", &[("up", 1), ("leaving", 0), ("left", 0), ("left", 0)]);
         none(Departures::default(), "n2", &[("leaving", 0), ("left", 0), ("left", 0)]);
@@ -208,8 +210,8 @@ mod tests {
             assert!(departures.observe(Duration::ZERO, &status).is_err());
         }
         assert_eq!(departures.observe(Duration::ZERO, &status(9, &[])), Ok(vec!["n4".into()]));
-        let namesake = Member { id: "new".into(), ..node("n4", "joining", 1) };
-        let replaced = decommissioning_n4().observe(Duration::ZERO, &status(9, &[namesake]));
+        let duplicate = Member { id: "new".into(), ..node("n4", "joining", 1) };
+        let replaced = decommissioning_n4().observe(Duration::ZERO, &status(9, &[duplicate]));
         assert_eq!(replaced, Ok(vec![]));
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kvorum_client::Member;
 
 /// How long a newly started node may take to appear before another one is started.
-const ARRIVES_WITHIN: Duration = Duration::from_secs(300);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The limits within which a cluster is scaled.
 #[derive(Debug, Clone)]
@@ -65,7 +65,7 @@ pub(crate) struct History {
 
 impl History {
     /// Decides the next step from the members' current states and load.
-    pub(crate) fn judge(
+    pub(crate) fn decide(
         &mut self,
         policy: &Policy,
         now: Duration,
@@ -78,7 +78,7 @@ impl History {
         let running = members.iter().filter(is_running).count();
         self.awaited_after.take_if(|before| running > *before);
         let is_awaited = self.awaited_after.is_some()
-            && self.changed.is_some_and(|at| now < at + ARRIVES_WITHIN);
+            && self.changed.is_some_and(|at| now < at + STARTUP_TIMEOUT);
         let why_busy = nodes.iter().find_map(|node| policy.why_busy(node));
         let why_needed = nodes.iter().find_map(|node| policy.why_needed(node, nodes.len()));
         set(&mut self.busy_since, why_busy.is_some(), now);
@@ -94,21 +94,21 @@ impl History {
             self.started = 0;
         }
         self.up = nodes.len();
-        let is_unheard = members.iter().any(|it| it.state == "unreachable");
+        let any_unreachable = members.iter().any(|it| it.state == "unreachable");
         let lasts =
             |since: Option<Duration>| since.is_some_and(|it| now >= it + policy.sustained_for);
-        let away =
+        let unavailable =
             members.iter().find(|it| matches!(&*it.state, "down" | "unreachable" | "suspect"));
-        let rest = |since: Option<Duration>| {
+        let cooldown_after = |since: Option<Duration>| {
             since.map_or(Duration::ZERO, |at| (at + policy.cooldown).saturating_sub(now))
         };
-        let rests = rest(self.changed.max(self.moved));
+        let cooldown_left = cooldown_after(self.changed.max(self.moved));
         let decision = match why_busy {
-            _ if is_short && is_unheard => Decision::Wait(format!(
+            _ if is_short && any_unreachable => Decision::Wait(format!(
                 "{short}, but the node that was asked may be cut off from the others"
             )),
             _ if is_short
-                && rest(self.changed).is_zero()
+                && cooldown_after(self.changed).is_zero()
                 && nodes.len() + self.started >= policy.min =>
             {
                 Decision::Wait(format!("{short}, and those that were started have not come"))
@@ -116,18 +116,18 @@ impl History {
             _ if is_short && running >= policy.max => Decision::Wait(format!(
                 "{short}, but as many run as --max allows; `kvctl status` shows which hold no data"
             )),
-            _ if is_awaited && rests.is_zero() => {
+            _ if is_awaited && cooldown_left.is_zero() => {
                 Decision::Wait("the node that was started has not appeared yet".to_owned())
             }
             // Wait for the shortage to persist, since a node may just be restarting. Do not wait
             // for rebalancing, which may be blocked on the missing node.
-            _ if is_short && rest(self.changed).is_zero() && lasts(self.short_since) => {
+            _ if is_short && cooldown_after(self.changed).is_zero() && lasts(self.short_since) => {
                 Decision::Add(short)
             }
             _ if is_moving => Decision::Wait("data is on its way between nodes".to_owned()),
-            _ if !rests.is_zero() => Decision::Wait(format!(
+            _ if !cooldown_left.is_zero() => Decision::Wait(format!(
                 "the last change was a moment ago: {} s left",
-                rests.as_secs()
+                cooldown_left.as_secs()
             )),
             _ if is_short => Decision::Wait(format!("{short}, not for long yet")),
             Some(why) if !lasts(self.busy_since) => {
@@ -143,8 +143,8 @@ impl History {
             None if nodes.len() <= policy.min => {
                 Decision::Wait("nodes are idle, and there are no more than --min".to_owned())
             }
-            None if away.is_some() => {
-                let name = away.map(|member| member.name.as_str()).unwrap_or_default();
+            None if unavailable.is_some() => {
+                let name = unavailable.map(|member| member.name.as_str()).unwrap_or_default();
                 Decision::Wait(format!("nodes are idle, but {name} is away"))
             }
             None if policy.operations.is_none() => Decision::Wait(
@@ -171,13 +171,13 @@ impl History {
     }
 
     /// Records that the requested node failed to start.
-    pub(crate) fn has_not_started(&mut self) {
+    pub(crate) fn on_add_failed(&mut self) {
         self.started = self.started.saturating_sub(1);
         self.awaited_after = None;
     }
 
     /// Records that the last decision was carried out, or failed.
-    pub(crate) fn has_changed(&mut self, now: Duration) {
+    pub(crate) fn on_change(&mut self, now: Duration) {
         self.changed = Some(now);
     }
 }
@@ -247,11 +247,11 @@ impl Policy {
         let disk = u64::from(load.disk_permille);
         let store = node.bytes.saturating_mul(1000).checked_div(load.disk_bytes).unwrap_or(disk);
         let store = store.min(disk);
-        let room = u64::from(10 * self.disk_percent).saturating_sub(disk - store);
+        let capacity = u64::from(10 * self.disk_percent).saturating_sub(disk - store);
         let bound = match () {
             () if nodes == 1 => return Some("there is only one".to_owned()),
             () if Duration::from_micros(load.queue_us) * 4 > self.queue => "--queue",
-            () if !fits(store, room) => "--disk",
+            () if !fits(store, capacity) => "--disk",
             () if self.operations.is_some_and(|most| !fits(load.operations, most)) => {
                 "--operations"
             }
@@ -310,15 +310,15 @@ mod tests {
     }
 
     fn at(history: &mut History, seconds: u64, members: &[Member]) -> Decision {
-        history.judge(&POLICY, Duration::from_secs(seconds), members, false)
+        history.decide(&POLICY, Duration::from_secs(seconds), members, false)
     }
 
     fn waits(decision: &Decision, why: &str) {
-        assert!(matches!(decision, Decision::Wait(said) if said.contains(why)), "{decision:?}");
+        assert!(matches!(decision, Decision::Wait(reason) if reason.contains(why)), "{decision:?}");
     }
 
     #[test]
-    fn it_grows_when_nodes_are_busy_for_a_while_and_then_rests() {
+    fn sustained_load_adds_a_node_and_starts_the_cooldown() {
         let mut history = History::default();
         waits(
             &at(&mut history, 0, &nodes(3, 1500)),
@@ -335,7 +335,7 @@ mod tests {
     fn no_second_node_is_started_while_the_first_may_still_appear() {
         let (mut history, policy) =
             (History::default(), Policy { cooldown: Duration::ZERO, ..POLICY });
-        let mut at = |at| history.judge(&policy, Duration::from_secs(at), &nodes(2, 1500), false);
+        let mut at = |at| history.decide(&policy, Duration::from_secs(at), &nodes(2, 1500), false);
         at(0);
         assert!(matches!(at(60), Decision::Add(_)));
         waits(&at(70), "has not appeared");
@@ -357,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn what_else_lies_on_a_disk_does_not_move() {
+    fn only_the_stores_share_of_disk_usage_moves() {
         let judged = |bytes, disk_bytes| {
             let mut nodes = nodes(3, 500);
             nodes[0].bytes = bytes;
@@ -370,17 +370,17 @@ mod tests {
     }
 
     #[test]
-    fn it_shrinks_only_if_the_others_can_do_the_work_and_all_are_there() {
+    fn scaling_in_requires_headroom_and_all_nodes_up() {
         let mut history = History::default();
         waits(
             &at(&mut history, 0, &nodes(3, 600)),
             "nor idle: with one node less, n1 would come near --operations",
         );
         waits(&at(&mut history, 0, &nodes(3, 500)), "not for long");
-        let mut away = nodes(3, 500);
-        away[2].state = "down".into();
-        away.extend(nodes(1, 500));
-        waits(&at(&mut history, 90, &away), "n3 is away");
+        let mut unavailable = nodes(3, 500);
+        unavailable[2].state = "down".into();
+        unavailable.extend(nodes(1, 500));
+        waits(&at(&mut history, 90, &unavailable), "n3 is away");
         let removed = at(&mut history, 100, &nodes(3, 500));
         assert!(
             matches!(removed, Decision::Decommission { ref name, .. } if name == "n3"),
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn too_few_nodes_are_made_up_for_and_data_on_its_way_comes_first() {
+    fn the_minimum_is_restored_and_rebalancing_defers_scaling() {
         let mut history = History::default();
         waits(&at(&mut history, 0, &nodes(1, 1)), "fewer than --min, not for long yet");
         waits(&at(&mut history, 30, &nodes(2, 1)), "no more than --min");
@@ -398,12 +398,12 @@ mod tests {
         assert!(matches!(at(&mut history, 130, &nodes(1, 1)), Decision::Add(_)));
         waits(&at(&mut history, 200, &nodes(1, 1)), "230 s left");
         let mut history = History::default();
-        let moving = history.judge(&POLICY, Duration::from_secs(100), &nodes(3, 5000), true);
+        let moving = history.decide(&POLICY, Duration::from_secs(100), &nodes(3, 5000), true);
         waits(&moving, "on its way");
     }
 
     #[test]
-    fn a_node_that_hears_no_other_starts_none_and_no_more_are_started_than_are_missing() {
+    fn a_partitioned_node_starts_none_and_only_missing_nodes_are_started() {
         let mut cut_off = nodes(4, 1);
         cut_off[1..].iter_mut().for_each(|node| node.state = "unreachable".into());
         let mut history = History::default();
@@ -416,28 +416,28 @@ mod tests {
             .filter(|it| matches!(at(&mut history, 60 * it, &nodes(1, 1)), Decision::Add(_)));
         assert_eq!(added.count(), 1);
         // The command failed.
-        history.has_not_started();
+        history.on_add_failed();
         assert!(matches!(at(&mut history, 9999, &nodes(1, 1)), Decision::Add(_)));
     }
 
     #[test]
-    fn what_one_node_can_do_is_not_known_without_being_told() {
+    fn scaling_in_requires_an_operations_limit() {
         let (mut history, policy) = (History::default(), Policy { operations: None, ..POLICY });
         for minute in 0..60 {
             let busy = nodes(4, 50_000);
-            let decision = history.judge(&policy, Duration::from_secs(60 * minute), &busy, false);
+            let decision = history.decide(&policy, Duration::from_secs(60 * minute), &busy, false);
             waits(&decision, "only with --operations");
         }
     }
 
     #[test]
-    fn the_pause_begins_when_the_data_has_moved() {
+    fn the_cooldown_starts_after_rebalancing() {
         let mut history = History::default();
         at(&mut history, 0, &nodes(2, 1500));
         assert!(matches!(at(&mut history, 60, &nodes(2, 1500)), Decision::Add(_)));
         for second in (100..2000).step_by(50) {
             let now = Duration::from_secs(second);
-            waits(&history.judge(&POLICY, now, &nodes(3, 1500), true), "on its way");
+            waits(&history.decide(&POLICY, now, &nodes(3, 1500), true), "on its way");
         }
         waits(&at(&mut history, 2000, &nodes(3, 1500)), "250 s left");
         waits(&at(&mut history, 2240, &nodes(3, 1500)), "10 s left");

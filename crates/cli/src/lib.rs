@@ -3,8 +3,8 @@
 #![forbid(unsafe_code)]
 
 pub mod duration;
-mod ending;
 pub mod endpoint;
+mod exit;
 mod progress;
 mod usage;
 
@@ -12,5 +12,5 @@ mod usage;
 #[doc = include_str!("../README.md")]
 struct ReadmeExamples;
 
-pub use ending::{Exit, Failure, Program, one_line, print, verdict};
+pub use exit::{Exit, Failure, Program, one_line, print, verdict};
 pub use progress::ProgressLine;

@@ -26,12 +26,13 @@ impl Program {
             }
             // Without a command, list the available ones.
             MissingSubcommand => {
-                let _ = write!(std::io::stderr(), "{}", named(definition, line).render_help());
+                let _ =
+                    write!(std::io::stderr(), "{}", subcommand_of(definition, line).render_help());
             }
             _ => {
-                let command = named(definition, line);
+                let command = subcommand_of(definition, line);
                 let name = command.get_bin_name().unwrap_or(self.0);
-                self.complain(&format!("{}; see {name} --help", told(error)));
+                self.complain(&format!("{}; see {name} --help", error_line(error)));
             }
         }
         ExitCode::from(Exit::Usage as u8)
@@ -39,7 +40,7 @@ impl Program {
 }
 
 /// Returns the innermost subcommand on the command line.
-fn named(mut command: Command, line: &[OsString]) -> Command {
+fn subcommand_of(mut command: Command, line: &[OsString]) -> Command {
     command.build();
     for word in line.iter().skip(1) {
         if let Some(found) = command.find_subcommand(word) {
@@ -50,10 +51,10 @@ fn named(mut command: Command, line: &[OsString]) -> Command {
 }
 
 /// Joins clap's error message into one line, without the usage section.
-fn told(error: &clap::Error) -> String {
+fn error_line(error: &clap::Error) -> String {
     let text = error.to_string();
-    let is_told = |part: &&str| !part.starts_with("Usage:") && !part.starts_with("For more");
-    let paragraphs = text.split("\n\n").take_while(is_told);
+    let is_message = |part: &&str| !part.starts_with("Usage:") && !part.starts_with("For more");
+    let paragraphs = text.split("\n\n").take_while(is_message);
     let mut line = String::new();
     for part in paragraphs.flat_map(str::lines).map(str::trim).filter(|part| !part.is_empty()) {
         match part.strip_prefix("tip: ") {
@@ -92,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_command_line_is_told_in_one_line_with_its_punctuation() {
+    fn a_usage_error_is_joined_into_one_line() {
         let cases = [
             ("kvsweep put", "the following required arguments were not provided: <VALUE>"),
             (
@@ -109,21 +110,21 @@ mod tests {
             ),
         ];
         for (line, expected) in cases {
-            assert_eq!(told(&error(line)), expected, "{line}");
+            assert_eq!(error_line(&error(line)), expected, "{line}");
         }
     }
 
     #[test]
-    fn the_help_that_is_named_is_that_of_the_command() {
+    fn the_suggested_help_is_that_of_the_subcommand() {
         for (line, name) in
             [("kvsweep put", "kvsweep put"), ("kvsweep keys show", "kvsweep keys show")]
         {
-            assert_eq!(named(definition(), &words(line)).get_bin_name(), Some(name));
+            assert_eq!(subcommand_of(definition(), &words(line)).get_bin_name(), Some(name));
         }
     }
 
     #[test]
-    fn a_wrong_command_line_ends_with_the_code_of_usage_and_help_with_none() {
+    fn usage_errors_exit_with_2_and_help_with_0() {
         for line in
             ["kvsweep", "kvsweep frob", "kvsweep put", "kvsweep status -o xml", "kvsweep keys"]
         {

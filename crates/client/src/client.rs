@@ -12,21 +12,21 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use crate::admin::calls;
-use crate::config::{SHORTEST_TIMEOUT, check_timeout};
+use crate::config::{MIN_TIMEOUT, check_timeout};
 use crate::convert::millis;
 use crate::data::options::Ttl;
 use crate::data::{consistency, level};
 use crate::retry::budget::Budget;
 use crate::retry::failures::{Failures, unreachable};
 use crate::retry::perform::perform;
-use crate::routing::refresh::{keep_fresh, refresh};
+use crate::routing::refresh::{refresh, refresh_loop};
 use crate::routing::route::{Routes, Target};
 use crate::{
     Config, DeleteOptions, Error, GetOptions, Got, PutOptions, Ring, Route, Scan, ScanOptions,
     Status, Trace, Why, Written,
 };
 
-const ANSWERS_FIT: &str = "a mismatched response has already been turned into an error";
+const RESPONSE_MATCHES: &str = "a mismatched response has already been turned into an error";
 
 /// A client of one cluster. Clones share its sessions, and concurrent calls are batched.
 ///
@@ -76,7 +76,7 @@ impl Client {
         let core = Core::new(config)?;
         match core.config.route {
             Route::Replicas => refresh(&core).await?,
-            Route::Endpoints | Route::InOrder => reach_one(&core.routes).await?,
+            Route::Endpoints | Route::InOrder => connect_any(&core.routes).await?,
         }
         Ok(Client::of(core))
     }
@@ -95,7 +95,7 @@ impl Client {
     fn of(core: Core) -> Client {
         let core = Arc::new(core);
         let refreshing = (core.config.route == Route::Replicas).then(|| {
-            let task = tokio::spawn(keep_fresh(Arc::downgrade(&core)));
+            let task = tokio::spawn(refresh_loop(Arc::downgrade(&core)));
             Arc::new(Refreshing(task.abort_handle()))
         });
         Client { core, _refreshing: refreshing }
@@ -137,7 +137,7 @@ impl Client {
         };
         match perform(&self.core, Target::Key(&key), Operation::Get(get), timeout).await? {
             Answer::Get(get) => Ok(get.into()),
-            _ => unreachable!("{ANSWERS_FIT}"),
+            _ => unreachable!("{RESPONSE_MATCHES}"),
         }
     }
 
@@ -184,7 +184,7 @@ impl Client {
         };
         match perform(&self.core, Target::Key(&key), Operation::Put(put), timeout).await? {
             Answer::Put(put) => Ok(put.into()),
-            _ => unreachable!("{ANSWERS_FIT}"),
+            _ => unreachable!("{RESPONSE_MATCHES}"),
         }
     }
 
@@ -212,7 +212,7 @@ impl Client {
         match self.delete_seen(&key, options, options.context.clone(), timeout).await {
             // A causal keyspace requires a context, so read the key first.
             Err(Error::Precondition { .. }) if options.context.is_empty() => {
-                let left = || timeout.saturating_sub(begin.elapsed()).max(SHORTEST_TIMEOUT);
+                let left = || timeout.saturating_sub(begin.elapsed()).max(MIN_TIMEOUT);
                 let read = GetOptions::new().level(options.level).consistency(options.consistency);
                 let read = read.timeout(left());
                 let seen = self.get_with(key.clone(), &read).await?;
@@ -241,7 +241,7 @@ impl Client {
         };
         match perform(&self.core, Target::Key(key), Operation::Delete(delete), timeout).await? {
             Answer::Delete(delete) => Ok(delete.into()),
-            _ => unreachable!("{ANSWERS_FIT}"),
+            _ => unreachable!("{RESPONSE_MATCHES}"),
         }
     }
 
@@ -302,7 +302,7 @@ impl Client {
     ) -> Result<v1::ScanResponse, Error> {
         match perform(&self.core, target, Operation::Scan(scan), timeout).await? {
             Answer::Scan(page) => Ok(page),
-            _ => unreachable!("{ANSWERS_FIT}"),
+            _ => unreachable!("{RESPONSE_MATCHES}"),
         }
     }
 
@@ -361,7 +361,7 @@ fn ttl_ms(ttl: Ttl) -> u64 {
 }
 
 /// Waits for a session with one of the endpoints, tried in turn.
-async fn reach_one(routes: &Routes) -> Result<(), Error> {
+async fn connect_any(routes: &Routes) -> Result<(), Error> {
     let mut failures = Failures::default();
     for node in routes.endpoints() {
         let opened = match node.session() {

@@ -9,7 +9,7 @@ const DEFAULT_RETRY_RESERVE: u16 = 64;
 /// Default timeout of a call.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeouts are sent in milliseconds.
-pub(crate) const SHORTEST_TIMEOUT: Duration = Duration::from_millis(1);
+pub(crate) const MIN_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// The configuration of a client. Create it with [`Config::new`], and adjust it with the builder
 /// methods.
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timeout_that_the_wire_cannot_say_is_refused() {
+    fn a_timeout_outside_the_wire_range_is_rejected() {
         let with = |timeout| Config::new(["h:1"]).timeout(timeout).check();
         assert!(with(Duration::ZERO).is_err());
         assert!(with(Duration::from_micros(999)).is_err());

@@ -101,8 +101,11 @@ impl From<v1::StatusResponse> for Status {
 }
 
 impl From<v1::PartitionInStep> for InStep {
-    fn from(told: v1::PartitionInStep) -> InStep {
-        InStep { partition: told.partition, since: told.for_ms.map(Duration::from_millis) }
+    fn from(partition: v1::PartitionInStep) -> InStep {
+        InStep {
+            partition: partition.partition,
+            since: partition.for_ms.map(Duration::from_millis),
+        }
     }
 }
 

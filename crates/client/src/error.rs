@@ -195,12 +195,12 @@ impl fmt::Display for Root<'_> {
         while let Some(source) = innermost.source() {
             innermost = source;
         }
-        f.write_str(plain_words(&innermost.to_string()))
+        f.write_str(simplify(&innermost.to_string()))
     }
 }
 
 /// Replaces obscure OS and library messages, and strips OS error numbers.
-fn plain_words(text: &str) -> &str {
+fn simplify(text: &str) -> &str {
     match text {
         _ if text.starts_with("failed to lookup address information") => "unknown host",
         // An HTTP/1 response is not a valid HTTP/2 frame.
@@ -216,12 +216,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_system_says_is_told_in_plain_words() {
+    fn os_errors_are_simplified() {
         let refused = io::Error::from_raw_os_error(111).to_string();
-        assert_eq!(plain_words(&refused), refused.split(" (").next().unwrap());
+        assert_eq!(simplify(&refused), refused.split(" (").next().unwrap());
         let unknown = "failed to lookup address information: Name or service not known";
-        assert_eq!(plain_words(unknown), "unknown host");
-        assert_eq!(plain_words("gone away"), "gone away");
+        assert_eq!(simplify(unknown), "unknown host");
+        assert_eq!(simplify("gone away"), "gone away");
     }
 
     #[test]

@@ -14,7 +14,7 @@ pub(crate) use header::Columns;
 use header::{Header, Layout};
 use rows::Rows;
 
-use crate::format::content::{OLD_TEXT, looks_like_old_text};
+use crate::format::content::{LEGACY_TEXT_NOTE, looks_like_legacy_text};
 use crate::limits::MAX_HEADER;
 use crate::read::Parser;
 use crate::{BadLine, Entry, Expiry, Record, Value, expiry};
@@ -29,7 +29,7 @@ pub(crate) struct CsvReader<R> {
     /// Rows read ahead while searching for the header, in reverse order.
     read: Vec<(u64, ByteRecord)>,
     note: Option<String>,
-    has_told_old_text: bool,
+    has_noted_legacy_text: bool,
 }
 
 impl<R: BufRead> CsvReader<R> {
@@ -48,17 +48,18 @@ impl<R: BufRead> CsvReader<R> {
             first.push(row);
         }
         let (header, above) = Header::find(&first, &columns)
-            .map_err(|told| io::Error::new(io::ErrorKind::InvalidData, told))?;
+            .map_err(|message| io::Error::new(io::ErrorKind::InvalidData, message))?;
         let note = header.note(&first, above);
         let read = first.split_off(above).into_iter().rev().collect();
-        Ok(CsvReader { rows, header, read, note, has_told_old_text: false })
+        Ok(CsvReader { rows, header, read, note, has_noted_legacy_text: false })
     }
 
     fn note(&mut self, row: &ByteRecord) -> Option<String> {
-        let is_first =
-            self.note.is_none() && !self.has_told_old_text && row.iter().any(looks_like_old_text);
-        self.has_told_old_text |= is_first;
-        self.note.take().or_else(|| is_first.then(|| OLD_TEXT.into()))
+        let is_first = self.note.is_none()
+            && !self.has_noted_legacy_text
+            && row.iter().any(looks_like_legacy_text);
+        self.has_noted_legacy_text |= is_first;
+        self.note.take().or_else(|| is_first.then(|| LEGACY_TEXT_NOTE.into()))
     }
 }
 
@@ -98,16 +99,16 @@ impl Header {
         let filled = row.iter().rposition(|cell| !cell.is_empty()).map_or(0, |last| last + 1);
         if filled > self.width || row.len() < self.width {
             let cells = row.len();
-            let told = format!(
+            let message = format!(
                 "the row has {cells} cells, but there are {} columns; quote cells that contain the \
                  separator or a quote",
                 self.width
             );
-            return Err(BadLine(told));
+            return Err(BadLine(message));
         }
         let without_blanks: ByteRecord;
         let row = if self.is_spaced {
-            without_blanks = row.iter().map(without_blank).collect();
+            without_blanks = row.iter().map(strip_leading_space).collect();
             &without_blanks
         } else {
             row
@@ -119,7 +120,7 @@ impl Header {
         }
         let (bytes, expiry) = match &self.layout {
             Layout::Value { value, end } => {
-                let expiry = end.map_or(Ok(Expiry::Unspecified), |end| spelled(cell(end)))?;
+                let expiry = end.map_or(Ok(Expiry::Unspecified), |end| parse_expiry(cell(end)))?;
                 (Bytes::copy_from_slice(cell(*value)), expiry)
             }
             Layout::Object(names) => (object(names, cell)?.into(), Expiry::Unspecified),
@@ -129,7 +130,7 @@ impl Header {
 }
 
 /// Strips a cell's leading space, and the quotes that the space hid from the parser.
-fn without_blank(cell: &[u8]) -> Vec<u8> {
+fn strip_leading_space(cell: &[u8]) -> Vec<u8> {
     let cell = cell.strip_prefix(b" ").unwrap_or(cell);
     let Some(inner) = cell.strip_prefix(b"\"").and_then(|cell| cell.strip_suffix(b"\"")) else {
         return cell.to_vec();
@@ -143,7 +144,7 @@ fn without_blank(cell: &[u8]) -> Vec<u8> {
     inner.iter().copied().filter(is_kept).collect()
 }
 
-fn spelled(cell: &[u8]) -> Result<Expiry, BadLine> {
+fn parse_expiry(cell: &[u8]) -> Result<Expiry, BadLine> {
     match String::from_utf8_lossy(cell).trim() {
         "" => Ok(Expiry::Unspecified),
         text if ["null", "never"].contains(&&*text.to_lowercase()) => Ok(Expiry::Never),

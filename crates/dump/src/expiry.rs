@@ -6,7 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use crate::{BadLine, Expiry};
 
 /// March 1973. No real expiry is earlier, so a smaller number is assumed to be in seconds.
-const FIRST_MS: u64 = 100_000_000_000;
+const MIN_EXPIRY_MS: u64 = 100_000_000_000;
 
 const MONTHS: [&str; 12] = [
     "January",
@@ -25,7 +25,7 @@ const MONTHS: [&str; 12] = [
 
 /// Validates an expiry in milliseconds since 1970.
 pub(crate) fn checked(unix_ms: u64) -> Result<Expiry, BadLine> {
-    if unix_ms >= FIRST_MS {
+    if unix_ms >= MIN_EXPIRY_MS {
         return Ok(Expiry::At(unix_ms));
     }
     let date =
@@ -51,7 +51,7 @@ pub(crate) fn parse(text: &str) -> Result<Expiry, BadLine> {
         return checked(number as u64);
     }
     // A date cannot be mistaken for seconds, so an early one has simply expired.
-    rfc3339(text).map(|unix_ms| Expiry::At(unix_ms.max(FIRST_MS))).ok_or_else(|| {
+    rfc3339(text).map(|unix_ms| Expiry::At(unix_ms.max(MIN_EXPIRY_MS))).ok_or_else(|| {
         BadLine(format!(
             "expires_at is `{text}`; write milliseconds since 1970, such as 4102444800000, or \
              2100-01-01T00:00:00Z"
@@ -104,19 +104,19 @@ mod tests {
         ] {
             assert_eq!(parse(text), Ok(Expiry::At(4_102_444_800_000)), "{text}");
         }
-        assert_eq!(parse("1969-07-20T20:17:00Z"), Ok(Expiry::At(FIRST_MS)));
+        assert_eq!(parse("1969-07-20T20:17:00Z"), Ok(Expiry::At(MIN_EXPIRY_MS)));
         assert_eq!(parse("18446744073709551615"), Ok(Expiry::At(u64::MAX)));
     }
 
     #[test]
     fn seconds_are_noticed_with_the_date_that_they_would_be() {
-        let BadLine(told) = checked(4_102_444_800).unwrap_err();
-        assert_eq!(told, "expires_at is in milliseconds; 4102444800 is in February 1970");
+        let BadLine(message) = checked(4_102_444_800).unwrap_err();
+        assert_eq!(message, "expires_at is in milliseconds; 4102444800 is in February 1970");
         assert!(checked(0).unwrap_err().0.ends_with("null means that it never expires"));
     }
 
     #[test]
-    fn a_date_that_could_be_two_is_none() {
+    fn ambiguous_dates_are_rejected() {
         for text in [
             "2100-01-01T00:00:00",
             "2100-01-01T00:00:00+24:00",

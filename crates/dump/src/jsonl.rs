@@ -30,7 +30,7 @@ struct Object {
     value: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     encoding: Option<Encoding>,
-    #[serde(default, deserialize_with = "even_null", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "explicit_null", skip_serializing_if = "Option::is_none")]
     expires_at: Option<Option<u64>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     values: Option<Vec<Value>>,
@@ -42,7 +42,7 @@ struct Value {
     value: String,
     #[serde(default, skip_serializing_if = "Encoding::is_utf8")]
     encoding: Encoding,
-    #[serde(default, deserialize_with = "even_null", skip_serializing_if = "Option::is_none")]
+    #[serde(default, deserialize_with = "explicit_null", skip_serializing_if = "Option::is_none")]
     expires_at: Option<Option<u64>>,
 }
 
@@ -57,23 +57,23 @@ enum Encoding {
 /// Reads a file of JSON objects.
 pub(crate) struct JsonReader<R> {
     objects: Objects<R>,
-    has_told_fields: bool,
+    has_noted_fields: bool,
 }
 
 enum Objects<R> {
     /// The first line has not been read yet.
     Unread(Option<R>),
-    Lines(Lines<Again<R>>),
+    Lines(Lines<Rewound<R>>),
     /// In an array, or spread over lines.
-    Spread(Documents<Again<R>>),
+    Spread(Documents<Rewound<R>>),
 }
 
 /// The input, with its already consumed first line put back.
-type Again<R> = io::Chain<Cursor<Vec<u8>>, R>;
+type Rewound<R> = io::Chain<Cursor<Vec<u8>>, R>;
 
 impl<R: BufRead> JsonReader<R> {
     pub(crate) fn new(text: R) -> JsonReader<R> {
-        JsonReader { objects: Objects::Unread(Some(text)), has_told_fields: false }
+        JsonReader { objects: Objects::Unread(Some(text)), has_noted_fields: false }
     }
 
     /// Returns the line number and text of the next object, or of the invalid input in its place.
@@ -147,7 +147,7 @@ impl<R: BufRead + Send> Parser for JsonReader<R> {
         };
         let (pair, ignored) =
             parse(&text).map_or_else(|bad| (Err(bad), None), |(pair, ignored)| (Ok(pair), ignored));
-        let note = ignored.filter(|_| !std::mem::replace(&mut self.has_told_fields, true));
+        let note = ignored.filter(|_| !std::mem::replace(&mut self.has_noted_fields, true));
         Ok(Some(Entry { line, next_line, record: pair, note }))
     }
 }
@@ -238,7 +238,9 @@ impl Encoding {
 }
 
 /// Distinguishes an explicit `null` from a missing field.
-fn even_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<u64>>, D::Error> {
+fn explicit_null<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Option<u64>>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
 }
 

@@ -68,7 +68,7 @@ mod tests {
         })]
 
         #[test]
-        fn any_file_is_read_or_refused(file in bytes(40)) {
+        fn any_file_is_read_or_rejected(file in bytes(40)) {
             any_file(OutputFormat::Tsv, &file);
             any_file(OutputFormat::Jsonl, &file);
         }

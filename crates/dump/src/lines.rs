@@ -3,16 +3,16 @@
 use std::io::{self, BufRead, Read};
 
 /// Maximum line length. It fits any entry that a cluster accepts, even fully escaped.
-pub(crate) const LONGEST: usize = 16 * 1024 * 1024;
+pub(crate) const MAX_LINE_BYTES: usize = 16 * 1024 * 1024;
 
 /// Longer lines are skipped, but only up to this length, because the input may be infinite.
-pub(crate) const ENDLESS: u64 = 256 * 1024 * 1024;
+pub(crate) const MAX_SKIPPED_BYTES: u64 = 256 * 1024 * 1024;
 
-/// Returns the error for an entry that starts on `line` and exceeds [`ENDLESS`].
+/// Returns the error for an entry that starts on `line` and exceeds [`MAX_SKIPPED_BYTES`].
 pub(crate) fn endless(line: u64) -> io::Error {
     let message = format!(
         "the entry that starts on line {line} has no end within {} MiB; is it the right file?",
-        ENDLESS >> 20
+        MAX_SKIPPED_BYTES >> 20
     );
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
@@ -39,7 +39,7 @@ pub(crate) struct Line {
 impl<R: BufRead> Lines<R> {
     /// `lines` is the number of lines already consumed.
     pub(crate) fn new(input: R, lines: u64) -> Lines<R> {
-        Lines { input, number: lines, longest: LONGEST }
+        Lines { input, number: lines, longest: MAX_LINE_BYTES }
     }
 
     fn read(&mut self) -> io::Result<Option<Line>> {
@@ -52,8 +52,8 @@ impl<R: BufRead> Lines<R> {
         self.number += 1;
         let is_whole = text.last() == Some(&b'\n') || length < bound;
         if !is_whole {
-            length += self.input.by_ref().take(ENDLESS).skip_until(b'\n')? as u64;
-            if length > ENDLESS {
+            length += self.input.by_ref().take(MAX_SKIPPED_BYTES).skip_until(b'\n')? as u64;
+            if length > MAX_SKIPPED_BYTES {
                 return Err(endless(self.number));
             }
         }
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_too_long_is_passed_over() {
+    fn an_overlong_line_is_skipped() {
         let text = |text: &str| Some(text.as_bytes().to_vec());
         assert_eq!(
             lines(b"abcd\r\nabcde\nx\n"),

@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_has_its_name_only_when_it_is_whole() {
+    fn a_file_is_renamed_only_when_complete() {
         let directory = tempfile::tempdir().unwrap();
         let name = directory.path().join("dump.tsv");
         fs::write(&name, "old").unwrap();
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_one_goes_on_at_its_mark_without_what_came_after_it() {
+    fn resuming_truncates_to_the_checkpoint() {
         let directory = tempfile::tempdir().unwrap();
         let name = directory.path().join("dump.tsv");
         let (mut partial, _) = PartialFile::resume(&name, |_| true).unwrap();
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_that_does_not_fit_the_file_is_no_mark_and_a_new_export_begins_anew() {
+    fn an_invalid_checkpoint_or_a_new_export_starts_empty() {
         let directory = tempfile::tempdir().unwrap();
         let name = directory.path().join("dump.tsv");
         let mut partial = PartialFile::create(&name).unwrap();
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn an_export_goes_on_in_the_cluster_and_keyspace_where_it_began() {
+    fn a_checkpoint_matches_only_its_cluster_and_keyspace() {
         let (here, format) = (("4f2a".to_owned(), 1), OutputFormat::Tsv);
         assert!(checkpoint(1).matches("default", &here, format));
         for elsewhere in [("9c1d".to_owned(), 1), ("4f2a".to_owned(), 2)] {
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_not_read_the_old_file_may_not_read_the_new_one() {
+    fn the_new_file_keeps_the_old_permissions() {
         use std::os::unix::fs::PermissionsExt;
         let directory = tempfile::tempdir().unwrap();
         let name = directory.path().join("dump.tsv");
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cursor_file_beyond_the_limit_is_no_mark() {
+    fn an_oversized_cursor_file_is_ignored() {
         let directory = tempfile::tempdir().unwrap();
         let name = directory.path().join("dump.tsv");
         let partial = PartialFile::create(&name).unwrap();
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn two_cannot_be_made_at_a_time() {
+    fn a_second_writer_is_locked_out() {
         let directory = tempfile::tempdir().unwrap();
         let name = directory.path().join("dump.tsv");
         let mut first = PartialFile::create(&name).unwrap();

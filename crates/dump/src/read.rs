@@ -6,7 +6,7 @@ use std::{fmt, io};
 use kvorum_textfile::{Encoding, Position, TextFile, has_old_line_ends};
 
 use crate::csv::{Columns, CsvReader};
-use crate::format::content::{HEAD, looks_like, names_expiry};
+use crate::format::content::{HEAD, looks_like, mentions_expiry};
 use crate::jsonl::JsonReader;
 use crate::limits::shortened;
 use crate::tsv::{self, TsvOptions, TsvReader};
@@ -148,7 +148,7 @@ impl Reader {
         let position = text.position();
         let tsv = TsvOptions { has_escapes: !options.no_escapes, from_line };
         let parser = parser(format, text, &head, columns, tsv).map_err(Error::reading)?;
-        let has_expiries = format == Format::Jsonl && names_expiry(&head);
+        let has_expiries = format == Format::Jsonl && mentions_expiry(&head);
         Ok(Reader {
             parser: Some(parser),
             from_line,

@@ -157,7 +157,7 @@ mod tests {
     use super::*;
     use crate::Format;
     use crate::csv::Columns;
-    use crate::format::content::OLD_TEXT;
+    use crate::format::content::LEGACY_TEXT_NOTE;
     use crate::testing::{row, shown};
 
     fn parse(line: &[u8]) -> Result<Record, BadLine> {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn what_would_break_a_line_is_escaped_and_nothing_else() {
+    fn only_delimiters_and_ambiguous_backslashes_are_escaped() {
         assert_eq!(written(b"a\tb", b"c\nd\re\\n\"\0\xff"), b"a\\tb\tc\\nd\\re\\\\n\"\0\xff\n");
     }
 
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn blank_lines_are_no_pairs_and_any_end_ends_a_line() {
+    fn blank_lines_are_skipped_and_all_line_endings_work() {
         let tsv = |file: &str| shown(Format::Tsv, file.as_bytes(), Columns::default());
         let pair = |line, key: &str, value: &str| (line, key.to_owned(), value.to_owned());
         assert_eq!(tsv("a\tb\n\n  \r\nc\td"), [pair(1, "a", "b"), pair(4, "c", "d")]);
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn old_text_and_a_header_are_noted_once_and_stored() {
+    fn legacy_text_and_a_header_are_noted_once_and_stored() {
         let entries = crate::testing::read(
             Format::Tsv,
             b"Key\tValue\na\t\xe9\nb\t\xe9\n",
@@ -241,7 +241,7 @@ mod tests {
             entries.unwrap().into_iter().map(|entry| (entry.record.is_ok(), entry.note)).collect();
         assert_eq!(
             notes,
-            [(true, Some(HEADER.into())), (true, Some(OLD_TEXT.into())), (true, None)]
+            [(true, Some(HEADER.into())), (true, Some(LEGACY_TEXT_NOTE.into())), (true, None)]
         );
         let quoted = b"a\t\"b\"\n\"a\"\tb\nc\t\"{\"\"d\"\":1}\"\n";
         let quoted = crate::testing::read(Format::Tsv, quoted, Columns::default()).unwrap();
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_line_leaves_away_is_told() {
+    fn dropped_expiries_and_siblings_are_reported() {
         let mut line = Vec::new();
         let loss = write(&row(b"k", &[(b"new", Some(1)), (b"old", None)]), &mut line);
         assert_eq!(loss, Loss { expiry: true, siblings: true });
@@ -266,7 +266,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_come_back(key in bytes(), value in bytes()) {
+        fn any_bytes_round_trip(key in bytes(), value in bytes()) {
             let line = written(&key, &value);
             prop_assert_eq!(line.iter().filter(|&&byte| byte == b'\n').count(), 1);
             let pair = parse(line.strip_suffix(b"\n").unwrap()).unwrap();

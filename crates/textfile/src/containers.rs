@@ -28,7 +28,7 @@ const CONTAINERS: [(&[u8], &str, &str); 6] = [
 ];
 
 /// Returns the error for a file that starts with these bytes, if it is rejected.
-pub(crate) fn refusal(first: &[u8]) -> Option<Error> {
+pub(crate) fn rejection(first: &[u8]) -> Option<Error> {
     let compressed = |with, unpack| Some(Error::Compressed { with, unpack });
     let container = |kind, advice| Some(Error::Container { kind, advice });
     if let Some(&(_, with, unpack)) = COMPRESSED.iter().find(|row| first.starts_with(row.0)) {

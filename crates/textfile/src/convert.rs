@@ -41,12 +41,12 @@ impl<R: BufRead> Converted<R> {
             DecoderResult::InputEmpty => self.is_done = is_last,
             DecoderResult::OutputFull => {}
             DecoderResult::Malformed(..) => {
-                let (place, name) = (self.position, self.encoding.name());
-                let told = format!(
-                    "the sequence that ends at byte {place} is not valid {name}; is that the \
+                let (offset, name) = (self.position, self.encoding.name());
+                let message = format!(
+                    "the sequence that ends at byte {offset} is not valid {name}; is that the \
                      file's encoding?"
                 );
-                return Err(io::Error::new(io::ErrorKind::InvalidData, told));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, message));
             }
         }
         Ok(())

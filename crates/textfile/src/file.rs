@@ -10,7 +10,7 @@ use crate::containers::{TAR_HEADER, may_be_tar};
 use crate::convert::Converted;
 use crate::frames::Frames;
 use crate::members::Members;
-use crate::start::{ENOUGH, Start};
+use crate::start::{SNIFF_BYTES, Start};
 use crate::{Encoding, Error};
 
 const BUFFER: usize = 64 * 1024;
@@ -139,10 +139,10 @@ pub fn read_to_string(path: &Path, longest: u64) -> Result<String, Error> {
 
 /// Decompresses the source, then decodes it.
 fn text(source: Source, encoding: Encoding) -> Result<Source, Error> {
-    let (start, source) = started(source)?;
+    let (start, source) = sniff(source)?;
     let (start, source) = match start {
-        Start::Gzip => started(buffered(Members::new(source)))?,
-        Start::Zstd => started(buffered(Frames::new(source)))?,
+        Start::Gzip => sniff(buffered(Members::new(source)))?,
+        Start::Zstd => sniff(buffered(Frames::new(source)))?,
         _ => (start, source),
     };
     Ok(match (start, encoding) {
@@ -163,11 +163,11 @@ fn text(source: Source, encoding: Encoding) -> Result<Source, Error> {
 }
 
 /// Classifies the first bytes, and returns the source with them unconsumed.
-fn started(mut source: Source) -> Result<(Start, Source), Error> {
+fn sniff(mut source: Source) -> Result<(Start, Source), Error> {
     // One complete line is enough, unless it may be UTF-16, which has NUL bytes and may start with
     // an empty line.
     let is_line = |first: &[u8]| first.len() > 1 && first.ends_with(b"\n") && !first.contains(&0);
-    let needed = |first: &[u8]| if may_be_tar(first) { TAR_HEADER } else { ENOUGH };
+    let needed = |first: &[u8]| if may_be_tar(first) { TAR_HEADER } else { SNIFF_BYTES };
     let mut first = first(&mut source, |first| first.len() >= needed(first) || is_line(first))?;
     let start = match Start::of(&first)? {
         Start::Skippable => after_skippable(&mut first, &mut source)?,

@@ -7,9 +7,9 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 /// The window of `zstd --long=28`. The decoder keeps this much of the text in memory.
-const MOST_WINDOW: u64 = 256 << 20;
+const MAX_WINDOW: u64 = 256 << 20;
 /// The error kind for corruption, the same as the gzip decoder's.
-const DAMAGED: io::ErrorKind = io::ErrorKind::InvalidInput;
+const CORRUPT: io::ErrorKind = io::ErrorKind::InvalidInput;
 
 pub(crate) struct Frames<R> {
     source: R,
@@ -21,7 +21,7 @@ pub(crate) struct Frames<R> {
 impl<R: BufRead> Frames<R> {
     pub(crate) fn new(source: R) -> Self {
         let mut decoder = FrameDecoder::new();
-        decoder.set_max_window_size(MOST_WINDOW);
+        decoder.set_max_window_size(MAX_WINDOW);
         Self { source, decoder, is_within: false }
     }
 
@@ -45,7 +45,7 @@ impl<R: BufRead> Frames<R> {
                         "its zstd window is {} MiB, and the limit is {} MiB; unpack it first, \
                          with `zstd -d --long=31`",
                         requested >> 20,
-                        MOST_WINDOW >> 20
+                        MAX_WINDOW >> 20
                     );
                     return Err(io::Error::new(io::ErrorKind::InvalidData, why));
                 }
@@ -53,7 +53,7 @@ impl<R: BufRead> Frames<R> {
                     let why = "it needs a zstd dictionary; unpack it first, with `zstd -d -D`";
                     return Err(io::Error::new(io::ErrorKind::InvalidData, why));
                 }
-                Err(error) => return Err(io::Error::new(DAMAGED, error)),
+                Err(error) => return Err(io::Error::new(CORRUPT, error)),
             }
         }
         Ok(false)
@@ -72,16 +72,16 @@ impl<R: BufRead> Read for Frames<R> {
             while self.decoder.can_collect() == 0 && !self.decoder.is_finished() {
                 let next = BlockDecodingStrategy::UptoBlocks(1);
                 let decoded = self.decoder.decode_blocks(&mut self.source, next);
-                decoded.map_err(|error| io::Error::new(DAMAGED, error))?;
+                decoded.map_err(|error| io::Error::new(CORRUPT, error))?;
             }
             let read = self.decoder.read(into)?;
             if read > 0 || into.is_empty() {
                 return Ok(read);
             }
-            let told = self.decoder.get_checksum_from_data();
-            if told.is_some() && told != self.decoder.get_calculated_checksum() {
+            let stored = self.decoder.get_checksum_from_data();
+            if stored.is_some() && stored != self.decoder.get_calculated_checksum() {
                 let why = "the zstd checksum does not match";
-                return Err(io::Error::new(DAMAGED, why));
+                return Err(io::Error::new(CORRUPT, why));
             }
             self.is_within = false;
         }

@@ -8,7 +8,7 @@ use crate::{Error, containers};
 pub const MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The number of bytes that identify an encoding or a compression.
-pub(crate) const ENOUGH: usize = 64;
+pub(crate) const SNIFF_BYTES: usize = 64;
 
 const GZIP: &[u8] = b"\x1f\x8b\x08";
 const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
@@ -27,7 +27,7 @@ pub(crate) enum Start {
 }
 
 impl Start {
-    /// `first` holds at least [`ENOUGH`] bytes, a whole header if it may be tar, or the entire
+    /// `first` holds at least [`SNIFF_BYTES`] bytes, a whole header if it may be tar, or the entire
     /// input.
     pub(crate) fn of(first: &[u8]) -> Result<Self, Error> {
         // Check UTF-32 first: its little-endian mark starts with that of UTF-16. An empty UTF-16
@@ -38,16 +38,16 @@ impl Start {
         if let Some((encoding, length)) = encoding_rs::Encoding::for_bom(first) {
             return Ok(Self::Marked(encoding, length));
         }
-        if let Some(refusal) = containers::refusal(first) {
-            return Err(refusal);
+        if let Some(rejection) = containers::rejection(first) {
+            return Err(rejection);
         }
-        let first = &first[..first.len().min(ENOUGH)];
+        let first = &first[..first.len().min(SNIFF_BYTES)];
         match first {
             _ if first.starts_with(GZIP) => Ok(Self::Gzip),
             _ if first.starts_with(ZSTD) => Ok(Self::Zstd),
             [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Ok(Self::Skippable),
-            _ if has_nothing_but(first, 1) => Ok(Self::Marked(UTF_16LE, 0)),
-            _ if has_nothing_but(first, 0) => Ok(Self::Marked(UTF_16BE, 0)),
+            _ if has_alternating_zeros(first, 1) => Ok(Self::Marked(UTF_16LE, 0)),
+            _ if has_alternating_zeros(first, 0) => Ok(Self::Marked(UTF_16BE, 0)),
             _ => Ok(Self::Plain),
         }
     }
@@ -55,7 +55,7 @@ impl Start {
 
 /// Whether exactly every second byte, starting at `zero`, is 0, as for Latin letters in UTF-16. No
 /// UTF-8 text has that pattern.
-fn has_nothing_but(first: &[u8], zero: usize) -> bool {
+fn has_alternating_zeros(first: &[u8], zero: usize) -> bool {
     let alternate = |(at, byte): (usize, &u8)| (*byte == 0) == (at % 2 == zero);
     first.len() >= 4 && first.len().is_multiple_of(2) && first.iter().enumerate().all(alternate)
 }
@@ -72,8 +72,8 @@ fn has_nothing_but(first: &[u8], zero: usize) -> bool {
 #[must_use]
 pub fn needs_mark(first: &[u8]) -> bool {
     let few = &first[..first.len().min(4)];
-    has_nothing_but(few, 0)
-        || has_nothing_but(few, 1)
+    has_alternating_zeros(few, 0)
+        || has_alternating_zeros(few, 1)
         || !matches!(Start::of(first), Ok(Start::Plain))
 }
 
@@ -91,8 +91,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn archives_that_are_not_unpacked_here_are_told_with_what_unpacks_them() {
-        for (first, told) in [
+    fn unsupported_archives_are_rejected_with_advice() {
+        for (first, advice) in [
             (&b"\xfd7zXZ\0\0\x04"[..], "`xz -d`"),
             (b"BZh91AY&SY", "`bzip2 -d`"),
             (b"\x04\x22\x4d\x18", "`lz4 -d`"),
@@ -102,13 +102,13 @@ mod tests {
             (b"\0\0\xfe\xff\0\0\0a", "UTF-32"),
         ] {
             let error = Start::of(first).unwrap_err().to_string();
-            assert!(error.contains(told), "{error}");
+            assert!(error.contains(advice), "{error}");
             assert!(needs_mark(first));
         }
     }
 
     #[test]
-    fn text_that_only_begins_like_an_archive_is_text() {
+    fn text_that_resembles_a_magic_number_is_text() {
         for first in
             [&b"BZhang\tx"[..], b"7zip\tx", b"PKW\tx", b"(\xb5\tx", b"a\0", b"", b"\x1f\x8b"]
         {
@@ -119,7 +119,7 @@ mod tests {
     proptest! {
         /// If a prefix needs no mark, it is read unchanged regardless of the bytes that follow.
         #[test]
-        fn what_needs_no_mark_is_plain_with_anything_behind_it(
+        fn a_prefix_that_needs_no_mark_stays_plain_with_any_suffix(
             first in prop::collection::vec(
                 prop_oneof![Just(0), Just(b'a'), Just(0xff), Just(0xfe), any::<u8>()],
                 4..20,

@@ -10,7 +10,7 @@ use crate::output;
 
 /// Placeholder for the keyspace names, replaced by a shell-specific command substitution.
 const NAMES: &str = "KVORUM_KEYSPACES";
-const ASK: &str = "kvctl --timeout 1s keyspace list --names 2>/dev/null";
+const LIST_KEYSPACES: &str = "kvctl --timeout 1s keyspace list --names 2>/dev/null";
 const LEVELS: [&str; 7] = ["one", "two", "three", "quorum", "all", "local_quorum", "each_quorum"];
 
 pub(crate) fn print(shell: Shell, format: Output) -> Result<(), Failure> {
@@ -28,11 +28,12 @@ fn script(shell: Shell) -> String {
     clap_complete::generate(shell, &mut known(args::definition()), "kvctl", &mut script);
     let script = String::from_utf8_lossy(&script);
     match shell {
-        Shell::Bash => script.replace(NAMES, &format!("$({ASK})")),
-        Shell::Zsh => {
-            script.replace(&format!("({NAMES})"), &format!("{{compadd -- ${{(f)\"$({ASK})\"}}}}"))
-        }
-        Shell::Fish => script.replace(&format!("{NAMES}\\t''"), &format!("({ASK})")),
+        Shell::Bash => script.replace(NAMES, &format!("$({LIST_KEYSPACES})")),
+        Shell::Zsh => script.replace(
+            &format!("({NAMES})"),
+            &format!("{{compadd -- ${{(f)\"$({LIST_KEYSPACES})\"}}}}"),
+        ),
+        Shell::Fish => script.replace(&format!("{NAMES}\\t''"), &format!("({LIST_KEYSPACES})")),
         _ => script.into_owned(),
     }
 }
@@ -62,10 +63,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scripts_know_levels_formats_and_how_to_ask_for_keyspaces() {
+    fn scripts_complete_levels_formats_and_keyspaces() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let script = script(shell);
-            for word in ["each_quorum", "jsonl", ASK] {
+            for word in ["each_quorum", "jsonl", LIST_KEYSPACES] {
                 assert!(script.contains(word), "{shell} script does not contain {word}");
             }
         }

@@ -31,7 +31,7 @@ pub(crate) struct PutArgs {
     #[arg(short, long = "write-level", value_name = "LEVEL")]
     pub(crate) write: Option<Level>,
     #[command(flatten)]
-    pub(crate) counting: Counting,
+    pub(crate) quorum: QuorumArgs,
     /// Retry an indeterminate write until --timeout
     #[arg(long)]
     pub(crate) retry: bool,
@@ -71,7 +71,7 @@ pub(crate) struct GetArgs {
     #[arg(short, long = "read-level", value_name = "LEVEL")]
     pub(crate) read: Option<Level>,
     #[command(flatten)]
-    pub(crate) counting: Counting,
+    pub(crate) quorum: QuorumArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -92,7 +92,7 @@ pub(crate) struct DelArgs {
     #[arg(short, long = "write-level", value_name = "LEVEL")]
     pub(crate) write: Option<Level>,
     #[command(flatten)]
-    pub(crate) counting: Counting,
+    pub(crate) quorum: QuorumArgs,
     /// Retry an indeterminate delete until --timeout
     #[arg(long)]
     pub(crate) retry: bool,
@@ -126,7 +126,7 @@ pub(crate) struct CountArgs {
 
 /// Strict or sloppy quorum. Without either flag, the keyspace's setting applies.
 #[derive(Debug, Clone, Copy, clap::Args)]
-pub(crate) struct Counting {
+pub(crate) struct QuorumArgs {
     /// Strict quorum: count only the key's replicas, never fallback nodes
     #[arg(long, conflicts_with = "sloppy")]
     pub(crate) strict: bool,
@@ -135,7 +135,7 @@ pub(crate) struct Counting {
     pub(crate) sloppy: bool,
 }
 
-impl Counting {
+impl QuorumArgs {
     pub(crate) fn consistency(self) -> Option<Consistency> {
         match (self.strict, self.sloppy) {
             (true, _) => Some(Consistency::Strict),

@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn words_of_other_tools_lead_to_the_command_that_does_their_job() {
+    fn commands_of_other_tools_suggest_the_kvctl_equivalent() {
         for (line, advice) in [
             ("kvctl set k v", "`kvctl put KEY VALUE`"),
             ("kvctl GET k", "`kvctl get`"),

@@ -14,7 +14,7 @@ fn the_definition_is_consistent() {
 }
 
 #[test]
-fn global_flags_stand_before_or_after_the_command() {
+fn global_flags_work_before_or_after_the_command() {
     let flags = "-e a:1,b:2 -k sessions -o json --timeout 300ms";
     for line in [format!("kvctl {flags} get key"), format!("kvctl get key {flags}")] {
         let global = parse(&line).unwrap().global;
@@ -34,7 +34,7 @@ fn values_may_be_negative_numbers_or_a_dash() {
 }
 
 #[test]
-fn a_status_is_watched_when_asked_for() {
+fn status_accepts_watch_and_interval() {
     for (line, watches, interval) in [
         ("kvctl status", false, None),
         ("kvctl status --watch --interval 2s", true, Some(Duration::from_secs(2))),
@@ -45,7 +45,7 @@ fn a_status_is_watched_when_asked_for() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_command_lines_are_rejected() {
     for line in [
         "kvctl",
         "kvctl frob",
@@ -77,7 +77,7 @@ fn what_makes_no_sense_is_refused() {
 }
 
 #[test]
-fn strict_or_sloppy_is_asked_for_and_otherwise_left_to_the_keyspace() {
+fn strict_and_sloppy_override_the_keyspace_default() {
     let cases = [
         ("", None),
         (" --strict", Some(Consistency::Strict)),
@@ -85,13 +85,13 @@ fn strict_or_sloppy_is_asked_for_and_otherwise_left_to_the_keyspace() {
     ];
     for command in ["put a b", "get a", "del a"] {
         for (flag, consistency) in cases {
-            let counting = match parse(&format!("kvctl {command}{flag}")).unwrap().command {
-                Command::Put(PutArgs { counting, .. })
-                | Command::Get(GetArgs { counting, .. })
-                | Command::Del(DelArgs { counting, .. }) => counting,
+            let quorum = match parse(&format!("kvctl {command}{flag}")).unwrap().command {
+                Command::Put(PutArgs { quorum, .. })
+                | Command::Get(GetArgs { quorum, .. })
+                | Command::Del(DelArgs { quorum, .. }) => quorum,
                 other => panic!("{other:?}"),
             };
-            assert_eq!(counting.consistency(), consistency, "{command}{flag}");
+            assert_eq!(quorum.consistency(), consistency, "{command}{flag}");
         }
         assert!(parse(&format!("kvctl {command} --strict --sloppy")).is_err(), "{command}");
     }
@@ -99,7 +99,7 @@ fn strict_or_sloppy_is_asked_for_and_otherwise_left_to_the_keyspace() {
 }
 
 #[test]
-fn only_a_write_is_asked_for_again_and_only_if_told_so() {
+fn retry_is_opt_in_and_only_for_writes() {
     for command in ["put a b", "del a"] {
         assert!(
             !parse(&format!("kvctl {command}")).unwrap().command.retry_indeterminate(),

@@ -79,11 +79,11 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
         commands: args.add.as_deref().zip(args.remove.as_deref()).filter(|_| !args.dry_run),
         autoscaler: Autoscaler::new(policy),
         log: Log::new(target.wants_json(), args.dry_run),
-        began: Instant::now(),
+        started: Instant::now(),
     };
     loop {
         match target.client.status().await {
-            Ok(status) => scaler.look(&status).await?,
+            Ok(status) => scaler.poll(&status).await?,
             Err(error) => scaler.log.failure(None, Failure::of("look at the nodes", &error))?,
         }
         tokio::time::sleep(interval).await;
@@ -97,12 +97,12 @@ struct Scaler<'a> {
     commands: Option<(&'a str, &'a str)>,
     autoscaler: Autoscaler,
     log: Log,
-    began: Instant,
+    started: Instant,
 }
 
 impl Scaler<'_> {
-    async fn look(&mut self, status: &Status) -> Result<(), Failure> {
-        let to_stop = match self.autoscaler.observe(self.began.elapsed(), status) {
+    async fn poll(&mut self, status: &Status) -> Result<(), Failure> {
+        let to_stop = match self.autoscaler.observe(self.started.elapsed(), status) {
             Ok(names) => names,
             Err(why) => return self.log.event(Action::Wait, None, &why.to_string()),
         };
@@ -115,13 +115,13 @@ impl Scaler<'_> {
                 self.call(remove, Some(name)).await?;
             }
         }
-        self.autoscaler.start_cooldown(self.began.elapsed());
+        self.autoscaler.start_cooldown(self.started.elapsed());
         Ok(())
     }
 
     async fn scale(&mut self, status: &Status) -> Result<(), Failure> {
         let problems = if is_rebalancing(status) { self.problems().await } else { Vec::new() };
-        match self.autoscaler.decide(self.began.elapsed(), status, &problems) {
+        match self.autoscaler.decide(self.started.elapsed(), status, &problems) {
             Decision::Wait(why) => return self.log.event(Action::Wait, None, &why),
             Decision::Add(why) => {
                 self.log.event(Action::Add, None, &why)?;
@@ -143,7 +143,7 @@ impl Scaler<'_> {
                 return self.log.event(Action::Error, None, &format!("cannot carry out {other:?}"));
             }
         }
-        self.autoscaler.start_cooldown(self.began.elapsed());
+        self.autoscaler.start_cooldown(self.started.elapsed());
         Ok(())
     }
 
@@ -154,7 +154,7 @@ impl Scaler<'_> {
     }
 
     async fn decommission(&mut self, status: &Status, name: &str) -> Result<(), Failure> {
-        self.autoscaler.decommission_requested(self.began.elapsed(), status, name);
+        self.autoscaler.decommission_requested(self.started.elapsed(), status, name);
         let leave = NodeChange::Leave { names: vec![name.to_owned()], force: false };
         match self.target.client.change_nodes(leave).await {
             Ok(layout) => {

@@ -93,7 +93,7 @@ fn level(level: Option<Level>) -> String {
     level.map_or_else(|| "default".to_owned(), |level| level.to_string())
 }
 
-fn lifetime(ttl: Option<Duration>) -> String {
+fn ttl_text(ttl: Option<Duration>) -> String {
     ttl.map_or_else(|| "none".to_owned(), |ttl| humantime::format_duration(ttl).to_string())
 }
 
@@ -120,7 +120,7 @@ fn table(keyspaces: &[Keyspace]) -> String {
             Cell::from(level(keyspace.write)),
             Cell::from(keyspace.min_read),
             Cell::from(keyspace.min_write),
-            Cell::from(lifetime(keyspace.ttl)),
+            Cell::from(ttl_text(keyspace.ttl)),
             Cell::from(keyspace.consistency),
         ]);
     }
@@ -139,7 +139,7 @@ fn lines(keyspace: &Keyspace) -> String {
         level(keyspace.write),
         keyspace.min_read,
         keyspace.min_write,
-        lifetime(keyspace.ttl),
+        ttl_text(keyspace.ttl),
         keyspace.consistency,
     )
 }
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn the_json_is_that_of_the_contract() {
+    fn json_shape_is_stable() {
         let all = Keyspaces { keyspaces: vec![carts()], version: 4 };
         let text = serde_json::to_string(&all).unwrap();
         let carts = concat!(
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn people_see_aligned_text() {
+    fn text_output_is_aligned() {
         let mut plain = Keyspace { name: "default".into(), id: 1, mode: "lww".into(), ..carts() };
         (plain.write, plain.ttl, plain.consistency) = (None, None, Consistency::Sloppy);
         let text = table(&[plain, carts()]);

@@ -10,7 +10,7 @@ use kvorum_client::{
 };
 
 use crate::KVCTL;
-use crate::args::pace;
+use crate::args::parse_rate;
 use crate::cluster::node::NodeCommand;
 use crate::output::{Align, Cell, Table, age, print, print_json, size, wrapped};
 use crate::target::Target;
@@ -41,7 +41,7 @@ pub(crate) enum LayoutCommand {
 If the change would be rejected, the plan fails with the same exit code.")]
     Plan {
         #[command(subcommand)]
-        change: Planned,
+        change: PlannedChange,
     },
     /// Set the transfer rate for rebalancing
     #[command(after_help = "Examples:
@@ -52,7 +52,7 @@ The rate is stored in the cluster, so it also applies to nodes that join later.
 A node started with --transfer-rate uses that until the next `layout rate`.")]
     Rate {
         /// Bytes per second that each node may receive, or `auto`
-        #[arg(value_name = "SIZE", value_parser = pace)]
+        #[arg(value_name = "SIZE", value_parser = parse_rate)]
         rate: u64,
     },
     /// Change the replication factor
@@ -75,7 +75,7 @@ A node started with --transfer-rate uses that until the next `layout rate`.")]
 
 /// The changes that `layout plan` accepts.
 #[derive(Debug, Subcommand)]
-pub(crate) enum Planned {
+pub(crate) enum PlannedChange {
     #[command(flatten)]
     Node(NodeCommand),
     /// Change the replication factor
@@ -92,12 +92,12 @@ pub(crate) enum Planned {
 pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), Failure> {
     match command {
         LayoutCommand::Show { watch } => {
-            let mut layout = ask(target).await?;
+            let mut layout = fetch(target).await?;
             if watch {
                 // Each call starts at the next endpoint. Query all of them, because some may not
                 // have seen the latest change yet.
                 for _ in 1..target.endpoints.split(',').count() {
-                    layout = ask(target)
+                    layout = fetch(target)
                         .await
                         .ok()
                         .filter(|it| it.epoch > layout.epoch)
@@ -116,10 +116,10 @@ pub(crate) async fn run(target: &Target, command: LayoutCommand) -> Result<(), F
     }
 }
 
-async fn plan(target: &Target, planned: Planned) -> Result<(), Failure> {
-    let (deed, options, change): (_, _, NodeChange) = match planned {
-        Planned::Node(command) => (command.deed(), command.options(), command.into()),
-        Planned::Replicate { replication, force } => {
+async fn plan(target: &Target, planned: PlannedChange) -> Result<(), Failure> {
+    let (action, options, change): (_, _, NodeChange) = match planned {
+        PlannedChange::Node(command) => (command.action(), command.options(), command.into()),
+        PlannedChange::Replicate { replication, force } => {
             let options = NodeChangeOptions::new().force(force);
             (REPLICATE.to_owned(), options, NodeChange::Replicate(replication))
         }
@@ -136,8 +136,8 @@ async fn plan(target: &Target, planned: Planned) -> Result<(), Failure> {
     if let Some(layout) = layout {
         print_report(target, &target.client.plan_report(layout).await)?;
     }
-    verdict.map_err(|error| Failure::of(&deed, &error))?;
-    check(target, &change, options, &deed).await
+    verdict.map_err(|error| Failure::of(&action, &error))?;
+    check(target, &change, options, &action).await
 }
 
 async fn set_rate(target: &Target, rate: u64) -> Result<(), Failure> {
@@ -159,19 +159,19 @@ pub(crate) async fn change(
     target: &Target,
     change: NodeChange,
     options: NodeChangeOptions,
-    deed: &str,
+    action: &str,
     waits: bool,
 ) -> Result<(), Failure> {
-    check(target, &change, options, deed).await?;
+    check(target, &change, options, action).await?;
     let changed = target.client.change_nodes_with(change, options).await;
-    let mut layout = changed.map_err(|error| Failure::of(deed, &error))?;
+    let mut layout = changed.map_err(|error| Failure::of(action, &error))?;
     if waits {
         layout = wait(target, layout).await?;
     }
     show(target, layout).await
 }
 
-async fn ask(target: &Target) -> Result<Layout, Failure> {
+async fn fetch(target: &Target) -> Result<Layout, Failure> {
     target.client.layout().await.map_err(|error| Failure::of("show the layout", &error))
 }
 
@@ -179,7 +179,7 @@ async fn ask(target: &Target) -> Result<Layout, Failure> {
 async fn wait(target: &Target, layout: Layout) -> Result<Layout, Failure> {
     let line = ProgressLine::new(KVCTL, None);
     let start = Instant::now();
-    let mut most = 0;
+    let mut total = 0;
     let mut printed = Vec::new();
     let show = |layout: &Layout, is_stuck| {
         // A warning that clears and recurs is printed again.
@@ -187,11 +187,11 @@ async fn wait(target: &Target, layout: Layout) -> Result<Layout, Failure> {
             line.complain(warning);
         }
         printed.clone_from(&layout.warnings);
-        most = most.max(layout.moves.len());
+        total = total.max(layout.moves.len());
         if is_stuck {
-            line.say(|| format!("stuck, with {} of {most} replicas to move", layout.moves.len()));
+            line.say(|| format!("stuck, with {} of {total} replicas to move", layout.moves.len()));
         } else {
-            line.say(|| progress(layout, most, start.elapsed()));
+            line.say(|| progress(layout, total, start.elapsed()));
         }
     };
     let settled = target.client.wait_for_rebalance(layout, show).await;
@@ -210,27 +210,27 @@ async fn check(
     target: &Target,
     change: &NodeChange,
     options: NodeChangeOptions,
-    deed: &str,
+    action: &str,
 ) -> Result<(), Failure> {
     let checked = target.client.check_replica_reduction(change, options).await;
-    checked.map_err(|error| Failure::of(deed, &error))
+    checked.map_err(|error| Failure::of(action, &error))
 }
 
 /// Formats the remaining moves, and an estimate of the remaining time at the rate so far.
-fn progress(layout: &Layout, most: usize, elapsed: Duration) -> String {
+fn progress(layout: &Layout, total: usize, elapsed: Duration) -> String {
     let left = layout.moves.len();
     if left == 0 {
         return "all replicas have moved; handing off the remaining hints: see `kvctl hints`"
             .to_owned();
     }
-    let time = match most - left {
+    let time = match total - left {
         0 => String::new(),
         done => {
             let left = elapsed.as_millis() as u64 * left as u64 / done as u64;
             format!(", about {} left", age(left))
         }
     };
-    format!("{left} of {most} replicas to move, {}{time}", size(layout.bytes))
+    format!("{left} of {total} replicas to move, {}{time}", size(layout.bytes))
 }
 
 async fn show(target: &Target, layout: Layout) -> Result<(), Failure> {
@@ -276,7 +276,9 @@ fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
     let head = format!("{partitions} partitions, replication {replication}\n");
     let moving = match moves.len() {
         0 => "no rebalancing in progress\n".to_owned(),
-        count => format!("{count} replicas to move, about {}\n{}", size(*bytes), ways(layout)),
+        count => {
+            format!("{count} replicas to move, about {}\n{}", size(*bytes), moves_by_route(layout))
+        }
     };
     let time = estimate.map(|it| wrapped(&estimate_text(it), WIDTH)).unwrap_or_default();
     let warnings = layout.warnings.iter().map(|it| wrapped(&format!("warning: {it}"), WIDTH));
@@ -284,18 +286,18 @@ fn text(layout: &Layout, estimate: Option<&RebalanceEstimate>) -> String {
 }
 
 /// Formats the number of moves for each source and destination.
-fn ways(layout: &Layout) -> String {
-    let mut ways: BTreeMap<(Option<&str>, Option<&str>), usize> = BTreeMap::new();
+fn moves_by_route(layout: &Layout) -> String {
+    let mut moves_by_route: BTreeMap<(Option<&str>, Option<&str>), usize> = BTreeMap::new();
     for it in &layout.moves {
-        *ways.entry((it.from.as_deref(), it.to.as_deref())).or_default() += 1;
+        *moves_by_route.entry((it.from.as_deref(), it.to.as_deref())).or_default() += 1;
     }
-    let way = |((from, to), count): ((Option<&str>, Option<&str>), usize)| match (from, to) {
+    let route_line = |((from, to), count): ((Option<&str>, Option<&str>), usize)| match (from, to) {
         (Some(from), Some(to)) => format!("  {count} from {from} to {to}\n"),
         (None, Some(to)) => format!("  {count} more on {to}\n"),
         (Some(from), None) => format!("  {count} fewer on {from}\n"),
         (None, None) => String::new(),
     };
-    ways.into_iter().map(way).collect()
+    moves_by_route.into_iter().map(route_line).collect()
 }
 
 #[cfg(test)]
@@ -334,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn who_holds_what_is_shown_with_what_is_on_its_way() {
+    fn text_shows_placement_and_pending_moves() {
         let expected = "\
 4 partitions, replication 3
 NAME  STATE  DC   RACK   WEIGHT  REPLICAS  TARGET
@@ -350,22 +352,22 @@ warning: n3 is down
     }
 
     #[test]
-    fn moves_take_as_long_as_the_node_needs_that_is_done_last() {
+    fn the_estimate_follows_the_slowest_node() {
         let mut layout = layout();
         layout.moves[0].to = Some("n5".into());
-        let told = |n5| {
+        let shown = |n5| {
             let rate = |node: &str| Some(if node == "n5" { n5 } else { 100_000 });
             estimate_text(&RebalanceEstimate::new(&layout, rate).unwrap())
         };
-        assert!(told(100_000).starts_with("estimated time: 20.0 s at 100.0 kB/s to n4"));
-        assert!(told(10_000).starts_with("estimated time: 100.0 s at 10.0 kB/s to n5"));
+        assert!(shown(100_000).starts_with("estimated time: 20.0 s at 100.0 kB/s to n4"));
+        assert!(shown(10_000).starts_with("estimated time: 100.0 s at 10.0 kB/s to n5"));
         layout.moves.iter_mut().for_each(|it| it.to = None);
         assert!(RebalanceEstimate::new(&layout, |_| None).is_none());
     }
 
     #[test]
-    fn what_is_left_is_reckoned_from_what_was_done() {
-        let told = progress(&layout(), 5, Duration::from_secs(10));
-        assert_eq!(told, "3 of 5 replicas to move, 3.0 MB, about 15.0 s left");
+    fn remaining_time_is_extrapolated_from_progress() {
+        let shown = progress(&layout(), 5, Duration::from_secs(10));
+        assert_eq!(shown, "3 of 5 replicas to move, 3.0 MB, about 15.0 s left");
     }
 }

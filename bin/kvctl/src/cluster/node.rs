@@ -119,7 +119,7 @@ impl NodeCommand {
     }
 
     /// Describes the action, for error messages.
-    pub(crate) fn deed(&self) -> String {
+    pub(crate) fn action(&self) -> String {
         let of = |verb: &str, name: &String| format!("{verb} node {}", quoted(name.as_bytes()));
         match self {
             Self::Add { name, .. } => of("add", name),
@@ -144,7 +144,7 @@ impl From<NodeCommand> for NodeChange {
 }
 
 pub(crate) async fn run(target: &Target, command: NodeCommand, waits: bool) -> Result<(), Failure> {
-    let deed = command.deed();
+    let action = command.action();
     let options = command.options();
-    layout::change(target, command.into(), options, &deed, waits).await
+    layout::change(target, command.into(), options, &action, waits).await
 }

@@ -11,21 +11,21 @@ use crate::output::{Align, Cell, Table, age, print, print_json, quoted, size};
 use crate::target::Target;
 
 /// Time that nodes need to count their pending comparisons.
-const COUNTED: Duration = Duration::from_millis(1100);
+const COUNT_DELAY: Duration = Duration::from_millis(1100);
 
 pub(crate) async fn run(target: &Target, args: Repair) -> Result<(), Failure> {
     let (begin, bytes_per_second) = (args.rate.is_none(), args.rate);
     let options = RepairOptions { begin, bytes_per_second, ..RepairOptions::default() };
-    let mut found = ask(target, options).await?;
+    let mut found = fetch(target, options).await?;
     if args.watch {
         found = wait(target, found).await?;
     } else if options.begin {
         // Nodes count their pending comparisons shortly after the repair starts.
-        tokio::time::sleep(COUNTED).await;
-        found = ask(target, RepairOptions::default()).await?;
+        tokio::time::sleep(COUNT_DELAY).await;
+        found = fetch(target, RepairOptions::default()).await?;
     }
     for member in &found.unanswered {
-        KVCTL.complain(&missing(member));
+        KVCTL.complain(&unresponsive_note(member));
     }
     let failure = failure(&found, args.watch);
     let shown =
@@ -33,7 +33,7 @@ pub(crate) async fn run(target: &Target, args: Repair) -> Result<(), Failure> {
     shown.and(failure.map_or(Ok(()), Err))
 }
 
-async fn ask(target: &Target, options: RepairOptions) -> Result<Repairs, Failure> {
+async fn fetch(target: &Target, options: RepairOptions) -> Result<Repairs, Failure> {
     let found = target.client.repair(options).await;
     found.map_err(|error| Failure::of("list the members", &error))
 }
@@ -41,12 +41,12 @@ async fn ask(target: &Target, options: RepairOptions) -> Result<Repairs, Failure
 /// Waits until no comparisons are pending.
 async fn wait(target: &Target, found: Repairs) -> Result<Repairs, Failure> {
     let line = ProgressLine::new(KVCTL, None);
-    let (begun, mut first) = (Instant::now(), None);
+    let (started, mut first) = (Instant::now(), None);
     let show = |found: &Repairs| {
         if found.nodes.iter().all(|node| node.counted) {
             let waiting: u64 = found.nodes.iter().map(|node| node.waiting).sum();
-            let (most, since) = *first.get_or_insert((waiting, begun.elapsed()));
-            line.say(|| progress(&found.nodes, most, begun.elapsed() - since));
+            let (most, since) = *first.get_or_insert((waiting, started.elapsed()));
+            line.say(|| progress(&found.nodes, most, started.elapsed() - since));
         }
     };
     let found = target.client.wait_for_repair(found, show).await;
@@ -93,13 +93,13 @@ fn text(nodes: &[NodeRepair]) -> String {
             waiting.into(),
             node.keys.into(),
             size(node.bytes).into(),
-            pace(node.bytes_per_second).into(),
+            rate_text(node.bytes_per_second).into(),
         ]);
     }
     table.render(false)
 }
 
-fn pace(bytes_per_second: u64) -> String {
+fn rate_text(bytes_per_second: u64) -> String {
     match bytes_per_second {
         0 => "auto".to_owned(),
         bytes => format!("{}/s", size(bytes)),
@@ -107,7 +107,7 @@ fn pace(bytes_per_second: u64) -> String {
 }
 
 /// Formats the note for an unresponsive member.
-fn missing(member: &Unanswered) -> String {
+fn unresponsive_note(member: &Unanswered) -> String {
     let Unanswered { name, state, error } = member;
     format!("note: {}, which is {state}, did not respond: {error}", quoted(name.as_bytes()))
 }
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_in_step_when_it_agrees_with_all_others_since_the_last_of_them_did() {
+    fn a_partition_is_in_sync_only_if_all_replicas_agree() {
         let nodes = [
             node("n1", &[Some(50), Some(7), Some(90), Some(80)]),
             node("n2", &[Some(50), None, Some(90), Some(80)]),
@@ -181,10 +181,10 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_is_reckoned_from_what_was_done() {
+    fn remaining_time_is_extrapolated_from_progress() {
         let mut node = node("n1", &[]);
         node.waiting = 30;
-        let told = progress(&[node], 40, Duration::from_secs(10));
-        assert_eq!(told, "30 of 40 to compare, about 30.0 s left; 12 keys fetched, 34.0 MB read");
+        let line = progress(&[node], 40, Duration::from_secs(10));
+        assert_eq!(line, "30 of 40 to compare, about 30.0 s left; 12 keys fetched, 34.0 MB read");
     }
 }

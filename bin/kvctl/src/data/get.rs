@@ -6,10 +6,10 @@ use kvorum_dump::{Expiry, OutputFormat, Record, Value};
 
 use crate::KVCTL;
 use crate::args::{self, GetArgs};
-use crate::data::several::Several;
+use crate::data::several::MissingKeys;
 use crate::output::terminal::print_data;
-use crate::output::{note_stand_in, print, print_json, quoted, unix_ms};
-use crate::target::{Target, doing};
+use crate::output::{note_fallback, print, print_json, quoted, unix_ms};
+use crate::target::{Target, key_action};
 
 pub(crate) async fn run(target: &Target, get: GetArgs) -> Result<(), Failure> {
     if get.show_context && get.keys.len() > 1 {
@@ -29,8 +29,8 @@ pub(crate) async fn run(target: &Target, get: GetArgs) -> Result<(), Failure> {
         (false, 1) => Style::Values,
         (false, _) => Style::Pairs,
     };
-    let options = GetOptions::new().level(get.read).consistency(get.counting.consistency());
-    let mut several = Several::default();
+    let options = GetOptions::new().level(get.read).consistency(get.quorum.consistency());
+    let mut several = MissingKeys::default();
     for key in get.keys.into_iter().map(args::bytes) {
         several.add(one(target, key, &options, style, get.show_context).await)?;
     }
@@ -56,7 +56,7 @@ async fn one(
     show_context: bool,
 ) -> Result<(), Failure> {
     let got = target.client.get_with(key.clone(), options).await;
-    let got = got.map_err(|error| Failure::of(&doing("read", &key), &error).offering("-r"))?;
+    let got = got.map_err(|error| Failure::of(&key_action("read", &key), &error).offering("-r"))?;
     if show_context {
         let none = || {
             format!("cannot show the context of {}: the node has none yet; try again", quoted(&key))
@@ -70,7 +70,7 @@ async fn one(
         print_json(&json::get(&key, &got, unix_ms()))?;
     } else {
         print_data(&shown(&key, &got, style))?;
-        note_stand_in(&got.replicas);
+        note_fallback(&got.replicas);
         if got.versions.len() > 1 {
             let (count, context) =
                 (got.versions.len(), json::encode_context(&got.context).unwrap_or_default());
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn the_json_is_that_of_the_contract() {
+    fn json_shape_is_stable() {
         let text =
             |key: &[u8], values| serde_json::to_string(&json::get(key, &got(values), 0)).unwrap();
         let replicas = r#""replicas":{"wanted":2,"answered":2,"agreed":1,"sloppy":false}}"#;
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_printed_as_they_are_and_of_several_keys_with_the_key() {
+    fn values_are_printed_raw_or_as_tsv_for_multiple_keys() {
         let got = got(&[b"a\xff", b""]);
         let shown = |style| shown(&"k\t".into(), &got, style);
         assert_eq!(shown(Style::Values), b"a\xff\n\n");

@@ -7,28 +7,28 @@ use kvorum_client::{Bytes, PutOptions};
 
 use crate::args::{self, PutArgs};
 use crate::output::{Write, print_written};
-use crate::target::{Target, doing};
+use crate::target::{Target, key_action};
 
 /// Upper bound on any cluster's value size limit. Input beyond this is not read.
-const LONGEST_VALUE: u64 = 2 * 1024 * 1024;
+const MAX_VALUE_BYTES: u64 = 2 * 1024 * 1024;
 
 pub(crate) async fn run(target: &Target, put: PutArgs) -> Result<(), Failure> {
     let key = args::bytes(put.key);
     let value = if put.value == "-" { read_stdin().await? } else { args::bytes(put.value) };
     let options =
         PutOptions::new().level(put.write).ttl(put.ttl).context(put.context.unwrap_or_default());
-    let options = options.consistency(put.counting.consistency());
+    let options = options.consistency(put.quorum.consistency());
     let options = if put.no_ttl { options.forever() } else { options };
     let written = target.client.put_with(key.clone(), value, &options).await;
     let written =
-        written.map_err(|error| Failure::of(&doing("write", &key), &error).offering("-w"))?;
+        written.map_err(|error| Failure::of(&key_action("write", &key), &error).offering("-w"))?;
     print_written(target.wants_json(), Write::Stored, &key, &written)
 }
 
 async fn read_stdin() -> Result<Bytes, Failure> {
     let read = tokio::task::spawn_blocking(|| {
         let mut value = Vec::new();
-        std::io::stdin().lock().take(LONGEST_VALUE + 1).read_to_end(&mut value).map(|_| value)
+        std::io::stdin().lock().take(MAX_VALUE_BYTES + 1).read_to_end(&mut value).map(|_| value)
     });
     let value = match read.await {
         Ok(Ok(value)) => value,
@@ -39,7 +39,7 @@ async fn read_stdin() -> Result<Bytes, Failure> {
         }
         Err(panicked) => std::panic::resume_unwind(panicked.into_panic()),
     };
-    if value.len() as u64 > LONGEST_VALUE {
+    if value.len() as u64 > MAX_VALUE_BYTES {
         let message = "cannot put the value from standard input: it is longer than 2 MiB; split it";
         return Err(Failure::new(Exit::Refused, message));
     }

@@ -14,7 +14,7 @@ use crate::target::Target;
 
 /// Output state of a scan.
 #[derive(Debug)]
-struct Shown {
+struct ScanOutput {
     json: bool,
     keys_only: bool,
     rows: u64,
@@ -25,7 +25,7 @@ struct Shown {
 }
 
 pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> {
-    let mut shown = Shown::new(target.wants_json(), args.keys_only);
+    let mut shown = ScanOutput::new(target.wants_json(), args.keys_only);
     let prefix = args.prefix.map(args::bytes).unwrap_or_default();
     let mut options = ScanOptions::new().prefix(prefix).limit(args.limit).level(args.read);
     if args.keys_only {
@@ -35,9 +35,9 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
     // Print nothing if the first page fails.
     let mut page = next_page(&mut scan, &shown).await?;
     print(shown.begin())?;
-    while let Some(come) = page {
+    while let Some(current) = page {
         let is_first = shown.rows == 0;
-        let mut rows = shown.page(&come);
+        let mut rows = shown.page(&current);
         // As in `export`: keep a first key that resembles a byte-order mark or magic number from
         // being misread on import.
         if is_first && !shown.json && !shown.keys_only {
@@ -60,7 +60,7 @@ pub(crate) async fn run(target: &Target, args: ScanArgs) -> Result<(), Failure> 
     Ok(())
 }
 
-async fn next_page(scan: &mut Scan, shown: &Shown) -> Result<Option<Page>, Failure> {
+async fn next_page(scan: &mut Scan, shown: &ScanOutput) -> Result<Option<Page>, Failure> {
     let page = scan.next_page().await;
     page.map_err(|error| {
         let what = match shown.rows {
@@ -71,9 +71,9 @@ async fn next_page(scan: &mut Scan, shown: &Shown) -> Result<Option<Page>, Failu
     })
 }
 
-impl Shown {
-    fn new(json: bool, keys_only: bool) -> Shown {
-        Shown { json, keys_only, rows: 0, siblings_hidden: 0, replicas: None }
+impl ScanOutput {
+    fn new(json: bool, keys_only: bool) -> ScanOutput {
+        ScanOutput { json, keys_only, rows: 0, siblings_hidden: 0, replicas: None }
     }
 
     /// Returns the output that precedes the first page.
@@ -95,8 +95,8 @@ impl Shown {
             }
             self.rows += 1;
         }
-        let behind = |replicas: &Replicas| (replicas.answered, replicas.agreed);
-        let weakest = self.replicas.filter(|earlier| behind(earlier) <= behind(&page.replicas));
+        let counts = |replicas: &Replicas| (replicas.answered, replicas.agreed);
+        let weakest = self.replicas.filter(|earlier| counts(earlier) <= counts(&page.replicas));
         let sloppy = page.replicas.sloppy || self.replicas.is_some_and(|earlier| earlier.sloppy);
         self.replicas = Some(Replicas { sloppy, ..weakest.unwrap_or(page.replicas) });
         out
@@ -148,7 +148,7 @@ mod tests {
         }
     }
 
-    fn shown(mut shown: Shown, pages: &[Page]) -> (Vec<u8>, Shown) {
+    fn shown(mut shown: ScanOutput, pages: &[Page]) -> (Vec<u8>, ScanOutput) {
         let mut out = shown.begin().to_vec();
         pages.iter().for_each(|page| out.extend(shown.page(page)));
         out.extend(shown.end());
@@ -165,21 +165,21 @@ mod tests {
 
     #[test]
     fn text_is_tsv_with_the_newest_value_of_each_key() {
-        let (out, shown) = shown(Shown::new(false, false), &pages());
+        let (out, shown) = shown(ScanOutput::new(false, false), &pages());
         assert_eq!(out, b"a\\tb\t1\n\xff\tx\\ny\n");
         assert_eq!((shown.rows, shown.siblings_hidden), (2, 1));
     }
 
     #[test]
     fn keys_alone_are_escaped_as_in_tsv() {
-        let (out, shown) = shown(Shown::new(false, true), &pages());
+        let (out, shown) = shown(ScanOutput::new(false, true), &pages());
         assert_eq!(out, b"a\\tb\n\xff\n");
         assert_eq!(shown.siblings_hidden, 0);
     }
 
     #[test]
-    fn json_is_one_document_with_rows_as_get_has_them_and_the_weakest_replicas() {
-        let (out, _) = shown(Shown::new(true, false), &pages());
+    fn json_has_all_entries_and_the_lowest_replica_counts() {
+        let (out, _) = shown(ScanOutput::new(true, false), &pages());
         let json: serde_json::Value = serde_json::from_slice(&out).unwrap();
         let value = |value: &str| {
             serde_json::json!({"value": value, "encoding": "utf8", "actor": "00000000000000ab",
@@ -191,14 +191,17 @@ mod tests {
             "replicas": {"wanted": 2, "answered": 2, "agreed": 2, "sloppy": false},
         });
         assert_eq!(json, expected);
-        let (keys, _) = shown(Shown::new(true, true), &pages()[..1]);
+        let (keys, _) = shown(ScanOutput::new(true, true), &pages()[..1]);
         let keys: serde_json::Value = serde_json::from_slice(&keys).unwrap();
         assert_eq!(keys["rows"], serde_json::json!([{"key": "a\tb"}]));
     }
 
     #[test]
-    fn a_scan_that_finds_nothing_is_whole_too() {
-        assert_eq!(shown(Shown::new(false, false), &[page(Vec::new(), 2)]).0, b"");
-        assert_eq!(shown(Shown::new(true, false), &[]).0, b"{\"rows\":[],\"replicas\":null}\n");
+    fn an_empty_scan_gives_valid_output() {
+        assert_eq!(shown(ScanOutput::new(false, false), &[page(Vec::new(), 2)]).0, b"");
+        assert_eq!(
+            shown(ScanOutput::new(true, false), &[]).0,
+            b"{\"rows\":[],\"replicas\":null}\n"
+        );
     }
 }

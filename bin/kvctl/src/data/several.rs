@@ -6,11 +6,11 @@ use crate::KVCTL;
 
 /// Tracks missing keys across a multi-key command.
 #[derive(Debug, Default)]
-pub(crate) struct Several {
+pub(crate) struct MissingKeys {
     missing: Option<String>,
 }
 
-impl Several {
+impl MissingKeys {
     /// Records the outcome for one key.
     ///
     /// # Errors
@@ -39,8 +39,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_key_is_told_in_the_end_and_anything_else_at_once() {
-        let mut several = Several::default();
+    fn missing_keys_fail_at_the_end_and_other_errors_immediately() {
+        let mut several = MissingKeys::default();
         for outcome in [
             Ok(()),
             Err(Failure::new(Exit::Nothing, "first")),
@@ -53,6 +53,6 @@ mod tests {
         assert!(
             matches!(several.end(), Err(Failure::Said(Exit::Nothing, message)) if message == "last")
         );
-        assert!(Several::default().end().is_ok());
+        assert!(MissingKeys::default().end().is_ok());
     }
 }

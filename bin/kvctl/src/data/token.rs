@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_read_as_it_is_shown() {
+    fn a_printed_context_parses_back() {
         let shown = json::encode_context(b"\xff\xfe\x00").unwrap();
         assert_eq!(parse(&format!(" {shown}\n")).unwrap(), &b"\xff\xfe\x00"[..]);
         assert_eq!(json::encode_context(b""), None);

@@ -11,9 +11,9 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     let hints = target.client.hints().await;
     let hints = hints.map_err(|error| Failure::of("list the members", &error))?;
     for member in &hints.unanswered {
-        KVCTL.complain(&missing(member));
+        KVCTL.complain(&unresponsive_note(member));
     }
-    let failure = unheard(&hints.unanswered);
+    let failure = unresponsive_failure(&hints.unanswered);
     let shown =
         if target.wants_json() { print_json(&hints) } else { print(text(&hints).as_bytes()) };
     shown.and(failure.map_or(Ok(()), Err))
@@ -52,7 +52,7 @@ fn text(hints: &Hints) -> String {
 }
 
 /// Formats the note for a member whose hints are missing from the table.
-fn missing(member: &Unanswered) -> String {
+fn unresponsive_note(member: &Unanswered) -> String {
     let Unanswered { name, state, error } = member;
     format!(
         "note: the hints of {}, which is {state}, are not shown: {error}",
@@ -61,7 +61,7 @@ fn missing(member: &Unanswered) -> String {
 }
 
 /// Fails only for members that are up: those that are down are not expected to respond.
-fn unheard(unanswered: &[Unanswered]) -> Option<Failure> {
+fn unresponsive_failure(unanswered: &[Unanswered]) -> Option<Failure> {
     let up = unanswered.iter().filter(|member| member.is_live());
     let names: Vec<String> = up.map(|member| quoted(member.name.as_bytes())).collect();
     let message =
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn people_see_aligned_text() {
+    fn text_output_is_aligned() {
         let expected = concat!(
             "NODE       TARGET  COUNT    BYTES  OLDEST\n",
             "n1         n3         12  12.0 kB   2.1 s\n",
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn that_there_are_none_is_said_only_of_those_that_answered() {
+    fn no_hints_is_reported_only_for_responding_members() {
         assert_eq!(text(&hints(Vec::new(), 3, &[])), "no pending hints\n");
         let some = text(&hints(Vec::new(), 2, &[("n3", "down")]));
         assert_eq!(some, "no pending hints on the members that responded\n");
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_json_is_that_of_the_contract() {
+    fn json_shape_is_stable() {
         let text = serde_json::to_string(&hints(queues(), 2, &[("n3", "down")])).unwrap();
         let expected = concat!(
             r#"{"hints":[{"holder":"n1","target":"n3","count":12,"bytes":12000,"#,
@@ -139,18 +139,18 @@ mod tests {
     }
 
     #[test]
-    fn who_did_not_answer_is_named_and_a_failure_if_it_is_up() {
+    fn unresponsive_members_are_listed_and_fail_if_up() {
         let hints =
             hints(queues(), 2, &[("n3", "down"), ("n4", "up"), ("n5", "suspect"), ("n6", "up")]);
-        let told = missing(&hints.unanswered[0]);
+        let note = unresponsive_note(&hints.unanswered[0]);
         assert!(
-            told.starts_with(
+            note.starts_with(
                 "note: the hints of `n3`, which is down, are not shown: timed out: a:1"
             ),
-            "{told}"
+            "{note}"
         );
-        assert!(unheard(&hints.unanswered[..1]).is_none());
-        let Some(Failure::Said(exit, message)) = unheard(&hints.unanswered) else {
+        assert!(unresponsive_failure(&hints.unanswered[..1]).is_none());
+        let Some(Failure::Said(exit, message)) = unresponsive_failure(&hints.unanswered) else {
             panic!("n4 is up")
         };
         assert_eq!((exit, exit as u8), (Exit::Unavailable, 3));

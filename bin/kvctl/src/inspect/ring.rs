@@ -7,7 +7,7 @@ use kvorum_client::{Place, Ring, Share};
 
 use crate::args;
 use crate::output::{Align, Cell, Table, print, print_json, quoted};
-use crate::target::{Target, doing};
+use crate::target::{Target, key_action};
 
 pub(crate) async fn run(target: &Target, key: Option<OsString>) -> Result<(), Failure> {
     match key.map(args::bytes) {
@@ -18,7 +18,7 @@ pub(crate) async fn run(target: &Target, key: Option<OsString>) -> Result<(), Fa
 
 async fn one_key(target: &Target, key: &[u8]) -> Result<(), Failure> {
     let ring = target.client.ring(Some(key)).await;
-    let ring = ring.map_err(|error| Failure::of(&doing("locate", key), &error))?;
+    let ring = ring.map_err(|error| Failure::of(&key_action("locate", key), &error))?;
     let Some(place) = ring.place else {
         let message = format!(
             "cannot locate {}: the cluster has no layout yet; see kvctl status",
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_are_told_within_their_data_centre() {
+    fn shares_are_relative_to_the_data_centre() {
         let text = balance_text(&ring());
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(lines[0], "epoch 4, 256 partitions, replication 1");
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_told_in_the_words_of_the_contract() {
+    fn placement_json_shape_is_stable() {
         let text = serde_json::to_string(&place()).unwrap();
         assert_eq!(
             text,
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn people_see_names_in_a_line() {
+    fn placement_text_lists_replicas_on_one_line() {
         let text = place_text(&place());
         assert!(text.ends_with("partition  7\nreplicas   n1 n2\nfallbacks  none\n"), "{text}");
     }

@@ -7,7 +7,7 @@ use kvorum_client::{Member, Status};
 
 use crate::inspect::states::meaning;
 use crate::output::{
-    Align, Cell, Colour, Table, age, print, print_json, size, takes_colour, wrapped,
+    Align, Cell, Colour, Table, age, print, print_json, size, supports_colour, wrapped,
 };
 use crate::target::Target;
 
@@ -21,7 +21,7 @@ pub(crate) async fn run(target: &Target, wide: bool) -> Result<(), Failure> {
     if target.wants_json() {
         print_json(&status)
     } else {
-        print(text(&status, width, takes_colour()).as_bytes())
+        print(text(&status, width, supports_colour()).as_bytes())
     }
 }
 
@@ -44,10 +44,10 @@ const COLUMNS: [Column; 11] = [
     ("ID", Align::Left, |member| Cell::from(&member.id)),
 ];
 /// Columns to drop if the table is too wide, least useful first.
-const SPARED: [&str; 7] = ["ID", "PEER", "WEIGHT", "RACK", "HEARTBEAT", "DC", "CLIENT"];
+const OPTIONAL_COLUMNS: [&str; 7] = ["ID", "PEER", "WEIGHT", "RACK", "HEARTBEAT", "DC", "CLIENT"];
 /// Number of those columns that only `--wide` shows, so that their presence does not depend on the
 /// length of node names.
-const ALWAYS_SPARED: usize = 4;
+const WIDE_ONLY_COLUMNS: usize = 4;
 
 /// Renders a cluster summary, the member table, and notes and warnings. The output fits in `width`
 /// unless names are too long.
@@ -81,20 +81,21 @@ pub(crate) fn text(status: &Status, width: usize, in_colour: bool) -> String {
 }
 
 fn members(status: &Status, width: usize) -> Table {
-    let mut spared = if width == usize::MAX { 0 } else { ALWAYS_SPARED };
+    let mut dropped = if width == usize::MAX { 0 } else { WIDE_ONLY_COLUMNS };
     loop {
-        let columns = || COLUMNS.iter().filter(|(name, ..)| !SPARED[..spared].contains(name));
+        let columns =
+            || COLUMNS.iter().filter(|(name, ..)| !OPTIONAL_COLUMNS[..dropped].contains(name));
         let mut table =
             Table::new(columns().map(|(name, align, _)| (*name, *align)).collect::<Vec<_>>());
         for member in &status.members {
             table.row(columns().map(|(.., cell)| cell(member)).collect::<Vec<_>>());
         }
-        if spared == SPARED.len()
+        if dropped == OPTIONAL_COLUMNS.len()
             || table.render(false).lines().all(|line| line.chars().count() <= width)
         {
             return table;
         }
-        spared += 1;
+        dropped += 1;
     }
 }
 
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn the_json_has_the_fields_of_the_contract() {
+    fn json_has_the_documented_fields() {
         let value = serde_json::to_value(status()).unwrap();
         for field in ["cluster", "epoch", "phase", "partitions", "members", "warnings"] {
             assert!(value.get(field).is_some(), "{field}");
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn people_see_a_line_about_the_cluster_a_row_for_each_member_and_what_to_know() {
+    fn text_has_a_summary_a_member_table_and_notes() {
         let text = text(&status(), WIDTH, false);
         let expected = concat!(
             "cluster c0ffee, epoch 1 (stable), 256 partitions, as seen by n1\n",
@@ -178,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn it_fits_a_terminal_unless_all_is_asked_for() {
+    fn text_fits_80_columns_unless_wide() {
         let mut status = status();
         status.warnings.push("long ".repeat(40));
         for (name, client) in
@@ -203,14 +204,14 @@ mod tests {
     }
 
     #[test]
-    fn how_far_a_member_in_doubt_has_come_is_shown_and_only_then() {
+    fn resync_progress_is_shown_only_for_recovering_members() {
         let mut status = status();
         for member in &mut status.members {
             (member.pulled, member.to_pull) = (37, 256);
         }
         let text = text(&status, WIDTH, false);
-        let told: Vec<&str> = text.lines().filter(|line| line.contains("resynced")).collect();
-        assert_eq!(told, ["n2 recovering, resynced 37 of 256 partitions"]);
+        let progress: Vec<&str> = text.lines().filter(|line| line.contains("resynced")).collect();
+        assert_eq!(progress, ["n2 recovering, resynced 37 of 256 partitions"]);
         let value = serde_json::to_value(status).unwrap();
         assert_eq!(
             (&value["members"][1]["pulled"], &value["members"][1]["to_pull"]),

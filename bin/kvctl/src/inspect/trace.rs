@@ -7,7 +7,7 @@ use kvorum_cli::{Failure, one_line};
 use kvorum_client::{Trace, TraceEvent, TraceStep, json};
 
 use crate::output::{Align, Cell, Table, print, print_json};
-use crate::target::{Target, doing};
+use crate::target::{Target, key_action};
 use crate::{KVCTL, args};
 
 pub(crate) async fn run(
@@ -16,26 +16,26 @@ pub(crate) async fn run(
     value: Option<OsString>,
 ) -> Result<(), Failure> {
     let (key, value) = (args::bytes(key), value.map(args::bytes));
-    let told = target.client.trace(key.clone(), value).await;
-    let trace = told.map_err(|error| Failure::of(&doing("trace", &key), &error))?;
+    let result = target.client.trace(key.clone(), value).await;
+    let trace = result.map_err(|error| Failure::of(&key_action("trace", &key), &error))?;
     if target.wants_json() {
         print_json(&json::trace(&key, &trace))?;
     } else {
         print(text(&trace).as_bytes())?;
-        if let Some(node) = carried_out_elsewhere(&trace) {
+        if let Some(node) = forwarded_to(&trace) {
             KVCTL.complain(&format!(
                 "note: {node} coordinated the request; to see its steps, pass its address with -e \
                  (see `kvctl status`)"
             ));
         }
     }
-    trace.error.map_or(Ok(()), |error| Err(Failure::of(&doing("trace", &key), &error)))
+    trace.error.map_or(Ok(()), |error| Err(Failure::of(&key_action("trace", &key), &error)))
 }
 
 /// Returns the node that the request was forwarded to. The trace does not include its steps.
-fn carried_out_elsewhere(trace: &Trace) -> Option<&str> {
-    let handed_on = trace.steps.iter().find(|step| step.event == TraceEvent::HandedOn);
-    handed_on.map(|step| step.node.as_str())
+fn forwarded_to(trace: &Trace) -> Option<&str> {
+    let forwarded = trace.steps.iter().find(|step| step.event == TraceEvent::HandedOn);
+    forwarded.map(|step| step.node.as_str())
 }
 
 fn text(trace: &Trace) -> String {
@@ -45,13 +45,13 @@ fn text(trace: &Trace) -> String {
     for step in &trace.steps {
         let after = step.at.saturating_sub(before);
         before = step.at;
-        let what = account(step, is_write);
+        let what = describe(step, is_write);
         table.row([Cell::from(ms(step.at)), Cell::from(ms(after)), Cell::from(one_line(&what))]);
     }
     table.render(false)
 }
 
-fn account(TraceStep { event, node, .. }: &TraceStep, is_write: bool) -> String {
+fn describe(TraceStep { event, node, .. }: &TraceStep, is_write: bool) -> String {
     match event {
         TraceEvent::Begun => format!("{node} received the request"),
         TraceEvent::HandedOn => format!("forwarded to replica {node}"),
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_step_has_its_time_and_that_since_the_one_before() {
+    fn each_step_shows_its_time_and_delta() {
         let step = |us, event, node: &str| TraceStep {
             at: Duration::from_micros(us),
             event,

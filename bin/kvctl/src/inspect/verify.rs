@@ -16,12 +16,12 @@ pub(crate) async fn run(target: &Target) -> Result<(), Failure> {
     line.clear();
     let found = found.map_err(|error| Failure::of("list the members", &error))?;
     for member in &found.unanswered {
-        KVCTL.complain(&missing(member));
+        KVCTL.complain(&unresponsive_note(member));
     }
     let failure = failure(&found);
-    let told =
+    let printed =
         if target.wants_json() { print_json(&found) } else { print(text(&found).as_bytes()) };
-    told.and(failure.map_or(Ok(()), Err))
+    printed.and(failure.map_or(Ok(()), Err))
 }
 
 fn text(found: &Verification) -> String {
@@ -49,7 +49,7 @@ fn text(found: &Verification) -> String {
 }
 
 /// Formats the note for a member that was not checked.
-fn missing(member: &Unanswered) -> String {
+fn unresponsive_note(member: &Unanswered) -> String {
     let Unanswered { name, state, error } = member;
     format!("note: {}, which is {state}, was not checked: {error}", quoted(name.as_bytes()))
 }
@@ -60,18 +60,19 @@ fn failure(found: &Verification) -> Option<Failure> {
         let quoted: Vec<String> = names.iter().map(|name| quoted(name.as_bytes())).collect();
         quoted.join(", ")
     };
-    let damaged = found.nodes.iter().filter(|node| !node.damage.is_empty());
-    let damaged: Vec<&String> = damaged.map(|node| &node.name).collect();
-    if !damaged.is_empty() {
+    let corrupt = found.nodes.iter().filter(|node| !node.damage.is_empty());
+    let corrupt: Vec<&String> = corrupt.map(|node| &node.name).collect();
+    if !corrupt.is_empty() {
         let message = format!(
             "corruption found on {}; a node repairs itself automatically if other replicas exist: \
              see its log, and kvctl status",
-            names(damaged)
+            names(corrupt)
         );
         return Some(Failure::new(Exit::Other, message));
     }
-    let silent: Vec<&String> = found.unanswered.iter().map(|member| &member.name).collect();
-    let message = || format!("cannot check {}; see kvctl status, and try again", names(silent));
+    let unresponsive: Vec<&String> = found.unanswered.iter().map(|member| &member.name).collect();
+    let message =
+        || format!("cannot check {}; see kvctl status, and try again", names(unresponsive));
     (!found.unanswered.is_empty()).then(|| Failure::new(Exit::Unavailable, message()))
 }
 
@@ -81,7 +82,7 @@ mod tests {
 
     use super::*;
 
-    fn found(damage: &[&str], silent: &[&str]) -> Verification {
+    fn found(damage: &[&str], unresponsive: &[&str]) -> Verification {
         let node = |name: &str, damage: &[&str], note: &str| VerifiedNode {
             name: name.into(),
             tables: 12,
@@ -92,11 +93,11 @@ mod tests {
         let member = |&name: &&str| Unanswered {
             name: name.into(),
             state: "down".into(),
-            error: Error::TimedOut { endpoint: "a:1".into(), message: "no answer".into() },
+            error: Error::TimedOut { endpoint: "a:1".into(), message: "no response".into() },
         };
         Verification {
             nodes: vec![node("n1", &[], "a note"), node("n2", damage, "")],
-            unanswered: silent.iter().map(member).collect(),
+            unanswered: unresponsive.iter().map(member).collect(),
         }
     }
 
@@ -108,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn people_see_what_was_read_of_each_node_and_then_what_is_damaged() {
+    fn text_shows_totals_per_node_then_corruption() {
         let expected = concat!(
             "NODE  TABLES    BYTES  RESULT\n",
             "n1        12  34.0 MB  ok\n",
@@ -120,14 +121,14 @@ mod tests {
     }
 
     #[test]
-    fn the_exit_code_tells_damage_first_and_then_who_was_silent() {
+    fn corruption_outranks_unresponsive_members_in_the_exit_code() {
         assert_eq!(exit(&found(&[], &[])), 0);
         assert_eq!(exit(&found(&[], &["n3"])), 3);
         assert_eq!(exit(&found(&["bad"], &["n3"])), 5);
     }
 
     #[test]
-    fn the_json_is_that_of_the_contract() {
+    fn json_shape_is_stable() {
         let found = found(&["bad"], &["n3"]);
         let expected = concat!(
             r#"{"sound":false,"nodes":[{"name":"n1","tables":12,"bytes":34000000,"damage":[],"#,

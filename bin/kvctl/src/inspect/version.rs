@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_own_version_is_known_without_a_node() {
+    fn the_kvctl_version_is_printed_without_a_node() {
         let node = NodeVersion { name: "n1".into(), version: "9.8.7".into() };
         assert_eq!(text(None), format!("kvctl {OWN}\n"));
         assert_eq!(text(Some(&node)), format!("kvctl {OWN}\nn1 9.8.7\n"));

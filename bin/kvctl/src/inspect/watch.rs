@@ -15,11 +15,11 @@ use tokio::time::{Instant, sleep};
 use crate::KVCTL;
 use crate::inspect::states::meaning;
 use crate::inspect::status;
-use crate::output::{print, print_json, takes_colour, unix_ms};
+use crate::output::{print, print_json, supports_colour, unix_ms};
 use crate::target::Target;
 
 /// Delay before retrying when no node can be watched.
-const PAUSE: Duration = Duration::from_secs(1);
+const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// Output format of the events.
 #[derive(Clone, Copy, PartialEq)]
@@ -58,7 +58,7 @@ async fn watch(target: &Target, interval: Option<Duration>, style: Style) -> Res
     loop {
         let lost = follow(&mut watched, interval, style, &mut known).await?;
         KVCTL.complain(&format!("{lost}; watching through another node"));
-        watched = again(target, &known).await;
+        watched = reconnect(target, &known).await;
         KVCTL.complain(&format!("watching through {}", watched.endpoint()));
     }
 }
@@ -78,24 +78,24 @@ async fn follow(
                 None => std::future::pending().await,
             }
         };
-        let told = tokio::select! {
-            told = watched.next() => told,
+        let update = tokio::select! {
+            update = watched.next() => update,
             () = next => {
                 shown = Instant::now();
-                match show_again(watched.endpoint(), style).await {
+                match reprint_status(watched.endpoint(), style).await {
                     Ok(shown) => { shown?; continue }
                     Err(error) => Err(error),
                 }
             }
         };
-        match told {
+        match update {
             Ok(Watched::Present { status, missed }) => {
                 if missed > 0 {
                     KVCTL.complain(&format!("missed {missed} changes; their net effect follows"));
                 }
-                present(style, known, &status)?;
+                on_status(style, known, &status)?;
             }
-            Ok(Watched::Event(event)) => happened(style, known, event)?,
+            Ok(Watched::Event(event)) => on_event(style, known, event)?,
             Ok(_) => {}
             Err(error) => {
                 let why = error.source().map_or_else(|| error.to_string(), ToString::to_string);
@@ -106,7 +106,7 @@ async fn follow(
 }
 
 /// Prints the full status of the watched node.
-async fn show_again(
+async fn reprint_status(
     endpoint: &str,
     style: Style,
 ) -> Result<Result<(), Failure>, kvorum_client::Error> {
@@ -120,7 +120,7 @@ async fn show_again(
 }
 
 /// Opens a watch on any endpoint or known member, retrying until one responds.
-async fn again(target: &Target, known: &Known) -> StatusWatch {
+async fn reconnect(target: &Target, known: &Known) -> StatusWatch {
     loop {
         let named = target.endpoints.split(',').map(ToOwned::to_owned);
         let all: Vec<String> = named.chain(known.members.endpoints().iter().cloned()).collect();
@@ -130,12 +130,12 @@ async fn again(target: &Target, known: &Known) -> StatusWatch {
         {
             return watched;
         }
-        sleep(PAUSE).await;
+        sleep(RECONNECT_DELAY).await;
     }
 }
 
 /// Handles a status snapshot: prints the first one in full, and only the differences afterwards.
-fn present(style: Style, known: &mut Known, status: &Status) -> Result<(), Failure> {
+fn on_status(style: Style, known: &mut Known, status: &Status) -> Result<(), Failure> {
     let is_first = known.members.is_empty();
     let events = known.members.update(status, unix_ms());
     if is_first && style == Style::Terminal {
@@ -144,7 +144,7 @@ fn present(style: Style, known: &mut Known, status: &Status) -> Result<(), Failu
     lines(style, &if is_first { status.presence_events(unix_ms()) } else { events })
 }
 
-fn happened(style: Style, known: &mut Known, event: MemberEvent) -> Result<(), Failure> {
+fn on_event(style: Style, known: &mut Known, event: MemberEvent) -> Result<(), Failure> {
     known.members.apply(&event);
     let state = event.to.clone().unwrap_or_default();
     lines(style, &[event])?;
@@ -158,7 +158,7 @@ fn happened(style: Style, known: &mut Known, event: MemberEvent) -> Result<(), F
 }
 
 fn table(status: &Status) -> Result<(), Failure> {
-    print(status::text(status, status::WIDTH, takes_colour()).as_bytes())
+    print(status::text(status, status::WIDTH, supports_colour()).as_bytes())
 }
 
 fn lines(style: Style, events: &[MemberEvent]) -> Result<(), Failure> {

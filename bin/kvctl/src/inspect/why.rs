@@ -10,12 +10,12 @@ use kvorum_client::{Agreement, Timestamp, Why, WhyEntry, WhyHint, WhyReplica, Wh
 use crate::KVCTL;
 use crate::args;
 use crate::output::{Align, Cell, Table, actor, age, print, print_json, quoted, unix_ms};
-use crate::target::{Target, doing};
+use crate::target::{Target, key_action};
 
 pub(crate) async fn run(target: &Target, key: OsString) -> Result<(), Failure> {
     let key = args::bytes(key);
     let why = target.client.why(key.clone()).await;
-    let why = why.map_err(|error| Failure::of(&doing("explain", &key), &error))?;
+    let why = why.map_err(|error| Failure::of(&key_action("explain", &key), &error))?;
     if target.wants_json() {
         return print_json(&json::why(&key, &why));
     }
@@ -139,10 +139,10 @@ fn clock(timestamp: Timestamp) -> String {
     if counter == 0 { text } else { format!("{text} +{counter}") }
 }
 
-fn writer(tenure: u64, node: Option<&str>) -> String {
+fn writer(actor_id: u64, node: Option<&str>) -> String {
     match node {
-        Some(node) => format!("{node} ({})", actor(tenure)),
-        None => actor(tenure),
+        Some(node) => format!("{node} ({})", actor(actor_id)),
+        None => actor(actor_id),
     }
 }
 

@@ -17,7 +17,7 @@ impl Write for Screen {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut stdout = io::stdout().lock();
         if stdout.is_terminal() {
-            stdout.write_all(&harmless(bytes))
+            stdout.write_all(&escape_controls(bytes))
         } else {
             stdout.write_all(bytes)
         }?;
@@ -33,7 +33,7 @@ impl Write for Screen {
 pub(crate) fn print_data(bytes: &[u8]) -> Result<(), Failure> {
     let written = Screen.write_all(bytes).and_then(|()| Screen.flush());
     written.map_err(|error| Failure::writing("standard output", &error))?;
-    if io::stdout().is_terminal() && matches!(harmless(bytes), Cow::Owned(_)) {
+    if io::stdout().is_terminal() && matches!(escape_controls(bytes), Cow::Owned(_)) {
         KVCTL.complain(
             "note: control characters are shown escaped; a pipe or a file gets them unchanged",
         );
@@ -59,15 +59,15 @@ fn escape_json(json: &str) -> String {
 }
 
 /// Escapes invalid UTF-8, and control characters other than newline and tab.
-fn harmless(bytes: &[u8]) -> Cow<'_, [u8]> {
-    let is_harmless = |c: char| !c.is_control() || matches!(c, '\n' | '\t');
-    if str::from_utf8(bytes).is_ok_and(|text| text.chars().all(is_harmless)) {
+fn escape_controls(bytes: &[u8]) -> Cow<'_, [u8]> {
+    let is_printable = |c: char| !c.is_control() || matches!(c, '\n' | '\t');
+    if str::from_utf8(bytes).is_ok_and(|text| text.chars().all(is_printable)) {
         return bytes.into();
     }
     let mut shown = String::with_capacity(bytes.len() + 16);
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {
-            if is_harmless(c) { shown.push(c) } else { shown.extend(c.escape_unicode()) }
+            if is_printable(c) { shown.push(c) } else { shown.extend(c.escape_unicode()) }
         }
         shown += &chunk.invalid().escape_ascii().to_string();
     }
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_could_steer_a_terminal_is_written_out() {
+    fn control_characters_are_escaped() {
         let cases: [(&[u8], &str); 5] = [
             (b"a\tb\n", "a\tb\n"),
             ("größe\n".as_bytes(), "größe\n"),
@@ -89,7 +89,7 @@ mod tests {
             (b"\x9b31m", "\\x9b31m"),
         ];
         for (bytes, shown) in cases {
-            assert_eq!(harmless(bytes), shown.as_bytes(), "{bytes:?}");
+            assert_eq!(escape_controls(bytes), shown.as_bytes(), "{bytes:?}");
         }
     }
     #[test]

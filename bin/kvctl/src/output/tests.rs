@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn sizes_are_for_people() {
+fn sizes_are_human_readable() {
     let cases = [
         (0, "0 B"),
         (999, "999 B"),
@@ -19,7 +19,7 @@ fn sizes_are_for_people() {
 }
 
 #[test]
-fn ages_are_for_people() {
+fn durations_are_human_readable() {
     let cases = [(3, "3 ms"), (2100, "2.1 s"), (300_000, "5 min"), (86_400_000, "24 h")];
     for (milliseconds, text) in cases {
         assert_eq!(age(milliseconds), text);
@@ -43,16 +43,16 @@ fn columns_are_aligned_and_colours_do_not_shift_them() {
 }
 
 #[test]
-fn a_key_in_a_sentence_is_short_and_readable() {
+fn quoted_keys_are_escaped_and_truncated() {
     assert_eq!(quoted(b"user:1"), "`user:1`");
     assert_eq!(quoted(b"\xff\x00a"), "`\\xff\\x00a`");
     assert_eq!(quoted(&[b'k'; 61]), format!("`{}`...", "k".repeat(60)));
 }
 
 #[test]
-fn a_stand_in_is_told_of_and_nothing_else() {
+fn only_a_sloppy_quorum_gets_a_note() {
     let replicas = Replicas { wanted: 2, answered: 2, agreed: 2, sloppy: false };
-    assert_eq!(stand_in_note(&replicas), None);
-    let told = stand_in_note(&Replicas { sloppy: true, ..replicas });
-    assert_eq!(told, Some("note: a fallback node responded for an unavailable replica"));
+    assert_eq!(fallback_note(&replicas), None);
+    let note = fallback_note(&Replicas { sloppy: true, ..replicas });
+    assert_eq!(note, Some("note: a fallback node responded for an unavailable replica"));
 }

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_end_is_one_line() {
+    fn the_summary_is_one_line() {
         let summary = Summary { pairs: 60_000, bytes: 13_465_385, seconds: 2.06 };
         assert_eq!(summary.text(), "60000 entries (13.5 MB) in 2.1 s");
         let one = Summary { pairs: 1, bytes: 2, seconds: 0.0 };

@@ -14,8 +14,8 @@ use super::Ttl;
 use super::window::Window;
 
 /// Initial and maximum delay before a retry.
-const PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Settings for writing records.
 #[derive(Debug, Clone)]
@@ -36,7 +36,7 @@ impl Store {
     /// this many writes in flight. Time spent waiting for the window does not count.
     pub(super) async fn store(&self, record: &Record, now_ms: u64) -> Result<(), Error> {
         let mut left = self.client.timeout();
-        let mut pause = PAUSE;
+        let mut pause = INITIAL_BACKOFF;
         loop {
             let attempt = async {
                 let begin = Instant::now();
@@ -57,7 +57,7 @@ impl Store {
                     | Error::TimedOut { .. },
                 ) if left.as_millis() > 0 => {
                     tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(LONGEST_PAUSE);
+                    pause = (pause * 2).min(MAX_BACKOFF);
                 }
                 result => return result,
             }
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn only_values_that_are_not_there_are_written_and_equal_ones_are_numbered() {
+    fn only_missing_values_are_written_and_equal_ones_are_numbered() {
         let milk = || value("milk", Expiry::Never);
         let values =
             [milk(), value("bread", Expiry::Unspecified), milk(), value("milk", Expiry::At(5))];
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_try_that_failed_half_way_is_gone_on_with_and_no_equal_value_is_lost() {
+    fn a_partly_failed_attempt_resumes_without_losing_equal_values() {
         let values = [Expiry::Never, Expiry::Unspecified, Expiry::At(5), Expiry::Never]
             .map(|expiry| value("milk", expiry));
         let end = |expiry| if let Expiry::At(unix_ms) = expiry { Some(unix_ms) } else { None };

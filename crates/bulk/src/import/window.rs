@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 pub(super) struct Window {
     free: Semaphore,
     state: Mutex<State>,
-    widest: usize,
+    max_width: usize,
 }
 
 #[derive(Debug)]
@@ -26,9 +26,9 @@ struct State {
 }
 
 impl Window {
-    pub(super) fn new(widest: usize) -> Window {
-        let state = State { width: widest, permits: widest, successes: 0, halvings: 0 };
-        Window { free: Semaphore::new(widest), state: Mutex::new(state), widest }
+    pub(super) fn new(max_width: usize) -> Window {
+        let state = State { width: max_width, permits: max_width, successes: 0, halvings: 0 };
+        Window { free: Semaphore::new(max_width), state: Mutex::new(state), max_width }
     }
 
     /// Runs one attempt as soon as the window admits it.
@@ -40,7 +40,7 @@ impl Window {
         let halvings = self.state.lock().unwrap_or_else(PoisonError::into_inner).halvings;
         let result = attempt.await;
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        state.judge(halvings, &result, self.widest);
+        state.record_result(halvings, &result, self.max_width);
         // Return this attempt's permit only if the width allows it.
         state.permits -= 1;
         let more = state.width.saturating_sub(state.permits);
@@ -51,7 +51,7 @@ impl Window {
 }
 
 impl State {
-    fn judge<T>(&mut self, halvings: u64, result: &Result<T, Error>, widest: usize) {
+    fn record_result<T>(&mut self, halvings: u64, result: &Result<T, Error>, max_width: usize) {
         match result {
             // Ignore attempts that started before the last halving.
             Err(Error::Overloaded { .. }) if halvings == self.halvings => {
@@ -60,7 +60,7 @@ impl State {
             }
             Ok(_) => {
                 self.successes += 1;
-                if self.successes >= self.width && self.width < widest {
+                if self.successes >= self.width && self.width < max_width {
                     (self.width, self.successes) = (self.width + 1, 0);
                 }
             }
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn overload_halves_it_once_a_round_and_success_lets_it_grow_again() {
+    async fn overload_halves_the_window_once_per_round_and_success_grows_it() {
         let window = Window::new(8);
         let width = || window.state.lock().unwrap().width;
         // Both are in flight when the node rejects them.

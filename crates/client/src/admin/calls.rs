@@ -83,20 +83,20 @@ pub(crate) async fn trace(
     let is_read = request.value.is_none();
     let request = TraceRequest { timeout_ms: timeout_ms(timeout), ..request };
     let (deadline, mut failures) = (Instant::now() + timeout, Failures::default());
-    let mut tour = routes.tour(Target::Anything);
-    while let Some(node) = tour.next() {
+    let mut candidates = routes.candidates(Target::Anything);
+    while let Some(node) = candidates.next() {
         match channel(&node, deadline.min(Instant::now() + CONNECT_TIMEOUT)).await {
             Ok(channel) => {
                 let mut client = MaintenanceClient::new(channel);
                 let left = deadline.saturating_duration_since(Instant::now());
-                let told = match timeout_at(deadline, client.trace(request.clone())).await {
+                let response = match timeout_at(deadline, client.trace(request.clone())).await {
                     Ok(Err(status)) if is_wrong_cluster(&status) => {
                         failures.add(refused(node.address(), status));
                         continue;
                     }
-                    told => understand(&node, left, told),
+                    response => convert_result(&node, left, response),
                 };
-                let told = told.map_err(|error| match error {
+                let response = response.map_err(|error| match error {
                     Error::TimedOut { endpoint, message } if !is_read => {
                         Error::Indeterminate { endpoint, message }
                     }
@@ -106,7 +106,7 @@ pub(crate) async fn trace(
                     },
                     error => error,
                 })?;
-                return Ok(Trace::new(told, |error| refusal(&node, error, is_read)));
+                return Ok(Trace::new(response, |error| refusal(&node, error, is_read)));
             }
             Err(error) => failures.add(error),
         }
@@ -189,7 +189,7 @@ pub(crate) async fn recover(
     let mut client = ClusterClient::new(channel);
     let request = RecoverClusterRequest { force };
     let answer = timeout_at(deadline, client.recover_cluster(request)).await;
-    understand(node, deadline.saturating_duration_since(now), answer)
+    convert_result(node, deadline.saturating_duration_since(now), answer)
 }
 
 /// Fetches the hint queues of one node.
@@ -197,7 +197,7 @@ pub(crate) async fn hints(node: &Node, deadline: Instant) -> Result<HintsRespons
     let now = Instant::now();
     let mut client = connect(node, deadline.min(now + CONNECT_TIMEOUT)).await?;
     let answer = timeout_at(deadline, client.hints(HintsRequest {})).await;
-    understand(node, deadline.saturating_duration_since(now), answer)
+    convert_result(node, deadline.saturating_duration_since(now), answer)
 }
 
 /// Sends a repair request to one node, and returns its anti-entropy state.
@@ -210,7 +210,7 @@ pub(crate) async fn repair(
     let channel = channel(node, deadline.min(now + CONNECT_TIMEOUT)).await?;
     let mut client = MaintenanceClient::new(channel);
     let answer = timeout_at(deadline, client.repair(request)).await;
-    understand(node, deadline.saturating_duration_since(now), answer)
+    convert_result(node, deadline.saturating_duration_since(now), answer)
 }
 
 async fn ask<T>(
@@ -239,22 +239,22 @@ async fn ask_on<C, T>(
 ) -> Result<(String, T), Error> {
     let deadline = Instant::now() + timeout;
     let mut failures = Failures::default();
-    let mut tour = routes.tour(Target::Anything);
-    while let Some(node) = tour.next() {
+    let mut candidates = routes.candidates(Target::Anything);
+    while let Some(node) = candidates.next() {
         let now = Instant::now();
         let left = deadline.saturating_duration_since(now);
         if left.is_zero() {
             break;
         }
-        let wait = if tour.has_next() { left / 2 } else { left };
-        let told = match channel(&node, now + wait.min(CONNECT_TIMEOUT)).await {
+        let wait = if candidates.has_next() { left / 2 } else { left };
+        let response = match channel(&node, now + wait.min(CONNECT_TIMEOUT)).await {
             Ok(channel) => {
                 let answer = timeout_at(now + wait, call(open(channel))).await;
-                understand(&node, wait, answer)
+                convert_result(&node, wait, answer)
             }
             Err(error) => Err(error),
         };
-        match told {
+        match response {
             Ok(answer) => return Ok((node.address().to_owned(), answer)),
             Err(error) => failures.add(error),
         }
@@ -263,7 +263,7 @@ async fn ask_on<C, T>(
 }
 
 /// Converts the result of an RPC that was given `wait` to complete.
-fn understand<T>(
+fn convert_result<T>(
     node: &Node,
     wait: Duration,
     answer: Result<Result<Response<T>, Status>, Elapsed>,

@@ -30,14 +30,14 @@ pub(crate) async fn change<C, T>(
 ) -> Result<T, Error> {
     let deadline = Instant::now() + timeout;
     let mut failures = Failures::default();
-    let mut tour = routes.tour(Target::Anything);
-    while let Some(node) = tour.next() {
+    let mut candidates = routes.candidates(Target::Anything);
+    while let Some(node) = candidates.next() {
         let now = Instant::now();
         let left = deadline.saturating_duration_since(now);
         if left.is_zero() {
             break;
         }
-        let wait = if tour.has_next() { left / 2 } else { left };
+        let wait = if candidates.has_next() { left / 2 } else { left };
         let client = match calls::channel(&node, now + wait.min(CONNECT_TIMEOUT)).await {
             Ok(channel) => open(channel),
             Err(error) => {

@@ -62,14 +62,17 @@ impl Client {
     pub async fn recover_cluster(&self, force: bool) -> Result<ClusterState, Error> {
         let core = self.core();
         let deadline = Instant::now() + core.config.timeout;
-        let node =
-            core.routes.tour(Target::Anything).next().expect("a client has at least one endpoint");
+        let node = core
+            .routes
+            .candidates(Target::Anything)
+            .next()
+            .expect("a client has at least one endpoint");
         calls::recover(&node, force, deadline).await.map(ClusterState::from)
     }
 }
 
 impl From<v1::ShowClusterResponse> for ClusterState {
-    fn from(told: v1::ShowClusterResponse) -> Self {
+    fn from(response: v1::ShowClusterResponse) -> Self {
         let member = |member: v1::ClusterMember| ClusterMember {
             name: member.name,
             id: member.id,
@@ -79,13 +82,13 @@ impl From<v1::ShowClusterResponse> for ClusterState {
             protocol: Some(member.protocol).filter(|protocol| *protocol > 0),
         };
         Self {
-            cluster: told.cluster,
-            version: told.version,
-            recoveries: told.recoveries,
-            protocol: told.protocol,
-            members: told.members.into_iter().map(member).collect(),
-            undecidable: Some(told.undecidable).filter(|why| !why.is_empty()),
-            answered_by: told.answered_by,
+            cluster: response.cluster,
+            version: response.version,
+            recoveries: response.recoveries,
+            protocol: response.protocol,
+            members: response.members.into_iter().map(member).collect(),
+            undecidable: Some(response.undecidable).filter(|why| !why.is_empty()),
+            answered_by: response.answered_by,
         }
     }
 }

@@ -274,7 +274,7 @@ fn to_wire(change: NodeChange, keep_out: bool) -> v1::change_nodes_request::Chan
 }
 
 impl From<v1::ShowLayoutResponse> for Layout {
-    fn from(told: v1::ShowLayoutResponse) -> Self {
+    fn from(response: v1::ShowLayoutResponse) -> Self {
         let node = |node: v1::LayoutNode| LayoutNode {
             name: node.name,
             id: node.id,
@@ -293,14 +293,14 @@ impl From<v1::ShowLayoutResponse> for Layout {
             begun: it.begun,
         };
         Self {
-            epoch: told.epoch,
-            partitions: told.partitions,
-            replication: told.replication,
-            nodes: told.nodes.into_iter().map(node).collect(),
-            moves: told.moves.into_iter().map(one).collect(),
-            bytes: told.bytes,
-            warnings: told.warnings,
-            answered_by: told.answered_by,
+            epoch: response.epoch,
+            partitions: response.partitions,
+            replication: response.replication,
+            nodes: response.nodes.into_iter().map(node).collect(),
+            moves: response.moves.into_iter().map(one).collect(),
+            bytes: response.bytes,
+            warnings: response.warnings,
+            answered_by: response.answered_by,
         }
     }
 }

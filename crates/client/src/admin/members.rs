@@ -53,19 +53,19 @@ impl Client {
         let mut asked = JoinSet::new();
         for (index, member) in members.iter().enumerate() {
             let node = self.core().routes.node(&member.client);
-            let told = node.map(|node| ask(index, node, member.name.clone()));
+            let response = node.map(|node| ask(index, node, member.name.clone()));
             asked.spawn(async move {
-                match told {
-                    Ok(told) => (index, told.await),
+                match response {
+                    Ok(response) => (index, response.await),
                     Err(error) => (index, Err(error)),
                 }
             });
         }
-        let mut told = asked.join_all().await;
-        told.sort_by_key(|(index, _)| *index);
+        let mut response = asked.join_all().await;
+        response.sort_by_key(|(index, _)| *index);
         let (mut answers, mut unanswered) = (Vec::new(), Vec::new());
-        for (Member { name, state, .. }, (_, told)) in members.into_iter().zip(told) {
-            match told {
+        for (Member { name, state, .. }, (_, response)) in members.into_iter().zip(response) {
+            match response {
                 Ok(answer) => answers.push(answer),
                 Err(error) => unanswered.push(Unanswered { name, state, error }),
             }

@@ -149,19 +149,19 @@ async fn ask(
 ) -> Result<NodeRepair, Error> {
     let RepairOptions { begin, bytes_per_second, transfer_bytes_per_second } = options;
     let request = v1::RepairRequest { begin, bytes_per_second, transfer_bytes_per_second };
-    let told = calls::repair(node, request, deadline).await?;
-    calls::expect_name(node, &asked, &told.name)?;
+    let response = calls::repair(node, request, deadline).await?;
+    calls::expect_name(node, &asked, &response.name)?;
     Ok(NodeRepair {
-        name: told.name,
-        counted: told.counted,
-        waiting: told.waiting,
-        compared: told.compared,
-        keys: told.keys,
-        bytes: told.bytes,
-        bytes_per_second: told.bytes_per_second,
-        transfer_bytes_per_second: told.transfer_bytes_per_second,
-        tree_bytes: told.tree_bytes,
-        agreements: told.agreements.into_iter().map(Agreement::from).collect(),
+        name: response.name,
+        counted: response.counted,
+        waiting: response.waiting,
+        compared: response.compared,
+        keys: response.keys,
+        bytes: response.bytes,
+        bytes_per_second: response.bytes_per_second,
+        transfer_bytes_per_second: response.transfer_bytes_per_second,
+        tree_bytes: response.tree_bytes,
+        agreements: response.agreements.into_iter().map(Agreement::from).collect(),
     })
 }
 

@@ -49,8 +49,8 @@ pub enum TraceEvent {
 }
 
 impl Trace {
-    pub(crate) fn new(told: v1::TraceResponse, meaning: impl Fn(v1::Error) -> Error) -> Trace {
-        let v1::TraceResponse { node, steps, error } = told;
+    pub(crate) fn new(response: v1::TraceResponse, meaning: impl Fn(v1::Error) -> Error) -> Trace {
+        let v1::TraceResponse { node, steps, error } = response;
         let step = |step: v1::TraceStep| TraceStep {
             at: Duration::from_micros(step.at_us),
             event: match step.event() {

@@ -123,23 +123,24 @@ mod tests {
     }
 
     #[test]
-    fn what_another_node_tells_is_shown_as_far_as_it_is_news() {
+    fn a_new_status_yields_only_the_differences() {
         let mut known = MemberTracker::default();
-        let told = known.update(&status("n1", &[("n1", "joining"), ("n2", "up"), ("n3", "up")]), 0);
+        let events =
+            known.update(&status("n1", &[("n1", "joining"), ("n2", "up"), ("n3", "up")]), 0);
         assert!(
-            told.iter().all(|event| event.kind == "joined" && event.from.is_none())
-                && told.len() == 3
+            events.iter().all(|event| event.kind == "joined" && event.from.is_none())
+                && events.len() == 3
         );
         assert_eq!(known.endpoints(), ["n1:7400", "n2:7400", "n3:7400"]);
-        let told = known.update(&status("n2", &[("n1", "up"), ("n2", "up"), ("n3", "up")]), 0);
-        assert_eq!(told, [], "getting a layout is not a membership change");
-        let told = known.update(&status("n2", &[("n1", "down"), ("n2", "up"), ("n4", "up")]), 0);
-        let told: Vec<_> = told
+        let events = known.update(&status("n2", &[("n1", "up"), ("n2", "up"), ("n3", "up")]), 0);
+        assert_eq!(events, [], "getting a layout is not a membership change");
+        let events = known.update(&status("n2", &[("n1", "down"), ("n2", "up"), ("n4", "up")]), 0);
+        let events: Vec<_> = events
             .iter()
             .map(|it| (&*it.name, &*it.kind, it.from.as_deref(), it.to.as_deref()))
             .collect();
         assert_eq!(
-            told,
+            events,
             [
                 ("n1", "changed", Some("up"), Some("down")),
                 ("n4", "joined", None, Some("up")),

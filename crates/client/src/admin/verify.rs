@@ -15,7 +15,7 @@ use crate::{Client, Error, Unanswered};
 
 /// Nodes report progress every second. One that reports nothing for this long, or for the client's
 /// timeout if that is longer, counts as unresponsive.
-const SILENCE: Duration = Duration::from_secs(10);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of scrubbing all members.
 #[derive(Debug, Clone)]
@@ -57,19 +57,19 @@ impl Client {
         &self,
         progress: impl Fn(u64, u64) + Send + Sync + 'static,
     ) -> Result<Verification, Error> {
-        let silence = self.core().config.timeout.max(SILENCE);
+        let silence = self.core().config.timeout.max(PROGRESS_TIMEOUT);
         let members = self.present().await?;
         let (read, progress) = (Progress::new(vec![(0, 0); members.len()]), Arc::new(progress));
         let read = Arc::new(read);
         let ask = |index: usize, node: Arc<Node>, name: String| {
             let (read, progress) = (Arc::clone(&read), Arc::clone(&progress));
-            let tell = move |bytes, of_bytes| {
+            let report = move |bytes, of_bytes| {
                 let mut read = read.lock().unwrap_or_else(PoisonError::into_inner);
                 read[index] = (bytes, of_bytes);
                 let (bytes, of_bytes) = read.iter().fold((0, 0), |(a, b), (c, d)| (a + c, b + d));
                 progress(bytes, of_bytes);
             };
-            async move { ask(&node, &name, silence, tell).await }
+            async move { ask(&node, &name, silence, report).await }
         };
         let (nodes, unanswered) = self.ask_each(members, ask).await;
         Ok(Verification { nodes, unanswered })
@@ -81,24 +81,24 @@ async fn ask(
     node: &Node,
     asked: &str,
     silence: Duration,
-    tell: impl Fn(u64, u64),
+    report: impl Fn(u64, u64),
 ) -> Result<VerifiedNode, Error> {
     let channel = calls::channel(node, Instant::now() + CONNECT_TIMEOUT).await?;
     let mut client = MaintenanceClient::new(channel);
     let silent = || calls::silent(node, silence);
-    let begun = timeout(silence, client.verify(v1::VerifyRequest {})).await;
+    let started = timeout(silence, client.verify(v1::VerifyRequest {})).await;
     let refused = |status: Status| calls::refused(node.address(), status);
-    let mut stream = begun.map_err(|_| silent())?.map_err(refused)?.into_inner();
+    let mut stream = started.map_err(|_| silent())?.map_err(refused)?.into_inner();
     loop {
-        let told = timeout(silence, stream.message()).await.map_err(|_| silent())?;
-        let Some(told) = told.map_err(refused)? else {
+        let response = timeout(silence, stream.message()).await.map_err(|_| silent())?;
+        let Some(response) = response.map_err(refused)? else {
             return Err(refused(Status::unavailable(
                 "the stream ended before the check was complete",
             )));
         };
-        let v1::VerifyResponse { name, bytes, of_bytes, done, tables, damage, note } = told;
+        let v1::VerifyResponse { name, bytes, of_bytes, done, tables, damage, note } = response;
         calls::expect_name(node, asked, &name)?;
-        tell(bytes, of_bytes);
+        report(bytes, of_bytes);
         if done {
             return Ok(VerifiedNode { name, tables, bytes, damage, note });
         }

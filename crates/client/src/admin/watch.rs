@@ -74,12 +74,12 @@ impl StatusWatch {
     /// If the node has become unavailable or is shutting down. This ends the watch.
     pub async fn next(&mut self) -> Result<Watched, Error> {
         loop {
-            let told = self
+            let response = self
                 .stream
                 .message()
                 .await
                 .map_err(|status| calls::lost(&self.endpoint, status))?;
-            let Some(v1::WatchStatusResponse { update, missed }) = told else {
+            let Some(v1::WatchStatusResponse { update, missed }) = response else {
                 return Err(calls::lost(
                     &self.endpoint,
                     tonic::Status::unavailable("the node is shutting down"),

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_survive_their_way_and_what_is_not_known_promises_least() {
+    fn both_round_trip_and_unknown_values_are_sloppy() {
         for consistency in [Consistency::Sloppy, Consistency::Strict] {
             assert_eq!(from_wire(to_wire(Some(consistency))), consistency);
         }

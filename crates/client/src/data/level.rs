@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_level_survives_its_way() {
+    fn every_level_round_trips() {
         for name in
             ["one", "two", "three", "quorum", "all", "local_quorum", "each_quorum", "1", "5", "64"]
         {

@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cursor_is_parsed_from_what_it_shows() {
+    fn a_cursor_round_trips_through_text() {
         let every_byte: Vec<u8> = (0..=255).collect();
         for after in [None, Some(Bytes::new()), Some(Bytes::from(every_byte))] {
             for partition in [0, 7, u32::MAX] {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_no_cursor() {
+    fn malformed_cursors_are_rejected() {
         for text in ["", ".", "x", "+1", "-1", "1.f", "1.zz", "1.00.00", "4294967296", "1.+f"] {
             assert_eq!(text.parse::<Cursor>(), Err(UnknownCursor(text.into())));
         }

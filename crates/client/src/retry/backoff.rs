@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bound_of_a_pause_doubles_up_to_the_longest() {
+    fn the_delay_bound_doubles_up_to_the_maximum() {
         let mut backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(60));
         for bound in [10, 20, 40, 60, 60] {
             assert_eq!(backoff.bound, Duration::from_millis(bound));
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn jitter_is_over_the_whole_pause_and_another_for_each_client() {
+    fn jitter_is_full_and_differs_between_clients() {
         let longest = Duration::from_millis(1000);
         let clients: Vec<Vec<Duration>> = (0..50)
             .map(|_| {

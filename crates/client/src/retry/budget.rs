@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn ten_retries_are_there_at_first_and_then_one_for_every_ten_calls() {
+    fn the_budget_starts_full_and_earns_one_retry_per_ten_calls() {
         let budget = Budget::full(10);
         assert_eq!(retries(&budget), 10);
         for _ in 0..3 {

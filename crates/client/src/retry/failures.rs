@@ -29,7 +29,7 @@ impl Failures {
     }
 
     /// Whether any attempt was indeterminate.
-    pub(crate) fn leave_it_open(&self) -> bool {
+    pub(crate) fn has_indeterminate(&self) -> bool {
         self.open.is_some()
     }
 
@@ -78,15 +78,15 @@ mod tests {
     }
 
     #[test]
-    fn what_may_have_been_applied_stays_so_whatever_fails_later() {
+    fn an_indeterminate_failure_outranks_later_failures() {
         let mut failures = Failures::default();
         failures.add(said(rejected, "first"));
-        assert!(!failures.leave_it_open());
+        assert!(!failures.has_indeterminate());
         failures.add(said(indeterminate, "second"));
         failures.add(said(indeterminate, "third"));
         failures.add(said(rejected, "fourth"));
         failures.add(unreachable("b:2", Failure::Ended));
-        assert!(failures.leave_it_open());
+        assert!(failures.has_indeterminate());
         let error = failures.into_error();
         assert!(
             matches!(&error, Error::Indeterminate { message, .. } if message == "third"),
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_said_tells_more_than_that_others_could_not_be_reached() {
+    fn a_nodes_error_outranks_connection_failures() {
         let mut failures = Failures::default();
         failures.add(said(rejected, "said"));
         failures.add(unreachable("b:2", Failure::Ended));

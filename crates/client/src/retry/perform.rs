@@ -34,12 +34,12 @@ const GRACE: Duration = Duration::from_millis(250);
 /// How long to wait for a node to accept a session before also trying another. The request is still
 /// unsent, so it goes to the first node that accepts. A call thus neither spends its whole timeout
 /// on a hung node, nor fails because all nodes are far away.
-const PATIENCE: Duration = Duration::from_millis(500);
+const SESSION_ACCEPT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Backoff bounds. A call backs off after an overloaded node, after each round over all nodes, and
 /// before every retry from the second round on. This spreads the few retries that the budget allows
 /// over seconds, during which a failure may be detected or fixed.
-const FIRST_PAUSE: Duration = Duration::from_millis(25);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(25);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Performs one operation, with retries, within `timeout`. The response type matches the operation.
 pub(crate) async fn perform(
@@ -50,36 +50,38 @@ pub(crate) async fn perform(
 ) -> Result<Answer, Error> {
     let begin = Instant::now();
     let deadline = begin + timeout;
-    let nature = Nature::of(&operation);
-    let mut pauses = Pauses::until(deadline);
+    let idempotency = Idempotency::of(&operation);
+    let mut delays = Delays::until(deadline);
     let mut failures = Failures::default();
-    let mut tour = core.routes.tour(target);
+    let mut candidates = core.routes.candidates(target);
     let (mut is_first_round, mut overloaded) = (true, false);
-    let mut next = tour.next();
+    let mut next = candidates.next();
     let mut left = timeout;
     let mut first_asked = None;
     let mut opening = Opening::default();
     core.budget.earn();
     loop {
-        let has_next = tour.has_next();
-        let patience = has_next.then(|| PATIENCE.min(left / 4));
+        let has_next = candidates.has_next();
+        let accept_timeout = has_next.then(|| SESSION_ACCEPT_TIMEOUT.min(left / 4));
         let (node, session) = if opening.is_empty() {
             let node = next.expect("a client has an endpoint, so there is a first node");
             let session = node.session();
             (node, session)
         } else {
-            let until = Instant::now() + patience.unwrap_or(left);
+            let until = Instant::now() + accept_timeout.unwrap_or(left);
             let first = Box::pin(opening.first(next, until)).await;
             left = deadline.saturating_duration_since(Instant::now());
             let in_time = |(_, session): &Opened| session.is_err() || !left.is_zero();
             let Some(first) = first.filter(in_time) else { return Err(failures.into_error()) };
             first
         };
-        let (told, wait) = share(left, nature != Nature::Write && has_next);
-        let age_ms = failures.leave_it_open().then(|| millis(begin.elapsed()));
-        let request = request(&operation, told, age_ms, first_asked);
+        let (node_timeout, wait) =
+            split_timeout(left, idempotency != Idempotency::Write && has_next);
+        let age_ms = failures.has_indeterminate().then(|| millis(begin.elapsed()));
+        let request = request(&operation, node_timeout, age_ms, first_asked);
         let (answer, process) =
-            attempt(&node, session, request, (patience, wait), nature, &mut opening).await;
+            attempt(&node, session, request, (accept_timeout, wait), idempotency, &mut opening)
+                .await;
         let Failed { error, again } = match answer {
             Ok(answer) => return Ok(answer),
             Err(failed) => failed,
@@ -89,35 +91,35 @@ pub(crate) async fn perform(
         }
         failures.add(error);
         left = deadline.saturating_duration_since(Instant::now());
-        if again == Again::Never || left.is_zero() {
+        if again == RetryAction::Never || left.is_zero() {
             return Err(failures.into_error());
         }
-        next = tour.next();
+        next = candidates.next();
         // If no other node is left, wait for those that are still connecting.
-        let is_around = next.is_none() && (again != Again::Freely || opening.is_empty());
-        overloaded |= again == Again::AfterAPause;
+        let is_around = next.is_none() && (again != RetryAction::Uncharged || opening.is_empty());
+        overloaded |= again == RetryAction::AfterBackoff;
         // An indeterminate write gets further rounds, as after overload: the caller needs to know
         // its outcome.
         let goes_round =
-            core.config.retry == Retry::UntilTimeout || overloaded || failures.leave_it_open();
+            core.config.retry == Retry::UntilTimeout || overloaded || failures.has_indeterminate();
         if is_around && !goes_round {
             return Err(failures.into_error());
         }
-        let rests = match again {
-            Again::AfterAPause => true,
-            Again::Elsewhere if !is_first_round => true,
+        let backs_off = match again {
+            RetryAction::AfterBackoff => true,
+            RetryAction::Elsewhere if !is_first_round => true,
             _ => is_around && !overloaded,
         };
-        let pause = if rests { pauses.next() } else { Some(Duration::ZERO) };
-        let affordable = pause.filter(|_| again == Again::Freely || core.budget.pay());
+        let pause = if backs_off { delays.next() } else { Some(Duration::ZERO) };
+        let affordable = pause.filter(|_| again == RetryAction::Uncharged || core.budget.pay());
         let Some(pause) = affordable else { return Err(failures.into_error()) };
         if !pause.is_zero() {
             sleep(pause).await;
             left = deadline.saturating_duration_since(Instant::now());
         }
         if is_around {
-            tour = core.routes.tour(target);
-            next = tour.next();
+            candidates = core.routes.candidates(target);
+            next = candidates.next();
             (is_first_round, overloaded) = (false, false);
             opening = Opening::default();
         }
@@ -126,7 +128,7 @@ pub(crate) async fn perform(
 
 /// Whether an operation is safe to repeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Nature {
+enum Idempotency {
     /// Safe: it changes nothing.
     Read,
     /// Unsafe: it might be applied twice, or after a later write.
@@ -135,21 +137,21 @@ enum Nature {
     WriteWithId,
 }
 
-impl Nature {
-    fn of(operation: &Operation) -> Nature {
+impl Idempotency {
+    fn of(operation: &Operation) -> Idempotency {
         let attempt = match operation {
-            Operation::Get(_) | Operation::Scan(_) => return Nature::Read,
+            Operation::Get(_) | Operation::Scan(_) => return Idempotency::Read,
             Operation::Put(put) => put.attempt,
             Operation::Delete(delete) => delete.attempt,
         };
-        if attempt.is_some() { Nature::WriteWithId } else { Nature::Write }
+        if attempt.is_some() { Idempotency::WriteWithId } else { Idempotency::Write }
     }
 }
 
 /// Returns the timeout to send to the node, and how long to wait for its response. If another node
 /// can be tried, a hung attempt must leave time for that, and the node gets a slightly shorter
 /// timeout so that its own error arrives first. Otherwise the attempt gets all the remaining time.
-fn share(left: Duration, has_another: bool) -> (Duration, Duration) {
+fn split_timeout(left: Duration, has_another: bool) -> (Duration, Duration) {
     if has_another {
         let wait = left / 2;
         (wait - (wait / 4).min(GRACE), wait)
@@ -168,13 +170,13 @@ fn request(
     first_asked: Option<u64>,
 ) -> Operation {
     let mut operation = operation.clone();
-    let (attempt, told) = match &mut operation {
+    let (attempt, node_timeout) = match &mut operation {
         Operation::Get(get) => (None, &mut get.timeout_ms),
         Operation::Scan(scan) => (None, &mut scan.timeout_ms),
         Operation::Put(put) => (put.attempt.as_mut(), &mut put.timeout_ms),
         Operation::Delete(delete) => (delete.attempt.as_mut(), &mut delete.timeout_ms),
     };
-    *told = timeout_ms(timeout);
+    *node_timeout = timeout_ms(timeout);
     if let Some(attempt) = attempt {
         attempt.retried_after_ms = age_ms;
         attempt.first_asked = first_asked.filter(|_| age_ms.is_some());
@@ -185,17 +187,17 @@ fn request(
 /// A failed attempt, and whether to retry it.
 struct Failed {
     error: Error,
-    again: Again,
+    again: RetryAction,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Again {
+enum RetryAction {
     Never,
     /// On another node, without charging the budget: the request was never sent, or its connection
     /// broke.
-    Freely,
+    Uncharged,
     Elsewhere,
-    AfterAPause,
+    AfterBackoff,
 }
 
 /// Sends one request to one node. For a write with an ID, also returns the node's process ID. A
@@ -204,23 +206,29 @@ async fn attempt(
     node: &Arc<Node>,
     session: Result<Arc<Session>, Failure>,
     request: Operation,
-    (patience, wait): (Option<Duration>, Duration),
-    nature: Nature,
+    (accept_timeout, wait): (Option<Duration>, Duration),
+    idempotency: Idempotency,
     opening: &mut Opening,
 ) -> (Result<Answer, Failed>, Option<u64>) {
-    let fits = fitting(&request);
+    let fits = response_matcher(&request);
     match session {
         Ok(session) => {
             let now = Instant::now();
-            let answer =
-                session.call(request, patience.map(|patience| now + patience), now + wait).await;
-            let process = if nature == Nature::WriteWithId { session.process() } else { None };
+            let answer = session
+                .call(
+                    request,
+                    accept_timeout.map(|accept_timeout| now + accept_timeout),
+                    now + wait,
+                )
+                .await;
+            let process =
+                if idempotency == Idempotency::WriteWithId { session.process() } else { None };
             if matches!(answer, Err(Lost::Unsent(Failure::Unaccepted))) {
                 opening.add(Arc::clone(node), session);
             }
-            (judged(node, answer, fits, wait, nature), process)
+            (classify(node, answer, fits, wait, idempotency), process)
         }
-        Err(failure) => (judged(node, Err(Lost::Unsent(failure)), fits, wait, nature), None),
+        Err(failure) => (classify(node, Err(Lost::Unsent(failure)), fits, wait, idempotency), None),
     }
 }
 
@@ -235,20 +243,20 @@ pub(crate) fn silence(node: &Node, wait: Duration) -> String {
 }
 
 /// Classifies the result of an attempt.
-fn judged(
+fn classify(
     node: &Node,
     answer: Result<Answer, Lost>,
     fits: fn(&Answer) -> bool,
     wait: Duration,
-    nature: Nature,
+    idempotency: Idempotency,
 ) -> Result<Answer, Failed> {
     match answer {
-        Ok(Answer::Error(refusal)) => Err(refused(node, refusal, nature)),
+        Ok(Answer::Error(refusal)) => Err(refused(node, refusal, idempotency)),
         Ok(answer) if fits(&answer) => Ok(answer),
         Ok(_) => {
             let message = "the response does not match the request".into();
             let kind = Kind::Unspecified.into();
-            Err(refused(node, v1::Error { kind, message }, nature))
+            Err(refused(node, v1::Error { kind, message }, idempotency))
         }
         Err(Lost::TooLong(bytes)) => {
             let message = format!(
@@ -257,39 +265,45 @@ fn judged(
             );
             Err(Failed {
                 error: Error::Invalid { endpoint: endpoint(node), message },
-                again: Again::Never,
+                again: RetryAction::Never,
             })
         }
-        Err(Lost::Silent) => {
+        Err(Lost::TimedOut) => {
             node.avoid();
-            let helps = if nature == Nature::Read { TRY_ANOTHER } else { READ_FIRST };
-            Err(hung(node, format!("{}. {helps}", silence(node, wait)), nature))
+            let advice = if idempotency == Idempotency::Read { TRY_ANOTHER } else { READ_FIRST };
+            Err(hung(node, format!("{}. {advice}", silence(node, wait)), idempotency))
         }
-        Err(Lost::Broken(failure)) if nature == Nature::Read => {
+        Err(Lost::Broken(failure)) if idempotency == Idempotency::Read => {
             // Free, because these retries are bounded by the number of reads that were in flight.
-            Err(Failed { error: unreachable(node.address(), failure), again: Again::Freely })
+            Err(Failed {
+                error: unreachable(node.address(), failure),
+                again: RetryAction::Uncharged,
+            })
         }
         Err(Lost::Broken(failure)) => Err(hung(
             node,
             format!("the connection to {} broke ({failure}). {READ_FIRST}", node.address()),
-            nature,
+            idempotency,
         )),
         Err(Lost::Unsent(failure @ Failure::OutboxFull)) => {
             let error =
                 Error::Overloaded { endpoint: endpoint(node), message: failure.to_string() };
-            Err(Failed { error, again: Again::AfterAPause })
+            Err(Failed { error, again: RetryAction::AfterBackoff })
         }
         Err(Lost::Unsent(failure)) => {
             if matches!(failure, Failure::Unaccepted) {
                 node.avoid();
             }
-            Err(Failed { error: unreachable(node.address(), failure), again: Again::Freely })
+            Err(Failed {
+                error: unreachable(node.address(), failure),
+                again: RetryAction::Uncharged,
+            })
         }
     }
 }
 
 /// Returns a predicate for responses that match the request.
-fn fitting(request: &Operation) -> fn(&Answer) -> bool {
+fn response_matcher(request: &Operation) -> fn(&Answer) -> bool {
     match request {
         Operation::Get(_) => |answer| matches!(answer, Answer::Get(_)),
         Operation::Put(_) => |answer| matches!(answer, Answer::Put(_)),
@@ -300,45 +314,49 @@ fn fitting(request: &Operation) -> fn(&Answer) -> bool {
 
 /// Converts a node's error for a request that is not retried.
 pub(crate) fn refusal(node: &Node, refusal: v1::Error, is_read: bool) -> Error {
-    refused(node, refusal, if is_read { Nature::Read } else { Nature::Write }).error
+    refused(node, refusal, if is_read { Idempotency::Read } else { Idempotency::Write }).error
 }
 
 /// Converts a node's error, and decides whether to retry.
-fn refused(node: &Node, refusal: v1::Error, nature: Nature) -> Failed {
-    let is_read = nature == Nature::Read;
+fn refused(node: &Node, refusal: v1::Error, idempotency: Idempotency) -> Failed {
+    let is_read = idempotency == Idempotency::Read;
     let (kind, message, endpoint) = (refusal.kind(), plain(refusal.message), endpoint(node));
     let (error, again) = match kind {
-        Kind::Invalid => (Error::Invalid { endpoint, message }, Again::Never),
-        Kind::Precondition => (Error::Precondition { endpoint, message }, Again::Never),
-        Kind::Rejected => (Error::Rejected { endpoint, message }, Again::Elsewhere),
-        Kind::Overloaded => (Error::Overloaded { endpoint, message }, Again::AfterAPause),
-        Kind::DataLoss if is_read => {
-            (Error::DataLoss { endpoint, message, outcome: Outcome::NotApplied }, Again::Elsewhere)
-        }
+        Kind::Invalid => (Error::Invalid { endpoint, message }, RetryAction::Never),
+        Kind::Precondition => (Error::Precondition { endpoint, message }, RetryAction::Never),
+        Kind::Rejected => (Error::Rejected { endpoint, message }, RetryAction::Elsewhere),
+        Kind::Overloaded => (Error::Overloaded { endpoint, message }, RetryAction::AfterBackoff),
+        Kind::DataLoss if is_read => (
+            Error::DataLoss { endpoint, message, outcome: Outcome::NotApplied },
+            RetryAction::Elsewhere,
+        ),
         Kind::DataLoss => {
-            (Error::DataLoss { endpoint, message, outcome: Outcome::Unknown }, Again::Never)
+            (Error::DataLoss { endpoint, message, outcome: Outcome::Unknown }, RetryAction::Never)
         }
-        Kind::TimedOut | Kind::Indeterminate => return hung(node, message, nature),
+        Kind::TimedOut | Kind::Indeterminate => return hung(node, message, idempotency),
         // An unknown kind, from a later version, does not reveal whether the write was applied.
-        Kind::Unspecified if is_read => (Error::Protocol { endpoint, message }, Again::Elsewhere),
-        Kind::Unspecified => (Error::Indeterminate { endpoint, message }, Again::Never),
+        Kind::Unspecified if is_read => {
+            (Error::Protocol { endpoint, message }, RetryAction::Elsewhere)
+        }
+        Kind::Unspecified => (Error::Indeterminate { endpoint, message }, RetryAction::Never),
     };
     Failed { error, again }
 }
 
 /// Returns the failure for a request that a node received but did not complete.
-fn hung(node: &Node, message: String, nature: Nature) -> Failed {
+fn hung(node: &Node, message: String, idempotency: Idempotency) -> Failed {
     let endpoint = endpoint(node);
-    match nature {
-        Nature::Read => {
-            Failed { error: Error::TimedOut { endpoint, message }, again: Again::Elsewhere }
+    match idempotency {
+        Idempotency::Read => {
+            Failed { error: Error::TimedOut { endpoint, message }, again: RetryAction::Elsewhere }
         }
-        Nature::Write => {
-            Failed { error: Error::Indeterminate { endpoint, message }, again: Again::Never }
+        Idempotency::Write => {
+            Failed { error: Error::Indeterminate { endpoint, message }, again: RetryAction::Never }
         }
-        Nature::WriteWithId => {
-            Failed { error: Error::Indeterminate { endpoint, message }, again: Again::Elsewhere }
-        }
+        Idempotency::WriteWithId => Failed {
+            error: Error::Indeterminate { endpoint, message },
+            again: RetryAction::Elsewhere,
+        },
     }
 }
 
@@ -347,19 +365,20 @@ fn endpoint(node: &Node) -> String {
 }
 
 /// The backoff of one call. Initialised lazily, because most calls never retry.
-struct Pauses {
+struct Delays {
     deadline: Instant,
     backoff: Option<Backoff>,
 }
 
-impl Pauses {
-    fn until(deadline: Instant) -> Pauses {
-        Pauses { deadline, backoff: None }
+impl Delays {
+    fn until(deadline: Instant) -> Delays {
+        Delays { deadline, backoff: None }
     }
 
     /// Returns the next delay, or `None` if it would end after the deadline.
     fn next(&mut self) -> Option<Duration> {
-        let backoff = self.backoff.get_or_insert_with(|| Backoff::new(FIRST_PAUSE, LONGEST_PAUSE));
+        let backoff =
+            self.backoff.get_or_insert_with(|| Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF));
         let pause = backoff.pause();
         (Instant::now() + pause < self.deadline).then_some(pause)
     }

@@ -12,7 +12,7 @@ use tonic::transport::Endpoint;
 use crate::Error;
 use crate::retry::backoff::Backoff;
 use crate::transport::identity::ClusterPin;
-use crate::transport::session::{CONNECT_TIMEOUT, Failure, Session, Way};
+use crate::transport::session::{CONNECT_TIMEOUT, Failure, Session, Transport};
 use crate::transport::upgrade::Upgrade;
 
 const STREAM_WINDOW: u32 = 1024 * 1024;
@@ -21,10 +21,10 @@ const CONNECTION_WINDOW: u32 = 4 * 1024 * 1024;
 const KEEPALIVE: Duration = Duration::from_secs(5);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Backoff bounds between connection attempts.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// How long a node is tried last after it failed to respond.
-const SILENCE_MS: u64 = 2000;
+const AVOID_MS: u64 = 2000;
 
 /// A node. Its sessions are opened on demand, and replaced when they end.
 #[derive(Debug)]
@@ -33,8 +33,8 @@ pub(crate) struct Node {
     endpoint: Endpoint,
     links: Box<[Mutex<Link>]>,
     turn: AtomicUsize,
-    born: Instant,
-    /// Milliseconds since `born`.
+    created: Instant,
+    /// Milliseconds since `created`.
     avoided_until_ms: AtomicU64,
     ended: Arc<Notify>,
     cluster: ClusterPin,
@@ -67,7 +67,7 @@ impl Node {
             .keep_alive_timeout(KEEPALIVE_TIMEOUT)
             .keep_alive_while_idle(true);
         let link = || {
-            let backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
+            let backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
             Mutex::new(Link { session: None, closed: None, backoff })
         };
         Ok(Node {
@@ -75,7 +75,7 @@ impl Node {
             endpoint,
             links: (0..connections).map(|_| link()).collect(),
             turn: AtomicUsize::new(0),
-            born: Instant::now(),
+            created: Instant::now(),
             avoided_until_ms: AtomicU64::new(0),
             ended,
             cluster,
@@ -105,7 +105,7 @@ impl Node {
         link.session.take_if(|(session, _)| session.is_provisional());
         if let Some((session, upgrade)) = &mut link.session {
             let Some((failure, was_open)) = session.failure() else {
-                let open = || self.open(Way::Plain(self.address.clone()));
+                let open = || self.open(Transport::Plain(self.address.clone()));
                 if let Some(successor) = upgrade.count(session, open) {
                     *session = Arc::new(successor);
                 }
@@ -114,7 +114,7 @@ impl Node {
             link.session = None;
             if was_open {
                 // The node may be back already, so reconnect immediately.
-                link.backoff = Backoff::new(FIRST_PAUSE, LONGEST_PAUSE);
+                link.backoff = Backoff::new(INITIAL_BACKOFF, MAX_BACKOFF);
             } else {
                 let pause = link.backoff.pause();
                 link.closed = Some((Instant::now() + pause, failure));
@@ -126,18 +126,18 @@ impl Node {
             }
             link.closed = None;
         }
-        let session = Arc::new(self.open(Way::Grpc(Box::new(self.endpoint.clone()))));
+        let session = Arc::new(self.open(Transport::Grpc(Box::new(self.endpoint.clone()))));
         link.session = Some((Arc::clone(&session), Upgrade::new()));
         Ok(session)
     }
 
-    fn open(&self, way: Way) -> Session {
-        Session::open(way, self.cluster.clone(), Arc::clone(&self.ended))
+    fn open(&self, transport: Transport) -> Session {
+        Session::open(transport, self.cluster.clone(), Arc::clone(&self.ended))
     }
 
     /// Deprioritises the node for a while, after it failed to respond.
     pub(crate) fn avoid(&self) {
-        self.avoided_until_ms.store(self.age_ms() + SILENCE_MS, Ordering::Relaxed);
+        self.avoided_until_ms.store(self.age_ms() + AVOID_MS, Ordering::Relaxed);
     }
 
     pub(crate) fn is_avoided(&self) -> bool {
@@ -147,6 +147,6 @@ impl Node {
     }
 
     fn age_ms(&self) -> u64 {
-        u64::try_from(self.born.elapsed().as_millis()).unwrap_or(u64::MAX)
+        u64::try_from(self.created.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 }

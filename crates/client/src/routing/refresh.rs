@@ -15,11 +15,11 @@ use crate::routing::table::Table;
 /// Interval between periodic refreshes.
 const PERIOD: Duration = Duration::from_secs(30);
 /// Interval between attempts while there is no topology yet.
-const IMPATIENT_PERIOD: Duration = Duration::from_secs(1);
+const INITIAL_PERIOD: Duration = Duration::from_secs(1);
 /// Minimum interval, however many sessions break or partitions move.
-const SHORTEST_PERIOD: Duration = Duration::from_millis(250);
+const MIN_PERIOD: Duration = Duration::from_millis(250);
 /// Number of members that are tried in turn for the long poll on partition moves.
-const WITNESSES: usize = 2;
+const LONG_POLL_NODES: usize = 2;
 
 /// Fetches the topology once and installs it.
 pub(crate) async fn refresh(core: &Core) -> Result<(), Error> {
@@ -35,28 +35,28 @@ fn install(core: &Core, topology: TopologyResponse) {
 }
 
 /// Refreshes the topology for as long as the client lives.
-pub(crate) async fn keep_fresh(core: Weak<Core>) {
+pub(crate) async fn refresh_loop(core: Weak<Core>) {
     let mut is_due = core.upgrade().is_some_and(|core| core.routes.table().is_none());
-    let mut told: Option<TopologyResponse> = None;
+    let mut update: Option<TopologyResponse> = None;
     loop {
         let Some(alive) = core.upgrade() else { return };
         // Remember the epoch, so that an unusable topology is not fetched repeatedly.
-        let heard = told.as_ref().map_or(0, |topology| topology.epoch);
-        if let Some(topology) = told {
+        let seen_epoch = update.as_ref().map_or(0, |topology| topology.epoch);
+        if let Some(topology) = update {
             install(&alive, topology);
         } else if is_due {
             // If no node is reachable, calls report their own errors.
             let _ = refresh(&alive).await;
         }
         let (table, ended) = (alive.routes.table(), Arc::clone(&alive.routes.ended));
-        let period = if table.is_some() { PERIOD } else { IMPATIENT_PERIOD };
+        let period = if table.is_some() { PERIOD } else { INITIAL_PERIOD };
         drop(alive);
-        sleep(SHORTEST_PERIOD).await;
-        told = tokio::select! {
+        sleep(MIN_PERIOD).await;
+        update = tokio::select! {
             biased;
             () = ended.notified() => None,
-            () = sleep(period.saturating_sub(SHORTEST_PERIOD)) => None,
-            Some(topology) = moved(table, heard) => Some(topology),
+            () = sleep(period.saturating_sub(MIN_PERIOD)) => None,
+            Some(topology) = moved(table, seen_epoch) => Some(topology),
         };
         is_due = true;
     }
@@ -64,14 +64,16 @@ pub(crate) async fn keep_fresh(core: Weak<Core>) {
 
 /// Long-polls for the next topology. Until the client has it, requests for moved partitions are
 /// forwarded, which costs two extra hops.
-async fn moved(table: Option<Arc<Table>>, heard: u64) -> Option<TopologyResponse> {
+async fn moved(table: Option<Arc<Table>>, seen_epoch: u64) -> Option<TopologyResponse> {
     let table = table?;
     let up = || table.nodes.iter().filter(|listed| listed.up && !listed.node.is_avoided());
     // Start at a random node, so that clients do not all poll the same one.
     let first = (getrandom::u32().unwrap_or(0) as usize).checked_rem(up().count())?;
-    let witnesses: Vec<_> = up().skip(first).chain(up().take(first)).take(WITNESSES).collect();
-    for listed in witnesses {
-        if let Some(topology) = calls::topology_after(&listed.node, table.epoch.max(heard)).await {
+    let pollers: Vec<_> = up().skip(first).chain(up().take(first)).take(LONG_POLL_NODES).collect();
+    for listed in pollers {
+        if let Some(topology) =
+            calls::topology_after(&listed.node, table.epoch.max(seen_epoch)).await
+        {
             return Some(topology);
         }
     }

@@ -12,7 +12,7 @@ use crate::transport::identity::ClusterPin;
 use crate::{Config, Error, Route};
 
 /// Maximum number of nodes tried per request that are neither replicas nor endpoints.
-const BYSTANDERS: usize = 3;
+const MAX_EXTRA_NODES: usize = 3;
 
 /// The nodes a client knows.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(crate) enum Target<'a> {
 }
 
 /// Iterates over the candidate nodes for one request, each once.
-pub(crate) struct Tour<'a> {
+pub(crate) struct Candidates<'a> {
     routes: &'a Routes,
     table: Option<Arc<Table>>,
     partition: Option<u32>,
@@ -75,7 +75,7 @@ impl Routes {
         })
     }
 
-    pub(crate) fn tour(&self, target: Target<'_>) -> Tour<'_> {
+    pub(crate) fn candidates(&self, target: Target<'_>) -> Candidates<'_> {
         let table = self.table();
         let partition = table.as_ref().and_then(|table| match target {
             Target::Key(key) => Some(table.partition_of(key)),
@@ -85,7 +85,7 @@ impl Routes {
         // Requests that are routed by partition do not advance the round-robin.
         let has_turn = partition.is_none() && !self.in_order;
         let turn = if !has_turn { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
-        Tour { routes: self, table, partition, turn, first: None, rest: None }
+        Candidates { routes: self, table, partition, turn, first: None, rest: None }
     }
 
     /// Returns the node with this address, if it is known.
@@ -114,11 +114,11 @@ impl Routes {
     }
 }
 
-impl Tour<'_> {
+impl Candidates<'_> {
     /// Returns the next node to try.
     pub(crate) fn next(&mut self) -> Option<Arc<Node>> {
         let Some(first) = &self.first else {
-            let first = self.favourite().or_else(|| self.all().into_iter().next());
+            let first = self.preferred().or_else(|| self.all().into_iter().next());
             self.first.clone_from(&first);
             return first;
         };
@@ -140,11 +140,11 @@ impl Tour<'_> {
     }
 
     /// Fast path for the first node of `all`, without building the list.
-    fn favourite(&self) -> Option<Arc<Node>> {
+    fn preferred(&self) -> Option<Arc<Node>> {
         let endpoints = &self.routes.endpoints;
         let node = match (&self.table, self.partition) {
             (Some(table), Some(partition)) => {
-                &table.holders(partition).next().filter(|it| it.up)?.node
+                &table.replicas(partition).next().filter(|it| it.up)?.node
             }
             _ => &endpoints[self.turn % endpoints.len()],
         };
@@ -158,18 +158,18 @@ impl Tour<'_> {
         let in_turn = (0..endpoints.len()).map(|i| &endpoints[(self.turn + i) % endpoints.len()]);
         let mut nodes: Vec<&Arc<Node>> = Vec::new();
         if let (Some(table), Some(partition)) = (&self.table, self.partition) {
-            let (up, down): (Vec<_>, Vec<_>) = table.holders(partition).partition(|it| it.up);
+            let (up, down): (Vec<_>, Vec<_>) = table.replicas(partition).partition(|it| it.up);
             let start = partition as usize % table.nodes.len().max(1);
             let others = table.nodes[start..].iter().chain(&table.nodes[..start]);
             let others = others
                 .filter(|it| it.up && !up.iter().any(|held| Arc::ptr_eq(&held.node, &it.node)));
-            nodes.extend(up.iter().copied().chain(others.take(BYSTANDERS)).map(|it| &it.node));
+            nodes.extend(up.iter().copied().chain(others.take(MAX_EXTRA_NODES)).map(|it| &it.node));
             nodes.extend(in_turn);
             nodes.extend(down.iter().map(|it| &it.node));
         } else {
             nodes.extend(in_turn);
             let listed = self.table.iter().flat_map(|table| &table.nodes);
-            nodes.extend(listed.filter(|it| it.up).take(BYSTANDERS).map(|it| &it.node));
+            nodes.extend(listed.filter(|it| it.up).take(MAX_EXTRA_NODES).map(|it| &it.node));
         }
         let mut once: Vec<Arc<Node>> = Vec::with_capacity(nodes.len());
         for node in nodes {
@@ -192,13 +192,13 @@ mod tests {
         Routes::new(&Config::new(endpoints.iter().copied())).unwrap()
     }
 
-    fn tour(routes: &Routes, target: Target<'_>) -> Vec<String> {
-        let mut tour = routes.tour(target);
+    fn candidates(routes: &Routes, target: Target<'_>) -> Vec<String> {
+        let mut candidates = routes.candidates(target);
         let mut order = Vec::new();
-        while let Some(node) = tour.next() {
+        while let Some(node) = candidates.next() {
             order.push(node.address().to_owned());
         }
-        assert!(!tour.has_next());
+        assert!(!candidates.has_next());
         order
     }
 
@@ -220,39 +220,39 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn endpoints_are_asked_in_turn_each_call_beginning_at_the_next() {
+    async fn endpoints_are_tried_round_robin() {
         let routes = routes(&["a:1", "b:1", "c:1", "a:1"]);
-        assert_eq!(tour(&routes, Target::Key(b"k")), ["a:1", "b:1", "c:1"]);
-        assert_eq!(tour(&routes, Target::Key(b"k")), ["b:1", "c:1", "a:1"]);
-        assert_eq!(tour(&routes, Target::Anything), ["c:1", "a:1", "b:1"]);
+        assert_eq!(candidates(&routes, Target::Key(b"k")), ["a:1", "b:1", "c:1"]);
+        assert_eq!(candidates(&routes, Target::Key(b"k")), ["b:1", "c:1", "a:1"]);
+        assert_eq!(candidates(&routes, Target::Anything), ["c:1", "a:1", "b:1"]);
     }
 
     #[tokio::test]
-    async fn in_order_the_first_endpoint_is_asked_until_it_is_silent() {
+    async fn in_order_uses_the_first_endpoint_until_it_is_unresponsive() {
         let config = Config::new(["a:1", "b:1", "c:1"]).route(Route::InOrder);
         let routes = Routes::new(&config).unwrap();
         for _ in 0..2 {
-            assert_eq!(tour(&routes, Target::Key(b"k")), ["a:1", "b:1", "c:1"]);
+            assert_eq!(candidates(&routes, Target::Key(b"k")), ["a:1", "b:1", "c:1"]);
         }
         routes.find("a:1").unwrap().avoid();
-        assert_eq!(tour(&routes, Target::Key(b"k")), ["b:1", "c:1", "a:1"]);
+        assert_eq!(candidates(&routes, Target::Key(b"k")), ["b:1", "c:1", "a:1"]);
     }
 
     #[tokio::test]
     async fn replicas_that_are_up_come_first_and_those_down_last() {
         let routes = routes(&["e:1", "z:1"]);
         install(&routes);
-        let order = tour(&routes, Target::Key(b"k"));
+        let order = candidates(&routes, Target::Key(b"k"));
         assert_eq!(order, ["c:1", "d:1", "a:1", "e:1", "z:1", "b:1"]);
-        assert_eq!(tour(&routes, Target::Partition(0)), order);
-        assert_eq!(tour(&routes, Target::Anything)[..2], ["e:1", "z:1"]);
+        assert_eq!(candidates(&routes, Target::Partition(0)), order);
+        assert_eq!(candidates(&routes, Target::Anything)[..2], ["e:1", "z:1"]);
     }
 
     #[tokio::test]
-    async fn a_node_that_was_silent_is_asked_last_for_a_while() {
+    async fn an_unresponsive_node_is_tried_last() {
         let routes = routes(&["e:1"]);
         install(&routes);
         routes.find("c:1").unwrap().avoid();
-        assert_eq!(tour(&routes, Target::Key(b"k")), ["d:1", "a:1", "e:1", "b:1", "c:1"]);
+        assert_eq!(candidates(&routes, Target::Key(b"k")), ["d:1", "a:1", "e:1", "b:1", "c:1"]);
     }
 }

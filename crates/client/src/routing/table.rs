@@ -40,17 +40,17 @@ impl Table {
         let mut nodes: Vec<Listed> = Vec::new();
         // Maps topology indexes to indexes in `nodes`. A member has no address if the reporting
         // node has not heard from it since starting.
-        let mut places: Vec<Option<u32>> = Vec::new();
+        let mut indexes: Vec<Option<u32>> = Vec::new();
         for listed in &topology.nodes {
             let has_address = !listed.client.is_empty();
-            places.push(has_address.then_some(nodes.len() as u32));
+            indexes.push(has_address.then_some(nodes.len() as u32));
             if has_address {
                 let local = dc.is_none_or(|dc| dc == listed.dc);
                 nodes.push(Listed { node: node(&listed.client)?, up: listed.up, local });
             }
         }
         let row = |row: kvorum_wire::v1::TopologyRow| {
-            let held = row.nodes.iter().map(|&index| places.get(index as usize).copied());
+            let held = row.nodes.iter().map(|&index| indexes.get(index as usize).copied());
             held.collect::<Option<Vec<_>>>().map(|held| {
                 let mut row: Vec<u32> = held.into_iter().flatten().collect();
                 // The sort is stable, so ties keep the layout's order of preference.
@@ -70,7 +70,7 @@ impl Table {
     }
 
     /// Returns a partition's replicas in the order to try them; empty if it is out of range.
-    pub(crate) fn holders(&self, partition: u32) -> impl Iterator<Item = &Listed> {
+    pub(crate) fn replicas(&self, partition: u32) -> impl Iterator<Item = &Listed> {
         let row = self.rows.get(partition as usize).map_or(&[][..], |row| row);
         row.iter().map(|&index| &self.nodes[index as usize])
     }
@@ -114,31 +114,31 @@ mod tests {
         })
     }
 
-    fn holders(table: &Table, partition: u32) -> Vec<&str> {
-        table.holders(partition).map(|listed| listed.node.address()).collect()
+    fn replicas(table: &Table, partition: u32) -> Vec<&str> {
+        table.replicas(partition).map(|listed| listed.node.address()).collect()
     }
 
     #[tokio::test]
-    async fn holders_that_are_up_and_near_come_first() {
+    async fn live_local_replicas_come_first() {
         let anywhere = table(topology(), None).unwrap();
-        assert_eq!(holders(&anywhere, 0), ["a:1", "b:1", "c:1"]);
-        assert_eq!(holders(&anywhere, 1), ["b:1"]);
-        assert_eq!(holders(&anywhere, 2), Vec::<&str>::new());
+        assert_eq!(replicas(&anywhere, 0), ["a:1", "b:1", "c:1"]);
+        assert_eq!(replicas(&anywhere, 1), ["b:1"]);
+        assert_eq!(replicas(&anywhere, 2), Vec::<&str>::new());
         let near = table(topology(), Some("dc2")).unwrap();
-        assert_eq!(holders(&near, 0), ["b:1", "a:1", "c:1"]);
+        assert_eq!(replicas(&near, 0), ["b:1", "a:1", "c:1"]);
     }
 
     #[tokio::test]
-    async fn who_has_no_address_yet_takes_no_other_holder_away() {
+    async fn a_replica_without_an_address_is_skipped() {
         let mut topology = topology();
         topology.nodes[0].client.clear();
         let table = table(topology, None).unwrap();
-        assert_eq!(holders(&table, 0), ["b:1", "c:1"]);
-        assert_eq!(holders(&table, 1), ["b:1"]);
+        assert_eq!(replicas(&table, 0), ["b:1", "c:1"]);
+        assert_eq!(replicas(&table, 1), ["b:1"]);
     }
 
     #[tokio::test]
-    async fn the_partition_of_a_key_is_its_tokens() {
+    async fn a_keys_partition_follows_its_token() {
         let table = table(topology(), None).unwrap();
         let expected = |key: &[u8]| u32::from(Token::of(key).0 >= 1 << 63);
         for key in ["a", "b", "c", "d", "{a}e"] {
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_topology_that_makes_no_sense_gives_no_table() {
+    async fn an_invalid_topology_gives_no_table() {
         let broken = |change: fn(&mut TopologyResponse)| {
             let mut topology = topology();
             change(&mut topology);

@@ -30,8 +30,8 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
 use calls::Calls;
-pub(crate) use connection::Way;
-use connection::{Connection, Welcome};
+pub(crate) use connection::Transport;
+use connection::{Connection, Handshake};
 pub(crate) use failure::{Failure, Lost, wrong_port};
 use outbox::Outbox;
 
@@ -51,12 +51,12 @@ pub(crate) struct Session {
 struct Shared {
     state: Mutex<State>,
     /// Notified when the outbox may have capacity again, or the session ends.
-    room: Notify,
+    capacity: Notify,
     /// A copy of `state.over` that is read without the lock.
     over: AtomicBool,
     /// A copy of `state.open` that is read without the lock.
     open: AtomicBool,
-    /// A copy of `state.welcome.is_provisional` that is read without the lock.
+    /// A copy of `state.handshake.is_provisional` that is read without the lock.
     provisional: AtomicBool,
     progress: watch::Sender<Progress>,
 }
@@ -68,7 +68,7 @@ struct State {
     /// When the session was requested. Requests carry their start time relative to this.
     asked: Option<Instant>,
     open: bool,
-    welcome: Welcome,
+    handshake: Handshake,
     over: Option<Failure>,
     /// The waker of the outgoing stream, if it found nothing to send.
     sender: Option<Waker>,
@@ -84,10 +84,10 @@ enum Progress {
 impl Session {
     /// Starts connecting; requests may be queued immediately. `ended` is notified when the session
     /// ends.
-    pub(crate) fn open(way: Way, cluster: ClusterPin, ended: Arc<Notify>) -> Session {
+    pub(crate) fn open(transport: Transport, cluster: ClusterPin, ended: Arc<Notify>) -> Session {
         let shared = Arc::new(Shared {
             state: Mutex::default(),
-            room: Notify::new(),
+            capacity: Notify::new(),
             over: AtomicBool::new(false),
             open: AtomicBool::new(false),
             provisional: AtomicBool::new(false),
@@ -96,7 +96,7 @@ impl Session {
         let task = {
             let shared = Arc::clone(&shared);
             async move {
-                let failure = shared.converse(way, &cluster).await;
+                let failure = shared.run(transport, &cluster).await;
                 shared.end(failure);
                 ended.notify_one();
             }
@@ -122,9 +122,9 @@ impl Session {
             Ok(call) => call,
             Err(operation) => {
                 // Box the rarely awaited futures, so that their state does not enlarge every call.
-                match Box::pin(timeout_at(deadline, self.push_when_room(operation, begin))).await {
+                match Box::pin(timeout_at(deadline, self.push_when_ready(operation, begin))).await {
                     Ok(call) => call?,
-                    Err(_) => return Err(Lost::Unsent(self.shared.hindrance())),
+                    Err(_) => return Err(Lost::Unsent(self.shared.unsent_reason())),
                 }
             }
         };
@@ -136,8 +136,8 @@ impl Session {
         }
         match timeout_at(deadline, &mut call).await {
             Ok(result) => result,
-            Err(_) if call.give_up() => Err(Lost::Silent),
-            Err(_) => Err(Lost::Unsent(self.shared.hindrance())),
+            Err(_) if call.cancel() => Err(Lost::TimedOut),
+            Err(_) => Err(Lost::Unsent(self.shared.unsent_reason())),
         }
     }
 
@@ -160,7 +160,7 @@ impl Session {
 
     /// The ID of the node's process; unknown until the node has accepted the session.
     pub(crate) fn process(&self) -> Option<u64> {
-        self.shared.lock().welcome.process
+        self.shared.lock().handshake.process
     }
 
     /// Whether the node has accepted the session. It may have ended since.
@@ -176,23 +176,23 @@ impl Session {
 
     /// Whether this is a gRPC session with a node that offers the raw TCP transport.
     pub(crate) fn offers_plain(&self) -> bool {
-        self.shared.lock().welcome.offers_plain
+        self.shared.lock().handshake.offers_plain
     }
 
-    async fn push_when_room(
+    async fn push_when_ready(
         &self,
         mut operation: Operation,
         begin: Instant,
     ) -> Result<Call<'_>, Lost> {
         loop {
-            let mut room = core::pin::pin!(self.shared.room.notified());
+            let mut capacity = core::pin::pin!(self.shared.capacity.notified());
             // Register before checking, so that no notification is missed.
-            room.as_mut().enable();
+            capacity.as_mut().enable();
             match self.shared.push(operation, begin)? {
                 Ok(call) => return Ok(call),
                 Err(back) => operation = back,
             }
-            room.await;
+            capacity.await;
         }
     }
 }
@@ -207,12 +207,12 @@ impl Drop for Session {
 
 impl Shared {
     /// Runs the session, and returns the reason why it ended.
-    async fn converse(self: &Arc<Self>, way: Way, cluster: &ClusterPin) -> Failure {
-        let (mut connection, welcome) = match Connection::open(self, way, cluster).await {
+    async fn run(self: &Arc<Self>, transport: Transport, cluster: &ClusterPin) -> Failure {
+        let (mut connection, handshake) = match Connection::open(self, transport, cluster).await {
             Ok(accepted) => accepted,
             Err(failure) => return failure,
         };
-        self.accepted(welcome);
+        self.accepted(handshake);
         let mut wakers = Vec::new();
         loop {
             match connection.answers().await {
@@ -229,13 +229,13 @@ impl Shared {
         Outgoing { shared: Arc::clone(self), greeted: false }
     }
 
-    fn accepted(&self, welcome: Welcome) {
+    fn accepted(&self, handshake: Handshake) {
         let sender = {
             let mut state = self.lock();
-            (state.open, state.welcome) = (true, welcome);
+            (state.open, state.handshake) = (true, handshake);
             state.sender.take()
         };
-        self.provisional.store(welcome.is_provisional, Ordering::Release);
+        self.provisional.store(handshake.is_provisional, Ordering::Release);
         self.open.store(true, Ordering::Release);
         self.progress.send_replace(Progress::Open);
         sender.into_iter().for_each(Waker::wake);
@@ -266,7 +266,7 @@ impl Shared {
             (wakers, state.sender.take())
         };
         self.progress.send_replace(Progress::Over);
-        self.room.notify_waiters();
+        self.capacity.notify_waiters();
         wakers.into_iter().chain(sender).for_each(Waker::wake);
     }
 
@@ -293,7 +293,7 @@ impl Shared {
     }
 
     /// Returns the reason why a request is still unsent at its deadline.
-    fn hindrance(&self) -> Failure {
+    fn unsent_reason(&self) -> Failure {
         if self.lock().open { Failure::OutboxFull } else { Failure::Unaccepted }
     }
 
@@ -312,7 +312,7 @@ struct Call<'a> {
 
 impl Call<'_> {
     /// Cancels the call, and returns whether the node may have seen the request.
-    fn give_up(&mut self) -> bool {
+    fn cancel(&mut self) -> bool {
         self.id.take().is_some_and(|id| self.shared.lock().calls.abandon(id))
     }
 
@@ -341,7 +341,7 @@ impl Future for Call<'_> {
 
 impl Drop for Call<'_> {
     fn drop(&mut self) {
-        self.give_up();
+        self.cancel();
     }
 }
 
@@ -371,10 +371,10 @@ impl Stream for Outgoing {
         if requests.is_empty() {
             state.sender = Some(context.waker().clone());
         }
-        let has_room = !state.outbox.is_full();
+        let has_capacity = !state.outbox.is_full();
         drop(state);
-        if was_full && has_room {
-            self.shared.room.notify_waiters();
+        if was_full && has_capacity {
+            self.shared.capacity.notify_waiters();
         }
         if requests.is_empty() {
             Poll::Pending

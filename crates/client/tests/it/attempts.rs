@@ -7,7 +7,7 @@ use kvorum_wire::v1;
 use kvorum_wire::v1::error::Kind;
 use kvorum_wire::v1::request::Operation;
 
-use crate::fake::{Fake, Reply, done, error, nobody};
+use crate::fake::{Fake, Reply, done, error, unused_address};
 use crate::retries::first;
 
 fn config<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Config {
@@ -38,8 +38,8 @@ fn ids_and_ages(fake: &Fake) -> (Vec<u64>, Vec<Option<u64>>) {
 }
 
 #[tokio::test]
-async fn a_write_in_doubt_is_asked_for_again_under_the_same_id_with_its_age() {
-    let in_doubt = || {
+async fn an_indeterminate_write_is_retried_with_its_id_and_age() {
+    let indeterminate = || {
         [
             error(Kind::Indeterminate),
             Reply::Break,
@@ -48,7 +48,7 @@ async fn a_write_in_doubt_is_asked_for_again_under_the_same_id_with_its_age() {
         ]
     };
     for delete in [false, true] {
-        let fake = first(in_doubt()).await;
+        let fake = first(indeterminate()).await;
         let client = client([&fake.address]);
         let begin = Instant::now();
         if delete {
@@ -66,9 +66,9 @@ async fn a_write_in_doubt_is_asked_for_again_under_the_same_id_with_its_age() {
 }
 
 #[tokio::test]
-async fn it_is_asked_for_elsewhere_at_once() {
+async fn an_indeterminate_write_is_retried_on_another_node() {
     for reply in [error(Kind::Indeterminate), Reply::Break] {
-        let (fake, other) = (first([reply]).await, Fake::willing().await);
+        let (fake, other) = (first([reply]).await, Fake::healthy().await);
         client([&fake.address, &other.address]).put("key", "value").await.unwrap();
         assert_eq!(ids_and_ages(&fake).0, ids_and_ages(&other).0);
         assert!(attempts(&other)[0].unwrap().retried_after_ms.is_some());
@@ -81,7 +81,7 @@ fn first_asked(fake: &Fake) -> Vec<Option<u64>> {
 }
 
 #[tokio::test]
-async fn retries_name_the_process_that_may_have_begun_it() {
+async fn retries_name_the_process_that_may_have_started_the_write() {
     let refusing = Fake::start(|_| error(Kind::Rejected)).await;
     let (begun, other) = (
         first([error(Kind::Indeterminate), Reply::Break]).await,
@@ -107,15 +107,15 @@ async fn retries_name_the_process_that_may_have_begun_it() {
 }
 
 #[tokio::test]
-async fn a_node_that_does_not_tell_its_process_is_not_named() {
+async fn retries_name_no_process_if_none_was_reported() {
     let fake = first([error(Kind::Indeterminate), Reply::Break]).await;
     client([&fake.address]).put("key", "value").await.unwrap();
     assert_eq!(first_asked(&fake), [None; 3]);
 }
 
 #[tokio::test]
-async fn a_silent_node_leaves_time_for_another() {
-    let (silent, other) = (Fake::start(|_| Reply::Silence).await, Fake::willing().await);
+async fn an_unresponsive_node_leaves_time_for_another() {
+    let (silent, other) = (Fake::start(|_| Reply::Silence).await, Fake::healthy().await);
     let config = config([&silent.address, &other.address]).timeout(Duration::from_millis(800));
     Client::lazy(config).unwrap().put("key", "value").await.unwrap();
     let (ids, ages) = ids_and_ages(&other);
@@ -124,13 +124,13 @@ async fn a_silent_node_leaves_time_for_another() {
         (&ids_and_ages(&silent).0, vec![Some(attempt(ids[0], None))])
     );
     assert!((400..800).contains(&ages[0].unwrap()), "{ages:?}");
-    let told = |fake: &Fake| match fake.log().operations().next() {
+    let sent = |fake: &Fake| match fake.log().operations().next() {
         Some(Operation::Put(put)) => put.timeout_ms,
         other => panic!("{other:?}"),
     };
     // The unresponsive node's timeout ended shortly before the client moved on.
-    assert_eq!(told(&silent), 300);
-    assert!((1..=400).contains(&told(&other)), "{}", told(&other));
+    assert_eq!(sent(&silent), 300);
+    assert!((1..=400).contains(&sent(&other)), "{}", sent(&other));
 }
 
 fn attempt(id: u64, retried_after_ms: Option<u64>) -> v1::Attempt {
@@ -148,7 +148,7 @@ async fn without_the_option_no_id_is_sent() {
 
 #[tokio::test]
 async fn each_write_has_an_id_of_its_own() {
-    let fake = Fake::willing().await;
+    let fake = Fake::healthy().await;
     let client = client([&fake.address]);
     for _ in 0..10 {
         client.put("key", "value").await.unwrap();
@@ -161,10 +161,10 @@ async fn each_write_has_an_id_of_its_own() {
 }
 
 #[tokio::test]
-async fn what_was_certainly_not_applied_keeps_its_id_and_has_no_age() {
+async fn a_rejected_write_keeps_its_id_and_has_no_age() {
     let fake =
         first([error(Kind::Rejected), error(Kind::Overloaded), error(Kind::Indeterminate)]).await;
-    client([&nobody().await, &fake.address]).put("key", "value").await.unwrap();
+    client([&unused_address().await, &fake.address]).put("key", "value").await.unwrap();
     let (ids, ages) = ids_and_ages(&fake);
     assert_eq!(ids, [ids[0]; 4]);
     assert_eq!(ages[..3], [None; 3]);
@@ -172,7 +172,7 @@ async fn what_was_certainly_not_applied_keeps_its_id_and_has_no_age() {
 }
 
 #[tokio::test]
-async fn what_stays_in_doubt_is_told_so_at_the_deadline_whatever_was_said_last() {
+async fn a_write_stays_indeterminate_despite_later_rejections() {
     let mut asked = 0;
     let fake = Fake::start(move |_| {
         asked += 1;
@@ -189,7 +189,7 @@ async fn what_stays_in_doubt_is_told_so_at_the_deadline_whatever_was_said_last()
 }
 
 #[tokio::test]
-async fn a_refusal_ends_it_and_does_not_undo_the_doubt() {
+async fn a_final_error_ends_retries_but_the_outcome_stays_unknown() {
     for kind in [Kind::Invalid, Kind::Precondition, Kind::DataLoss] {
         let fake = first([error(Kind::Indeterminate), error(kind)]).await;
         let error = client([&fake.address]).put("key", "value").await.unwrap_err();
@@ -199,7 +199,7 @@ async fn a_refusal_ends_it_and_does_not_undo_the_doubt() {
 }
 
 #[tokio::test]
-async fn somebody_in_front_of_a_screen_waits_for_a_write_in_doubt_too() {
+async fn once_around_still_retries_an_indeterminate_write() {
     let fake =
         first([error(Kind::Indeterminate), error(Kind::Rejected), error(Kind::Rejected)]).await;
     let once = || Client::lazy(config([&fake.address]).retry(Retry::OnceAround)).unwrap();
@@ -211,7 +211,7 @@ async fn somebody_in_front_of_a_screen_waits_for_a_write_in_doubt_too() {
 }
 
 #[tokio::test]
-async fn a_delete_that_must_read_first_is_another_write_afterwards() {
+async fn a_delete_gets_a_new_id_after_its_pre_read() {
     let mut deletes = 0;
     let fake = Fake::start(move |operation| {
         deletes += usize::from(matches!(operation, Operation::Delete(_)));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kvorum_client::{Client, Config, Error, Route};
 use kvorum_wire::v1::error::Kind;
 
-use crate::fake::{Fake, error, nobody};
+use crate::fake::{Fake, error, unused_address};
 
 fn client<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Client {
     // Longer than the total backoff of one call.
@@ -29,7 +29,7 @@ async fn a_node_that_is_always_overloaded_gets_ten_retries_and_one_for_ten_calls
 }
 
 #[tokio::test]
-async fn retries_elsewhere_are_paid_for_too_and_reads_as_writes() {
+async fn failover_and_read_retries_are_charged_too() {
     let fakes = [
         Fake::start(|_| error(Kind::Rejected)).await,
         Fake::start(|_| error(Kind::Rejected)).await,
@@ -54,8 +54,8 @@ async fn another_client_has_a_budget_of_its_own() {
 
 #[tokio::test]
 async fn nodes_that_cannot_be_reached_cost_nothing() {
-    let fake = Fake::willing().await;
-    let dead = [nobody().await, nobody().await, nobody().await];
+    let fake = Fake::healthy().await;
+    let dead = [unused_address().await, unused_address().await, unused_address().await];
     let client = client(dead.iter().chain([&fake.address]));
     for _ in 0..50 {
         client.put("key", "value").await.unwrap();

@@ -4,27 +4,27 @@ use kvorum_client::{Client, Config, Error, Route, Watched};
 use kvorum_wire::v1;
 use tonic::Status;
 
-use crate::fake::{Fake, nobody};
+use crate::fake::{Fake, unused_address};
 
 fn client<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Client {
     Client::lazy(Config::new(endpoints).route(Route::Endpoints)).unwrap()
 }
 
 #[tokio::test]
-async fn status_is_asked_of_the_first_endpoint_that_answers() {
-    let fake = Fake::willing().await;
+async fn status_comes_from_the_first_responding_endpoint() {
+    let fake = Fake::healthy().await;
     let member = v1::Member { name: "n1".into(), heartbeat_age_ms: Some(3), ..Default::default() };
     fake.status(Ok(v1::StatusResponse { epoch: 5, members: vec![member], ..Default::default() }));
-    let status = client([&nobody().await, &fake.address]).status().await.unwrap();
+    let status = client([&unused_address().await, &fake.address]).status().await.unwrap();
     assert_eq!((status.epoch, status.members[0].name.as_str()), (5, "n1"));
     assert_eq!(status.members[0].heartbeat_age_ms, Some(3));
 }
 
 #[tokio::test]
-async fn who_watches_is_told_what_happens_until_the_node_goes_away() {
+async fn a_watch_yields_events_until_the_stream_ends() {
     use v1::watch_status_response::Update;
-    let fake = Fake::willing().await;
-    let told = |update, missed| v1::WatchStatusResponse { update, missed };
+    let fake = Fake::healthy().await;
+    let sent = |update, missed| v1::WatchStatusResponse { update, missed };
     let event = v1::MemberEvent {
         at_ms: 7,
         name: "n3".into(),
@@ -37,8 +37,8 @@ async fn who_watches_is_told_what_happens_until_the_node_goes_away() {
     let status = v1::StatusResponse { epoch: 5, ..Default::default() };
     // The empty update represents one from a later version.
     let updates = [(Some(Update::Present(status)), 2), (None, 0), (Some(Update::Event(event)), 0)];
-    fake.watched(updates.map(|(update, missed)| told(update, missed)).to_vec());
-    let mut watch = client([&nobody().await, &fake.address]).watch_status().await.unwrap();
+    fake.watched(updates.map(|(update, missed)| sent(update, missed)).to_vec());
+    let mut watch = client([&unused_address().await, &fake.address]).watch_status().await.unwrap();
     assert_eq!(watch.endpoint(), fake.address);
     let first = watch.next().await.unwrap();
     assert!(matches!(first, Watched::Present { status, missed: 2 } if status.epoch == 5));
@@ -53,8 +53,8 @@ async fn who_watches_is_told_what_happens_until_the_node_goes_away() {
 }
 
 #[tokio::test]
-async fn a_ring_is_asked_for_with_and_without_a_key() {
-    let fake = Fake::willing().await;
+async fn ring_works_with_and_without_a_key() {
+    let fake = Fake::healthy().await;
     let client = client([&fake.address]);
     let place = client.ring(Some(b"abc")).await.unwrap().place.unwrap();
     assert_eq!((place.token.0, place.partition), (3, 3));
@@ -65,7 +65,7 @@ async fn a_ring_is_asked_for_with_and_without_a_key() {
 
 #[tokio::test]
 async fn a_status_code_becomes_its_error() {
-    let fake = Fake::willing().await;
+    let fake = Fake::healthy().await;
     let client = client([&fake.address]);
     let mut rejected = Status::unavailable("rejected: no layout yet");
     rejected.metadata_mut().insert("kvorum-outcome", "rejected".parse().unwrap());
@@ -88,8 +88,8 @@ async fn a_status_code_becomes_its_error() {
 }
 
 #[tokio::test]
-async fn nobody_to_ask_is_an_error_that_names_everybody() {
-    let (a, b) = (nobody().await, nobody().await);
+async fn a_connect_error_lists_every_endpoint() {
+    let (a, b) = (unused_address().await, unused_address().await);
     let error = client([&a, &b]).status().await.unwrap_err().to_string();
     assert!(error.contains(&a) && error.contains(&b), "{error}");
 }

@@ -31,7 +31,7 @@ pub(crate) enum Reply {
 #[derive(PartialEq)]
 enum End {
     Broken,
-    InGoodOrder,
+    Graceful,
 }
 
 type Script = Box<dyn FnMut(&Operation) -> Reply + Send>;
@@ -70,7 +70,7 @@ struct Inner {
     script: Mutex<Script>,
     log: watch::Sender<Log>,
     /// Whether new sessions are accepted, kept waiting, or rejected.
-    door: watch::Sender<Door>,
+    gate: watch::Sender<Gate>,
     topology: Mutex<v1::TopologyResponse>,
     status: Mutex<Result<v1::StatusResponse, Status>>,
     /// The result of every keyspace change; `None` never responds.
@@ -88,7 +88,7 @@ struct Inner {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Door {
+pub(crate) enum Gate {
     Open,
     Shut,
     Refusing,
@@ -102,7 +102,7 @@ impl Fake {
         let inner = Arc::new(Inner {
             script: Mutex::new(Box::new(script)),
             log: watch::Sender::new(Log::default()),
-            door: watch::Sender::new(Door::Open),
+            gate: watch::Sender::new(Gate::Open),
             topology: Mutex::default(),
             status: Mutex::new(Ok(v1::StatusResponse::default())),
             change: Mutex::new(Some(Ok(v1::Keyspace::default()))),
@@ -122,7 +122,7 @@ impl Fake {
     }
 
     /// Starts a node on which every request succeeds.
-    pub(crate) async fn willing() -> Fake {
+    pub(crate) async fn healthy() -> Fake {
         Fake::start(|operation| Reply::Answer(done(operation))).await
     }
 
@@ -135,13 +135,13 @@ impl Fake {
         *self.inner.offers_plain.lock().unwrap() = true;
     }
 
-    pub(crate) fn door(&self, door: Door) {
-        self.inner.door.send_replace(door);
+    pub(crate) fn gate(&self, gate: Gate) {
+        self.inner.gate.send_replace(gate);
     }
 
     /// Sets the updates that later watches receive.
-    pub(crate) fn watched(&self, told: Vec<v1::WatchStatusResponse>) {
-        *self.inner.watched.lock().unwrap() = told;
+    pub(crate) fn watched(&self, sent: Vec<v1::WatchStatusResponse>) {
+        *self.inner.watched.lock().unwrap() = sent;
     }
 
     /// Sends the responses of each message in reverse order.
@@ -212,7 +212,7 @@ impl Fake {
                 }
                 Reply::Silence => (),
                 Reply::Break => end = Some(End::Broken),
-                Reply::End => end = Some(End::InGoodOrder),
+                Reply::End => end = Some(End::Graceful),
             }
             operations.push(operation);
         }
@@ -255,7 +255,7 @@ pub(crate) fn error(kind: v1::error::Kind) -> Reply {
 }
 
 /// An address at which nothing listens.
-pub(crate) async fn nobody() -> String {
+pub(crate) async fn unused_address() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     listener.local_addr().unwrap().to_string()
 }
@@ -283,9 +283,9 @@ impl Kv for Fake {
         &self,
         request: Request<Streaming<v1::SessionRequest>>,
     ) -> Result<Response<Self::SessionStream>, Status> {
-        let mut door = self.inner.door.subscribe();
-        let now = door.wait_for(|door| *door != Door::Shut).await.unwrap().clone();
-        if now == Door::Refusing {
+        let mut gate = self.inner.gate.subscribe();
+        let now = gate.wait_for(|gate| *gate != Gate::Shut).await.unwrap().clone();
+        if now == Gate::Refusing {
             self.inner.log.send_modify(|log| log.refused += 1);
             return Err(Status::unavailable("not yet"));
         }
@@ -375,9 +375,9 @@ impl Admin for Fake {
         &self,
         _: Request<v1::WatchStatusRequest>,
     ) -> Result<Response<Self::WatchStatusStream>, Status> {
-        let told = self.inner.watched.lock().unwrap().clone();
+        let sent = self.inner.watched.lock().unwrap().clone();
         let (out, stream) = mpsc::unbounded_channel();
-        told.into_iter().for_each(|update| out.send(Ok(update)).unwrap());
+        sent.into_iter().for_each(|update| out.send(Ok(update)).unwrap());
         Ok(Response::new(Channel(stream)))
     }
 

@@ -6,7 +6,7 @@ use kvorum_client::{Client, Config, Error, HintQueue, Hints, Route};
 use kvorum_wire::v1;
 use tonic::Status;
 
-use crate::fake::{Fake, nobody};
+use crate::fake::{Fake, unused_address};
 
 const TIMEOUT: Duration = Duration::from_millis(700);
 
@@ -52,12 +52,12 @@ fn unanswered(hints: &Hints) -> Vec<(&str, &str)> {
 }
 
 #[tokio::test]
-async fn every_member_tells_what_it_keeps_and_the_dead_are_named() {
-    let (n1, n2, n5) = (Fake::willing().await, Fake::willing().await, Fake::willing().await);
+async fn all_members_report_hints_and_unreachable_ones_are_listed() {
+    let (n1, n2, n5) = (Fake::healthy().await, Fake::healthy().await, Fake::healthy().await);
     keeps(&n1, "n1", &["n3", "n4"]);
     keeps(&n2, "n2", &["n3"]);
     keeps(&n5, "n5", &[]);
-    let (dead, gone) = (nobody().await, nobody().await);
+    let (dead, gone) = (unused_address().await, unused_address().await);
     let members = [
         ("n1", "up", &n1.address),
         ("n4", "up", &dead),
@@ -77,9 +77,8 @@ async fn every_member_tells_what_it_keeps_and_the_dead_are_named() {
 }
 
 #[tokio::test]
-async fn a_silent_member_keeps_no_other_from_being_heard_and_nobody_waits_longer_than_the_timeout()
-{
-    let (n1, silent, n3) = (Fake::willing().await, Fake::willing().await, Fake::willing().await);
+async fn an_unresponsive_member_times_out_without_blocking_others() {
+    let (n1, silent, n3) = (Fake::healthy().await, Fake::healthy().await, Fake::healthy().await);
     silent.hints(None);
     keeps(&n1, "n1", &["n2"]);
     keeps(&n3, "n3", &["n2"]);
@@ -94,16 +93,17 @@ async fn a_silent_member_keeps_no_other_from_being_heard_and_nobody_waits_longer
 }
 
 #[tokio::test]
-async fn what_is_no_answer_of_that_member_counts_as_none() {
-    let (n1, old, twin) = (Fake::willing().await, Fake::willing().await, Fake::willing().await);
+async fn an_unusable_response_counts_as_none() {
+    let (n1, old, duplicate) =
+        (Fake::healthy().await, Fake::healthy().await, Fake::healthy().await);
     keeps(&n1, "n1", &[]);
     old.hints(Err(Status::unimplemented("")));
-    keeps(&twin, "n9", &["n1"]);
+    keeps(&duplicate, "n9", &["n1"]);
     let nowhere = String::new();
     let members = [
         ("n1", "up", &n1.address),
         ("n2", "up", &old.address),
-        ("n3", "up", &twin.address),
+        ("n3", "up", &duplicate.address),
         ("n4", "joining", &nowhere),
     ];
     let hints = hints(&n1, &members).await.unwrap();
@@ -117,6 +117,6 @@ async fn what_is_no_answer_of_that_member_counts_as_none() {
 
 #[tokio::test]
 async fn without_a_list_of_members_there_is_an_error() {
-    let config = Config::new([nobody().await]).route(Route::Endpoints);
+    let config = Config::new([unused_address().await]).route(Route::Endpoints);
     assert!(matches!(Client::lazy(config).unwrap().hints().await, Err(Error::Connect { .. })));
 }

@@ -6,23 +6,23 @@ use kvorum_client::{Client, Config, Error, KeyspaceAlteration, NewKeyspace, Outc
 use kvorum_wire::v1;
 use tonic::{Code, Status};
 
-use crate::fake::{Fake, nobody};
+use crate::fake::{Fake, unused_address};
 
 fn client<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Client {
     let config = Config::new(endpoints).route(Route::Endpoints).timeout(Duration::from_secs(3));
     Client::lazy(config).unwrap()
 }
 
-fn said(code: Code, outcome: &str) -> Status {
+fn reported(code: Code, outcome: &str) -> Status {
     let mut status = Status::new(code, "because");
     status.metadata_mut().insert("kvorum-outcome", outcome.parse().unwrap());
     status
 }
 
 #[tokio::test]
-async fn keyspaces_are_made_altered_dropped_and_listed() {
-    let fake = Fake::willing().await;
-    let client = client([&nobody().await, &fake.address]);
+async fn keyspaces_are_created_altered_dropped_and_listed() {
+    let fake = Fake::healthy().await;
+    let client = client([&unused_address().await, &fake.address]);
     fake.change(Ok(v1::Keyspace {
         name: "carts".into(),
         id: 2,
@@ -52,21 +52,21 @@ async fn keyspaces_are_made_altered_dropped_and_listed() {
 }
 
 #[tokio::test]
-async fn a_change_that_was_certainly_not_made_is_asked_for_elsewhere() {
-    let (away, willing) = (Fake::willing().await, Fake::willing().await);
-    away.change(Err(said(Code::Unavailable, "rejected")));
-    client([&away.address, &willing.address]).drop_keyspace("carts").await.unwrap();
-    assert_eq!((away.log().changes.len(), willing.log().changes.len()), (1, 1));
+async fn a_rejected_change_is_retried_on_another_node() {
+    let (away, healthy) = (Fake::healthy().await, Fake::healthy().await);
+    away.change(Err(reported(Code::Unavailable, "rejected")));
+    client([&away.address, &healthy.address]).drop_keyspace("carts").await.unwrap();
+    assert_eq!((away.log().changes.len(), healthy.log().changes.len()), (1, 1));
     let error = client([&away.address]).drop_keyspace("carts").await.unwrap_err();
     assert!(matches!(&error, Error::Rejected { message, .. } if message == "because"), "{error}");
     assert_eq!(error.outcome(), Outcome::NotApplied);
 }
 
 #[tokio::test]
-async fn a_change_that_may_have_been_made_is_not_asked_for_again() {
-    let (first, second) = (Fake::willing().await, Fake::willing().await);
+async fn an_indeterminate_change_is_not_retried() {
+    let (first, second) = (Fake::healthy().await, Fake::healthy().await);
     for status in
-        [said(Code::Unknown, "indeterminate"), Status::unavailable("the connection broke")]
+        [reported(Code::Unknown, "indeterminate"), Status::unavailable("the connection broke")]
     {
         first.change(Err(status));
         // A client starts with its first endpoint.
@@ -79,8 +79,8 @@ async fn a_change_that_may_have_been_made_is_not_asked_for_again() {
 }
 
 #[tokio::test]
-async fn a_node_that_says_nothing_leaves_it_open_and_in_time() {
-    let (silent, second) = (Fake::willing().await, Fake::willing().await);
+async fn a_change_without_a_response_is_indeterminate_at_the_timeout() {
+    let (silent, second) = (Fake::healthy().await, Fake::healthy().await);
     silent.change(None);
     let client = client([&silent.address, &second.address]);
     let start = Instant::now();
@@ -91,14 +91,14 @@ async fn a_node_that_says_nothing_leaves_it_open_and_in_time() {
 }
 
 #[tokio::test]
-async fn a_refusal_becomes_its_error() {
-    let (fake, second) = (Fake::willing().await, Fake::willing().await);
+async fn a_rejection_maps_to_its_error() {
+    let (fake, second) = (Fake::healthy().await, Fake::healthy().await);
     let drop = async || client([&fake.address, &second.address]).drop_keyspace("carts").await;
     for code in [Code::InvalidArgument, Code::AlreadyExists, Code::FailedPrecondition] {
-        fake.change(Err(said(code, "rejected")));
+        fake.change(Err(reported(code, "rejected")));
         assert!(matches!(drop().await, Err(Error::Invalid { .. })), "{code:?}");
     }
-    fake.change(Err(said(Code::NotFound, "rejected")));
+    fake.change(Err(reported(Code::NotFound, "rejected")));
     let error = drop().await.unwrap_err();
     assert!(matches!(&error, Error::NotFound { message, .. } if message == "because"), "{error}");
     assert_eq!(error.outcome(), Outcome::NotApplied);

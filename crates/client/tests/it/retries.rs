@@ -9,7 +9,7 @@ use kvorum_wire::v1::request::Operation;
 use kvorum_wire::v1::response::Result as Answer;
 use tokio::net::TcpListener;
 
-use crate::fake::{Door, Fake, Reply, done, error, found, nobody};
+use crate::fake::{Fake, Gate, Reply, done, error, found, unused_address};
 
 fn client<'a>(endpoints: impl IntoIterator<Item = &'a String>) -> Client {
     Client::lazy(Config::new(endpoints).route(Route::Endpoints)).unwrap()
@@ -23,7 +23,7 @@ pub(crate) async fn first(replies: impl IntoIterator<Item = Reply>) -> Fake {
 }
 
 #[tokio::test]
-async fn a_put_that_was_rejected_or_met_overload_is_tried_again() {
+async fn a_put_is_retried_after_rejection_or_overload() {
     for kind in [Kind::Rejected, Kind::Overloaded] {
         let fake = first([error(kind), error(kind)]).await;
         client([&fake.address]).put("key", "value").await.unwrap();
@@ -32,9 +32,9 @@ async fn a_put_that_was_rejected_or_met_overload_is_tried_again() {
 }
 
 #[tokio::test]
-async fn a_put_that_may_be_applied_is_not_tried_again() {
+async fn an_indeterminate_put_is_not_retried() {
     for kind in [Kind::Indeterminate, Kind::TimedOut, Kind::DataLoss, Kind::Unspecified] {
-        let (fake, other) = (first([error(kind)]).await, Fake::willing().await);
+        let (fake, other) = (first([error(kind)]).await, Fake::healthy().await);
         let client = client([&fake.address, &other.address]);
         let error = client.put("key", "value").await.unwrap_err();
         assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
@@ -44,21 +44,21 @@ async fn a_put_that_may_be_applied_is_not_tried_again() {
 
 #[tokio::test]
 async fn a_put_that_a_stopping_node_has_not_read_goes_to_the_next() {
-    let (fake, other) = (first([Reply::End]).await, Fake::willing().await);
+    let (fake, other) = (first([Reply::End]).await, Fake::healthy().await);
     client([&fake.address, &other.address]).put("key", "value").await.unwrap();
     assert_eq!((fake.log().count(), other.log().count()), (1, 1));
 }
 
 #[tokio::test]
-async fn a_put_answered_with_something_else_may_be_applied() {
+async fn a_put_with_a_mismatched_response_is_indeterminate() {
     let fake = first([Reply::Answer(Answer::Get(found("x".into())))]).await;
     let error = client([&fake.address]).put("key", "value").await.unwrap_err();
     assert!(matches!(error, Error::Indeterminate { .. }), "{error}");
 }
 
 #[tokio::test]
-async fn what_breaks_a_limit_is_not_tried_again() {
-    let (fake, other) = (first([error(Kind::Invalid)]).await, Fake::willing().await);
+async fn an_invalid_request_is_not_retried() {
+    let (fake, other) = (first([error(Kind::Invalid)]).await, Fake::healthy().await);
     let client = client([&fake.address, &other.address]);
     let error = client.put("key", "value").await.unwrap_err();
     assert!(matches!(&error, Error::Invalid { message, .. } if message == "by script"), "{error}");
@@ -67,7 +67,7 @@ async fn what_breaks_a_limit_is_not_tried_again() {
 }
 
 #[tokio::test]
-async fn a_read_is_tried_elsewhere_whatever_was_wrong() {
+async fn a_read_fails_over_after_any_retryable_error() {
     let kinds = [
         Kind::Rejected,
         Kind::Overloaded,
@@ -78,7 +78,7 @@ async fn a_read_is_tried_elsewhere_whatever_was_wrong() {
     ];
     let wrong = kinds.map(error).into_iter().chain([Reply::Break, Reply::Answer(done(&put()))]);
     for reply in wrong {
-        let (fake, other) = (first([reply]).await, Fake::willing().await);
+        let (fake, other) = (first([reply]).await, Fake::healthy().await);
         let got = client([&fake.address, &other.address]).get("key").await.unwrap();
         assert_eq!(got.value().unwrap(), "key");
         assert_eq!((fake.log().count(), other.log().count()), (1, 1));
@@ -90,8 +90,8 @@ fn put() -> Operation {
 }
 
 #[tokio::test]
-async fn a_broken_session_leaves_writes_open_that_were_sent() {
-    let (fake, other) = (first([Reply::Break]).await, Fake::willing().await);
+async fn a_broken_session_makes_sent_writes_indeterminate() {
+    let (fake, other) = (first([Reply::Break]).await, Fake::healthy().await);
     let client = client([&fake.address, &other.address]);
     let error = client.put("key", "value").await.unwrap_err();
     assert!(matches!(error, Error::Indeterminate { .. }), "{error}");
@@ -102,43 +102,43 @@ async fn a_broken_session_leaves_writes_open_that_were_sent() {
 }
 
 #[tokio::test]
-async fn a_write_whose_session_is_refused_goes_elsewhere() {
-    let (refusing, willing) = (Fake::willing().await, Fake::willing().await);
-    refusing.door(Door::Refusing);
-    client([&refusing.address, &willing.address]).delete("key").await.unwrap();
-    assert_eq!((refusing.log().count(), willing.log().count()), (0, 1));
+async fn a_write_fails_over_if_its_session_is_rejected() {
+    let (refusing, healthy) = (Fake::healthy().await, Fake::healthy().await);
+    refusing.gate(Gate::Refusing);
+    client([&refusing.address, &healthy.address]).delete("key").await.unwrap();
+    assert_eq!((refusing.log().count(), healthy.log().count()), (0, 1));
 }
 
 #[tokio::test]
-async fn a_write_to_nobody_goes_elsewhere() {
-    let willing = Fake::willing().await;
-    client([&nobody().await, &willing.address]).put("key", "value").await.unwrap();
-    assert_eq!(willing.log().count(), 1);
+async fn a_write_fails_over_from_an_unreachable_node() {
+    let healthy = Fake::healthy().await;
+    client([&unused_address().await, &healthy.address]).put("key", "value").await.unwrap();
+    assert_eq!(healthy.log().count(), 1);
 }
 
 #[tokio::test]
 async fn a_stopped_node_whose_kernel_accepts_connections_has_seen_nothing() {
     let stopped = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let willing = Fake::willing().await;
-    let client = client([&stopped.local_addr().unwrap().to_string(), &willing.address]);
+    let healthy = Fake::healthy().await;
+    let client = client([&stopped.local_addr().unwrap().to_string(), &healthy.address]);
     client.put("key", "value").await.unwrap();
-    assert_eq!(willing.log().count(), 1);
+    assert_eq!(healthy.log().count(), 1);
 }
 
 #[tokio::test]
 async fn a_node_that_comes_back_within_the_timeout_is_reached() {
-    let fake = Fake::willing().await;
-    fake.door(Door::Refusing);
+    let fake = Fake::healthy().await;
+    fake.gate(Gate::Refusing);
     let client = client([&fake.address]);
     let put = tokio::spawn(async move { client.put("key", "value").await });
     fake.until("a refused session", |log| log.refused > 1).await;
-    fake.door(Door::Open);
+    fake.gate(Gate::Open);
     put.await.unwrap().unwrap();
 }
 
 #[tokio::test]
-async fn a_write_without_an_answer_is_open_when_its_time_is_up() {
-    let (silent, other) = (Fake::start(|_| Reply::Silence).await, Fake::willing().await);
+async fn a_write_without_a_response_is_indeterminate_at_the_timeout() {
+    let (silent, other) = (Fake::start(|_| Reply::Silence).await, Fake::healthy().await);
     let client = client([&silent.address, &other.address]);
     let options = PutOptions::new().timeout(Duration::from_millis(100)).level(Level::All);
     let begin = Instant::now();
@@ -155,8 +155,8 @@ async fn a_write_without_an_answer_is_open_when_its_time_is_up() {
 }
 
 #[tokio::test]
-async fn a_read_without_an_answer_has_time_left_for_another_node() {
-    let (silent, other) = (Fake::start(|_| Reply::Silence).await, Fake::willing().await);
+async fn a_read_without_a_response_has_time_left_for_another_node() {
+    let (silent, other) = (Fake::start(|_| Reply::Silence).await, Fake::healthy().await);
     let config = Config::new([&silent.address, &other.address]).route(Route::Endpoints);
     let client = Client::lazy(config.timeout(Duration::from_millis(400))).unwrap();
     assert_eq!(client.get("key").await.unwrap().value().unwrap(), "key");
@@ -169,7 +169,7 @@ async fn a_read_without_an_answer_has_time_left_for_another_node() {
 }
 
 #[tokio::test]
-async fn a_read_that_nobody_answers_times_out() {
+async fn a_read_without_any_response_times_out() {
     let silent = Fake::start(|_| Reply::Silence).await;
     let config = Config::new([&silent.address]).route(Route::Endpoints);
     let client = Client::lazy(config.timeout(Duration::from_millis(100))).unwrap();
@@ -179,21 +179,21 @@ async fn a_read_that_nobody_answers_times_out() {
 }
 
 #[tokio::test]
-async fn a_write_that_never_left_in_time_is_certainly_not_applied() {
-    let fake = Fake::willing().await;
-    fake.door(Door::Shut);
+async fn an_unsent_write_is_not_applied() {
+    let fake = Fake::healthy().await;
+    fake.gate(Gate::Shut);
     let config = Config::new([&fake.address]).route(Route::Endpoints);
     let client = Client::lazy(config.timeout(Duration::from_millis(50))).unwrap();
     let error = client.put("key", "value").await.unwrap_err();
     assert_eq!(error.outcome(), Outcome::NotApplied, "{error}");
-    fake.door(Door::Open);
+    fake.gate(Gate::Open);
     client.get("key").await.unwrap();
     assert_eq!(fake.log().count(), 1, "the put was not sent later");
 }
 
 #[tokio::test]
 async fn once_around_names_every_endpoint_that_failed() {
-    let (a, b) = (nobody().await, nobody().await);
+    let (a, b) = (unused_address().await, unused_address().await);
     let config = Config::new([&a, &b]).route(Route::Endpoints).retry(Retry::OnceAround);
     let client = Client::lazy(config.clone()).unwrap();
     let error = client.get("key").await.unwrap_err();
@@ -208,11 +208,11 @@ async fn once_around_names_every_endpoint_that_failed() {
 }
 
 #[tokio::test]
-async fn every_call_once_around_passes_over_endpoints_that_cannot_be_reached() {
-    let (refusing, willing) = (Fake::willing().await, Fake::willing().await);
-    refusing.door(Door::Refusing);
+async fn once_around_skips_unreachable_endpoints_for_every_call() {
+    let (refusing, healthy) = (Fake::healthy().await, Fake::healthy().await);
+    refusing.gate(Gate::Refusing);
     refusing.status(Err(tonic::Status::unavailable("not yet")));
-    let endpoints = [nobody().await, refusing.address.clone(), willing.address.clone()];
+    let endpoints = [unused_address().await, refusing.address.clone(), healthy.address.clone()];
     // A new client for each call, so that none has learnt which nodes to avoid.
     let client = || {
         let config = Config::new(&endpoints).route(Route::Endpoints).retry(Retry::OnceAround);
@@ -222,13 +222,13 @@ async fn every_call_once_around_passes_over_endpoints_that_cannot_be_reached() {
     client().get("key").await.unwrap();
     client().delete("key").await.unwrap();
     client().scan(ScanOptions::new()).next_page().await.unwrap();
-    assert_eq!((refusing.log().count(), willing.log().count()), (0, 4));
+    assert_eq!((refusing.log().count(), healthy.log().count()), (0, 4));
     client().status().await.unwrap();
     client().ring(None).await.unwrap();
 }
 
 #[tokio::test]
-async fn once_around_asks_a_rejecting_node_once_but_an_overloaded_one_again() {
+async fn once_around_retries_overload_but_not_rejection() {
     let config =
         |fake: &Fake| Config::new([&fake.address]).route(Route::Endpoints).retry(Retry::OnceAround);
     let rejecting = first([error(Kind::Rejected)]).await;
@@ -251,10 +251,10 @@ async fn retries_end_with_the_timeout() {
 }
 
 #[tokio::test]
-async fn a_put_does_not_spend_its_time_on_an_endpoint_that_accepts_connections_and_is_silent() {
+async fn a_put_does_not_spend_its_timeout_on_a_hung_endpoint() {
     // The kernel accepts connections, but the listener never responds.
     let hung = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (hung, fake) = (hung.local_addr().unwrap().to_string(), Fake::willing().await);
+    let (hung, fake) = (hung.local_addr().unwrap().to_string(), Fake::healthy().await);
     let config = Config::new([&hung, &fake.address])
         .route(Route::Endpoints)
         .timeout(Duration::from_millis(1500));

@@ -6,7 +6,7 @@ use kvorum_client::{Client, Config, Route};
 use kvorum_ring::Token;
 use kvorum_wire::v1;
 
-use crate::fake::{Fake, Reply, nobody};
+use crate::fake::{Fake, Reply, unused_address};
 
 /// Two partitions: `low` holds the lower half of the ring, and `high` the upper half.
 fn halves(low: &str, high: &str) -> v1::TopologyResponse {
@@ -47,7 +47,7 @@ async fn assert_switches_to(client: &Client, replica: &Fake) {
 
 #[tokio::test]
 async fn a_request_goes_to_a_replica_of_its_key() {
-    let (low, high) = (Fake::willing().await, Fake::willing().await);
+    let (low, high) = (Fake::healthy().await, Fake::healthy().await);
     low.topology(halves(&low.address, &high.address));
     let client = Client::connect(Config::new([&low.address])).await.unwrap();
     for key in keys() {
@@ -60,7 +60,7 @@ async fn a_request_goes_to_a_replica_of_its_key() {
 
 #[tokio::test]
 async fn replicas_are_asked_although_another_node_has_no_address_yet() {
-    let (endpoint, high) = (Fake::willing().await, Fake::willing().await);
+    let (endpoint, high) = (Fake::healthy().await, Fake::healthy().await);
     let mut topology = halves("", &high.address);
     topology.rows[1].nodes.push(0);
     endpoint.topology(topology);
@@ -75,7 +75,7 @@ async fn replicas_are_asked_although_another_node_has_no_address_yet() {
 
 #[tokio::test]
 async fn only_the_endpoints_are_used_in_turn_if_so_configured() {
-    let (low, high) = (Fake::willing().await, Fake::willing().await);
+    let (low, high) = (Fake::healthy().await, Fake::healthy().await);
     low.topology(halves(&high.address, &high.address));
     let config = Config::new([&low.address]).route(Route::Endpoints);
     let client = Client::connect(config).await.unwrap();
@@ -94,8 +94,8 @@ async fn only_the_endpoints_are_used_in_turn_if_so_configured() {
 
 #[tokio::test]
 async fn another_node_is_asked_when_the_replica_is_gone() {
-    let low = Fake::willing().await;
-    low.topology(halves(&low.address, &nobody().await));
+    let low = Fake::healthy().await;
+    low.topology(halves(&low.address, &unused_address().await));
     let client = Client::connect(Config::new([&low.address])).await.unwrap();
     for key in keys() {
         client.put(key, "value").await.unwrap();
@@ -106,7 +106,7 @@ async fn another_node_is_asked_when_the_replica_is_gone() {
 #[tokio::test]
 async fn a_broken_session_refreshes_the_topology() {
     let (endpoint, old, new) =
-        (Fake::willing().await, Fake::willing().await, Fake::willing().await);
+        (Fake::healthy().await, Fake::healthy().await, Fake::healthy().await);
     endpoint.topology(halves(&old.address, &old.address));
     let client = Client::connect(Config::new([&endpoint.address])).await.unwrap();
     client.get("key").await.unwrap();
@@ -121,7 +121,7 @@ async fn a_broken_session_refreshes_the_topology() {
 
 #[tokio::test]
 async fn a_client_follows_partitions_that_move_without_waiting_for_its_next_refresh() {
-    let (old, new) = (Fake::willing().await, Fake::willing().await);
+    let (old, new) = (Fake::healthy().await, Fake::healthy().await);
     old.topology(halves(&old.address, &old.address));
     let client = Client::connect(Config::new([&old.address])).await.unwrap();
     old.topology(v1::TopologyResponse { epoch: 2, ..halves(&new.address, &new.address) });
@@ -134,8 +134,8 @@ async fn a_client_follows_partitions_that_move_without_waiting_for_its_next_refr
 }
 
 #[tokio::test]
-async fn a_lazy_client_learns_the_topology_by_itself() {
-    let (low, high) = (Fake::willing().await, Fake::willing().await);
+async fn a_lazy_client_fetches_the_topology_automatically() {
+    let (low, high) = (Fake::healthy().await, Fake::healthy().await);
     low.topology(halves(&high.address, &high.address));
     let client = Client::lazy(Config::new([&low.address])).unwrap();
     assert_switches_to(&client, &high).await;
@@ -143,7 +143,7 @@ async fn a_lazy_client_learns_the_topology_by_itself() {
 
 #[tokio::test]
 async fn a_cluster_without_a_layout_is_reached_through_its_endpoints() {
-    let fake = Fake::willing().await;
+    let fake = Fake::healthy().await;
     let client = Client::connect(Config::new([&fake.address])).await.unwrap();
     client.put("key", "value").await.unwrap();
     assert_eq!(fake.log().count(), 1);

@@ -8,7 +8,7 @@ use kvorum_wire::v1;
 use kvorum_wire::v1::request::Operation;
 use tokio::task::JoinSet;
 
-use crate::fake::{Door, Fake};
+use crate::fake::{Fake, Gate};
 
 async fn client(fake: &Fake) -> Client {
     Client::lazy(Config::new([&fake.address]).route(Route::Endpoints)).unwrap()
@@ -16,7 +16,7 @@ async fn client(fake: &Fake) -> Client {
 
 /// Starts `count` puts with values of `length` bytes before the node accepts the session.
 async fn queue_puts(fake: &Fake, client: &Client, count: usize, length: usize) -> JoinSet<u64> {
-    fake.door(Door::Shut);
+    fake.gate(Gate::Shut);
     let mut puts = JoinSet::new();
     for number in 0..count {
         let client = client.clone();
@@ -31,8 +31,8 @@ async fn queue_puts(fake: &Fake, client: &Client, count: usize, length: usize) -
 }
 
 #[tokio::test]
-async fn an_answer_carries_versions_and_replicas() {
-    let fake = Fake::willing().await;
+async fn a_response_carries_versions_and_replica_counts() {
+    let fake = Fake::healthy().await;
     let got: Got = client(&fake).await.get("key").await.unwrap();
     assert_eq!(got.value().unwrap(), "key");
     assert_eq!(got.replicas, Replicas { wanted: 2, answered: 3, agreed: 1, sloppy: true });
@@ -42,8 +42,8 @@ async fn an_answer_carries_versions_and_replicas() {
 }
 
 #[tokio::test]
-async fn whose_answers_count_is_said_with_each_request_that_says_it() {
-    let fake = Fake::willing().await;
+async fn each_request_carries_its_quorum_type() {
+    let fake = Fake::healthy().await;
     let client = client(&fake).await;
     for consistency in [None, Some(Consistency::Sloppy), Some(Consistency::Strict)] {
         client.get_with("key", &GetOptions::new().consistency(consistency)).await.unwrap();
@@ -51,7 +51,7 @@ async fn whose_answers_count_is_said_with_each_request_that_says_it() {
         client.delete_with("key", &DeleteOptions::new().consistency(consistency)).await.unwrap();
     }
     let log = fake.log();
-    let said: Vec<v1::Consistency> = log
+    let reported: Vec<v1::Consistency> = log
         .operations()
         .map(|operation| match operation {
             Operation::Get(get) => get.consistency(),
@@ -63,12 +63,12 @@ async fn whose_answers_count_is_said_with_each_request_that_says_it() {
     let thrice = |consistency| [consistency; 3];
     let expected = [v1::Consistency::Unspecified, v1::Consistency::Sloppy, v1::Consistency::Strict]
         .map(thrice);
-    assert_eq!(said, expected.as_flattened());
+    assert_eq!(reported, expected.as_flattened());
 }
 
 #[tokio::test]
-async fn what_no_node_takes_is_refused_alone_and_never_sent() {
-    let fake = Fake::willing().await;
+async fn an_oversized_request_fails_without_being_sent() {
+    let fake = Fake::healthy().await;
     let client = client(&fake).await;
     let value = |bytes: usize| vec![0; bytes];
     let error = client.put("key", value(4 << 20)).await.unwrap_err();
@@ -82,8 +82,8 @@ async fn what_no_node_takes_is_refused_alone_and_never_sent() {
 }
 
 #[tokio::test]
-async fn a_restored_value_names_its_end_and_for_earlier_nodes_its_lifetime() {
-    let fake = Fake::willing().await;
+async fn an_absolute_expiry_is_also_sent_as_a_ttl_for_older_nodes() {
+    let fake = Fake::healthy().await;
     let options = PutOptions::new().expires_at_ms(u64::MAX).copy(3, 4);
     client(&fake).await.put_with("key", "value", &options).await.unwrap();
     let log = fake.log();
@@ -93,11 +93,11 @@ async fn a_restored_value_names_its_end_and_for_earlier_nodes_its_lifetime() {
 }
 
 #[tokio::test]
-async fn what_is_queued_travels_in_one_message() {
-    let fake = Fake::willing().await;
+async fn queued_requests_are_batched_into_one_message() {
+    let fake = Fake::healthy().await;
     let client = client(&fake).await;
     let mut puts = queue_puts(&fake, &client, 1000, 100).await;
-    fake.door(Door::Open);
+    fake.gate(Gate::Open);
     while let Some(done) = puts.join_next().await {
         assert_eq!(done.unwrap(), 100);
     }
@@ -108,11 +108,11 @@ async fn what_is_queued_travels_in_one_message() {
 
 #[tokio::test]
 async fn a_message_holds_at_most_256_kib_and_callers_wait_when_the_outbox_is_full() {
-    let fake = Fake::willing().await;
+    let fake = Fake::healthy().await;
     let client = client(&fake).await;
     // Four times the outbox's capacity.
     let mut puts = queue_puts(&fake, &client, 400, 10_000).await;
-    fake.door(Door::Open);
+    fake.gate(Gate::Open);
     while let Some(done) = puts.join_next().await {
         assert_eq!(done.unwrap(), 10_000);
     }
@@ -124,10 +124,10 @@ async fn a_message_holds_at_most_256_kib_and_callers_wait_when_the_outbox_is_ful
 
 #[tokio::test]
 async fn a_request_longer_than_a_message_travels_alone() {
-    let fake = Fake::willing().await;
+    let fake = Fake::healthy().await;
     let client = client(&fake).await;
     let mut puts = queue_puts(&fake, &client, 3, 600_000).await;
-    fake.door(Door::Open);
+    fake.gate(Gate::Open);
     while let Some(done) = puts.join_next().await {
         assert_eq!(done.unwrap(), 600_000);
     }
@@ -135,8 +135,8 @@ async fn a_request_longer_than_a_message_travels_alone() {
 }
 
 #[tokio::test]
-async fn answers_in_another_order_reach_their_own_callers() {
-    let fake = Fake::willing().await;
+async fn out_of_order_responses_reach_their_callers() {
+    let fake = Fake::healthy().await;
     fake.answer_in_reverse();
     let client = client(&fake).await;
     let mut gets = JoinSet::new();
@@ -153,12 +153,12 @@ async fn answers_in_another_order_reach_their_own_callers() {
 }
 
 #[tokio::test]
-async fn a_call_dropped_before_it_left_never_leaves() {
-    let fake = Fake::willing().await;
+async fn a_call_dropped_while_queued_is_never_sent() {
+    let fake = Fake::healthy().await;
     let client = client(&fake).await;
     let mut puts = queue_puts(&fake, &client, 1, 1).await;
     puts.shutdown().await;
-    fake.door(Door::Open);
+    fake.gate(Gate::Open);
     client.delete("after").await.unwrap();
     let log = fake.log();
     assert!(matches!(log.operations().next(), Some(Operation::Delete(_))));
@@ -167,7 +167,7 @@ async fn a_call_dropped_before_it_left_never_leaves() {
 
 #[tokio::test]
 async fn each_connection_has_a_session() {
-    let fake = Fake::willing().await;
+    let fake = Fake::healthy().await;
     let config = Config::new([&fake.address]).route(Route::Endpoints).connections_per_node(3);
     let client = Client::lazy(config).unwrap();
     for _ in 0..6 {

@@ -70,23 +70,23 @@ async fn put_through_proxy(node: &Fake, manner: Plain) -> (usize, usize) {
 }
 
 #[tokio::test]
-async fn a_busy_session_moves_to_a_plain_stream() {
-    let node = Fake::willing().await;
+async fn a_busy_session_upgrades_to_raw_tcp() {
+    let node = Fake::healthy().await;
     node.offer_plain();
     let (by_grpc, asked) = put_through_proxy(&node, Plain::Served).await;
     assert!((30..200).contains(&by_grpc) && asked == 1, "{by_grpc} by gRPC, asked {asked} times");
 }
 
 #[tokio::test]
-async fn behind_a_proxy_that_speaks_only_grpc_it_stays_as_it_is() {
+async fn a_session_stays_on_grpc_behind_a_grpc_only_proxy() {
     for manner in [Plain::Refused, Plain::Ignored] {
-        let node = Fake::willing().await;
+        let node = Fake::healthy().await;
         node.offer_plain();
         assert_eq!(put_through_proxy(&node, manner).await, (400, 1));
     }
 }
 
 #[tokio::test]
-async fn a_node_that_offers_none_is_not_asked() {
-    assert_eq!(put_through_proxy(&Fake::willing().await, Plain::Served).await, (400, 0));
+async fn no_upgrade_is_attempted_unless_offered() {
+    assert_eq!(put_through_proxy(&Fake::healthy().await, Plain::Served).await, (400, 0));
 }

@@ -132,11 +132,11 @@ impl Header {
         let (_, row) = first.first()?;
         if !self.is_written {
             let name = String::from_utf8_lossy(&row[0]).into_owned();
-            let told = format!(
+            let message = format!(
                 "no column is called key, so each row is a key and its value; if this is a header, \
                  use --key '{name}'"
             );
-            return Some(told);
+            return Some(message);
         }
         let mut notes = Vec::new();
         if above > 1 {

@@ -5,7 +5,7 @@
 use std::io::{self, BufRead, Read};
 
 use crate::limits::MAX_COLUMNS;
-use crate::lines::LONGEST;
+use crate::lines::MAX_LINE_BYTES;
 
 const SEPARATORS: &[u8] = b",;\t|";
 
@@ -51,7 +51,7 @@ pub(super) struct Rows<R> {
 
 /// The state of the row scanner.
 #[derive(Clone, Copy, PartialEq)]
-enum Place {
+enum ScanState {
     CellStart,
     Bare,
     Quoted,
@@ -74,28 +74,28 @@ impl<R: BufRead> Rows<R> {
     fn advance(&mut self) -> io::Result<()> {
         (self.at, self.line) = (0, self.next_line);
         self.row.clear();
-        let (mut place, mut cells) = (Place::CellStart, 1);
+        let (mut state, mut cells) = (ScanState::CellStart, 1);
         loop {
             let begin = self.row.len();
-            let left = (LONGEST - begin) as u64 + 1;
+            let left = (MAX_LINE_BYTES - begin) as u64 + 1;
             let read = self.text.by_ref().take(left).read_until(b'\n', &mut self.row)?;
             let unclosed = |why: &str| {
-                let told = format!(
+                let message = format!(
                     "the row that starts on line {} {why}; is a closing quote missing?",
                     self.line
                 );
-                Err(io::Error::new(io::ErrorKind::InvalidData, told))
+                Err(io::Error::new(io::ErrorKind::InvalidData, message))
             };
             if read == 0 {
-                return if place == Place::Quoted { unclosed("has no end") } else { Ok(()) };
+                return if state == ScanState::Quoted { unclosed("has no end") } else { Ok(()) };
             }
-            if self.row.len() > LONGEST {
+            if self.row.len() > MAX_LINE_BYTES {
                 return unclosed("is too long for any entry");
             }
             self.next_line += 1;
             for &byte in &self.row[begin..] {
-                place = self.after(place, byte);
-                cells += usize::from(place == Place::CellStart && byte == self.separator);
+                state = self.after(state, byte);
+                cells += usize::from(state == ScanState::CellStart && byte == self.separator);
                 if cells > MAX_COLUMNS {
                     let line = self.line;
                     let message = format!(
@@ -104,7 +104,7 @@ impl<R: BufRead> Rows<R> {
                     return Err(io::Error::new(io::ErrorKind::InvalidData, message));
                 }
             }
-            if place == Place::Quoted {
+            if state == ScanState::Quoted {
                 continue;
             }
             let is_named = self.line == 1 && named_separator(&self.row).is_some();
@@ -116,19 +116,19 @@ impl<R: BufRead> Rows<R> {
                 self.row.push(b'\n');
                 return Ok(());
             }
-            (self.line, place, cells) = (self.next_line, Place::CellStart, 1);
+            (self.line, state, cells) = (self.next_line, ScanState::CellStart, 1);
             self.row.clear();
         }
     }
 
-    fn after(&self, place: Place, byte: u8) -> Place {
-        match (place, byte) {
-            (Place::CellStart | Place::Quote, b'"') => Place::Quoted,
-            (Place::Quoted, b'"') => Place::Quote,
-            (Place::Quoted, _) => Place::Quoted,
+    fn after(&self, state: ScanState, byte: u8) -> ScanState {
+        match (state, byte) {
+            (ScanState::CellStart | ScanState::Quote, b'"') => ScanState::Quoted,
+            (ScanState::Quoted, b'"') => ScanState::Quote,
+            (ScanState::Quoted, _) => ScanState::Quoted,
             // The parser starts a new row after a carriage return.
-            _ if byte == self.separator || byte == b'\r' => Place::CellStart,
-            _ => Place::Bare,
+            _ if byte == self.separator || byte == b'\r' => ScanState::CellStart,
+            _ => ScanState::Bare,
         }
     }
 }

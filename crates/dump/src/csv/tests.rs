@@ -23,14 +23,14 @@ fn a_header_names_key_and_value_in_any_letter_case_and_order() {
 }
 
 #[test]
-fn two_columns_without_a_header_are_pairs() {
+fn two_columns_without_a_header_are_key_and_value() {
     assert_eq!(csv("a,b\nc,\n"), [pair(1, "a", "b"), pair(2, "c", "")]);
     let note = read(Format::Csv, b"a,b\n", Columns::default()).unwrap().remove(0).note.unwrap();
     assert!(note.contains("--key 'a'"), "{note}");
 }
 
 #[test]
-fn semicolons_tabs_and_bars_part_cells_too() {
+fn semicolons_tabs_and_bars_are_separators() {
     for separator in [";", "\t", "|"] {
         assert_eq!(csv(&"key;value\na;1,5 km\n".replace(';', separator)), [pair(2, "a", "1,5 km")]);
     }
@@ -39,7 +39,7 @@ fn semicolons_tabs_and_bars_part_cells_too() {
 }
 
 #[test]
-fn a_blank_behind_each_separator_is_no_part_of_a_cell() {
+fn a_space_after_every_separator_is_stripped() {
     assert_eq!(
         csv("key, value\na, b\nc, \"d \"\"e\"\"\"\nf,  g"),
         [pair(2, "a", "b"), pair(3, "c", "d \"e\""), pair(4, "f", " g")]
@@ -64,7 +64,7 @@ fn a_quote_that_is_not_closed_names_its_line() {
 }
 
 #[test]
-fn other_columns_become_one_object_of_texts() {
+fn other_columns_become_one_object_of_strings() {
     let file = "id,name,zip\n1,\"Ada \"\"L\"\"\",01234\n";
     assert_eq!(
         shown(Format::Csv, file.as_bytes(), by("ID", None)),
@@ -77,7 +77,7 @@ fn other_columns_become_one_object_of_texts() {
 }
 
 #[test]
-fn titles_above_the_header_and_empty_rows_are_passed_over() {
+fn title_rows_and_empty_rows_are_skipped() {
     let file = "Customers 2026;;\n;;\nid;name;\n1;Ada;\n;;\n2;Bob;\n";
     let found = shown(Format::Csv, file.as_bytes(), by("id", Some("name")));
     assert_eq!(found, [pair(4, "1", "Ada"), pair(6, "2", "Bob")]);
@@ -85,7 +85,7 @@ fn titles_above_the_header_and_empty_rows_are_passed_over() {
 }
 
 #[test]
-fn a_column_may_say_when_values_end() {
+fn a_column_may_hold_the_expiry() {
     let file = "key,value,Expires at\na,1,2100-01-01T00:00:00Z\nb,2,\nc,3,never\nd,4,4102444800\n";
     let entries = read(Format::Csv, file.as_bytes(), Columns::default()).unwrap();
     let ends: Vec<_> = entries
@@ -98,16 +98,16 @@ fn a_column_may_say_when_values_end() {
 }
 
 #[test]
-fn a_row_that_does_not_fit_its_header_is_told() {
-    let told = |row: &str| csv(&format!("key,value\n{row}\n")).remove(0).2;
-    assert!(told("a,b,c").contains("3 cells, but there are 2 columns"));
-    assert!(told("a").contains("1 cells"));
-    assert!(told(",b").contains("key is empty"));
-    assert_eq!(told("a,b,,"), "b");
+fn a_row_that_does_not_match_the_header_is_reported() {
+    let message = |row: &str| csv(&format!("key,value\n{row}\n")).remove(0).2;
+    assert!(message("a,b,c").contains("3 cells, but there are 2 columns"));
+    assert!(message("a").contains("1 cells"));
+    assert!(message(",b").contains("key is empty"));
+    assert_eq!(message("a,b,,"), "b");
 }
 
 #[test]
-fn where_nobody_can_tell_the_columns_the_message_names_them() {
+fn a_column_error_lists_the_available_columns() {
     let refused =
         |file: &str, columns| read(Format::Csv, file.as_bytes(), columns).unwrap_err().to_string();
     assert!(

@@ -34,27 +34,28 @@ pub(crate) fn looks_like(head: &[u8], format: Format) -> Option<Format> {
 
 /// Whether the file specifies an expiry for any value. If so, values without one never expire:
 /// older exports omitted the field instead of writing null.
-pub(crate) fn names_expiry(head: &[u8]) -> bool {
+pub(crate) fn mentions_expiry(head: &[u8]) -> bool {
     let name = b"\"expires_at\"";
     head.windows(name.len()).any(|text| text == name)
 }
 
 /// Whether a line looks like text in a legacy code page. This is only a heuristic, since any bytes
 /// may be stored.
-pub(crate) fn looks_like_old_text(line: &[u8]) -> bool {
+pub(crate) fn looks_like_legacy_text(line: &[u8]) -> bool {
     str::from_utf8(line).is_err()
         && !line.iter().any(|byte| byte.is_ascii_control() && *byte != b'\t')
 }
 
-pub(crate) const OLD_TEXT: &str = "the line is not UTF-8 and looks like a legacy code page; it is stored unchanged, --encoding \
-     windows-1252 would convert it";
+pub(crate) const LEGACY_TEXT_NOTE: &str = "\
+    the line is not UTF-8 and looks like a legacy code page; it is stored unchanged, \
+    --encoding windows-1252 would convert it";
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_holds_another_format_is_known_by_its_first_lines() {
+    fn another_format_is_detected_from_the_first_lines() {
         for (head, read_as, found) in [
             ("a,b\n", Format::Tsv, Some(Format::Csv)),
             ("a;b\r\n\r\nc;d", Format::Tsv, Some(Format::Csv)),

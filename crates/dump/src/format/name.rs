@@ -6,7 +6,7 @@ use super::{Format, OutputFormat};
 use crate::Error;
 
 /// Extensions of compressed files.
-const PACKED: [&str; 4] = ["gz", "gzip", "zst", "zstd"];
+const COMPRESSED: [&str; 4] = ["gz", "gzip", "zst", "zstd"];
 
 /// Extensions of formats that an export cannot write.
 const UNWRITABLE: [&str; 16] = [
@@ -17,7 +17,7 @@ const UNWRITABLE: [&str; 16] = [
 impl Format {
     /// Returns the requested format, or else the one that the extension implies.
     pub(crate) fn of(asked: Option<Format>, file: &Path) -> Format {
-        let named = match ending(file).as_deref() {
+        let named = match format_extension(file).as_deref() {
             Some("jsonl" | "ndjson" | "json") => Format::Jsonl,
             Some("csv") => Format::Csv,
             _ => Format::Tsv,
@@ -34,9 +34,9 @@ impl OutputFormat {
     /// [`Error::UnsupportedExtension`] if the extension implies compression or, unless a format is
     /// requested, a format that cannot be written.
     pub fn choose(asked: Option<OutputFormat>, file: Option<&Path>) -> Result<OutputFormat, Error> {
-        let last = file.and_then(last_ending).unwrap_or_default();
-        let is_packed = PACKED.contains(&&*last);
-        if is_packed || (asked.is_none() && UNWRITABLE.contains(&&*last)) {
+        let last = file.and_then(last_extension).unwrap_or_default();
+        let is_compressed = COMPRESSED.contains(&&*last);
+        if is_compressed || (asked.is_none() && UNWRITABLE.contains(&&*last)) {
             return Err(Error::UnsupportedExtension(last));
         }
         let named = if ["jsonl", "ndjson"].contains(&&*last) {
@@ -49,12 +49,16 @@ impl OutputFormat {
 }
 
 /// Returns the extension, ignoring a compression suffix.
-fn ending(file: &Path) -> Option<String> {
-    let last = last_ending(file)?;
-    if PACKED.contains(&&*last) { last_ending(Path::new(file.file_stem()?)) } else { Some(last) }
+fn format_extension(file: &Path) -> Option<String> {
+    let last = last_extension(file)?;
+    if COMPRESSED.contains(&&*last) {
+        last_extension(Path::new(file.file_stem()?))
+    } else {
+        Some(last)
+    }
 }
 
-fn last_ending(file: &Path) -> Option<String> {
+fn last_extension(file: &Path) -> Option<String> {
     Some(file.extension()?.to_str()?.to_lowercase())
 }
 
@@ -63,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_of_a_file_tells_its_format_in_any_letter_case_unless_it_is_asked_for() {
+    fn the_extension_selects_the_format_unless_one_is_given() {
         for (name, format) in [
             ("a.jsonl", Format::Jsonl),
             ("A.JSONL", Format::Jsonl),
@@ -84,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn an_export_refuses_a_name_that_promises_what_it_cannot_write() {
+    fn an_export_rejects_unsupported_extensions() {
         let of = |asked, name| {
             OutputFormat::choose(asked, Some(Path::new(name))).map_err(|it| it.to_string())
         };

@@ -4,7 +4,7 @@
 use std::io::{self, BufRead};
 
 use crate::limits::MAX_DEPTH;
-use crate::lines::{ENDLESS, LONGEST, endless};
+use crate::lines::{MAX_LINE_BYTES, MAX_SKIPPED_BYTES, endless};
 
 /// Iterates over the objects of an input, skipping the delimiters between them.
 #[derive(Debug)]
@@ -17,12 +17,12 @@ pub(super) struct Documents<R> {
 
 /// The object being extracted.
 #[derive(Default)]
-struct Cut {
+struct Extractor {
     bytes: Vec<u8>,
     is_too_long: bool,
     /// The number of open brackets.
     depth: usize,
-    is_in_text: bool,
+    is_in_string: bool,
     is_escaped: bool,
 }
 
@@ -44,7 +44,7 @@ impl<R: BufRead> Documents<R> {
     /// If the input cannot be read, or ends inside an array, which suggests a truncated file.
     pub(super) fn next(&mut self) -> io::Result<Option<(u64, Option<Vec<u8>>)>> {
         let Some(begin) = self.skip_to_object()? else { return Ok(None) };
-        let (mut cut, mut length) = (Cut::default(), 0);
+        let (mut cut, mut length) = (Extractor::default(), 0);
         loop {
             let bytes = self.text.fill_buf()?;
             if bytes.is_empty() {
@@ -68,7 +68,7 @@ impl<R: BufRead> Documents<R> {
                 break;
             }
             length += taken as u64;
-            if length > ENDLESS {
+            if length > MAX_SKIPPED_BYTES {
                 return Err(endless(begin));
             }
             if cut.is_too_long && cut.depth > MAX_DEPTH {
@@ -121,31 +121,31 @@ fn unended(line: u64) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
 
-impl Cut {
+impl Extractor {
     /// Whether this byte follows the end of a bare value, such as a number.
     fn ends_before(&self, byte: u8) -> bool {
-        let is_bare = self.depth == 0 && !self.is_in_text && !self.bytes.is_empty();
+        let is_bare = self.depth == 0 && !self.is_in_string && !self.bytes.is_empty();
         is_bare && (byte.is_ascii_whitespace() || matches!(byte, b',' | b']'))
     }
 
     /// Appends a byte, and returns whether it completes an object.
     fn take(&mut self, byte: u8) -> bool {
-        if self.bytes.len() < LONGEST {
+        if self.bytes.len() < MAX_LINE_BYTES {
             self.bytes.push(byte);
         } else {
             self.is_too_long = true;
         }
-        if self.is_in_text {
+        if self.is_in_string {
             let was_escaped = std::mem::take(&mut self.is_escaped);
             match byte {
                 b'\\' => self.is_escaped = !was_escaped,
-                b'"' if !was_escaped => self.is_in_text = false,
+                b'"' if !was_escaped => self.is_in_string = false,
                 _ => {}
             }
             return false;
         }
         match byte {
-            b'"' => self.is_in_text = true,
+            b'"' => self.is_in_string = true,
             b'{' | b'[' => self.depth += 1,
             b'}' | b']' => {
                 self.depth = self.depth.saturating_sub(1);
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn objects_are_found_in_an_array_and_over_lines_whatever_their_texts_hold() {
+    fn objects_are_split_regardless_of_brackets_in_strings() {
         let objects = [r#"{"a":"}]\"{[\\"}"#, "{\"b\":\n[{}, \"x\"]\n}", "{}"];
         let [first, second, third] = objects;
         let found = [(1, first.to_owned()), (2, second.to_owned()), (4, third.to_owned())];
@@ -180,13 +180,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_object_is_given_to_be_complained_about() {
+    fn non_objects_are_returned_for_reporting() {
         let found = |text| cut(text).into_iter().map(|(_, text)| text).collect::<Vec<_>>();
         assert_eq!(found("1, \"a, b\", null, {\"a\":1"), ["1", "\"a, b\"", "null", "{\"a\":1"]);
     }
 
     #[test]
-    fn an_array_without_its_end_may_be_half_a_file() {
+    fn an_unterminated_array_is_an_error() {
         for text in ["\n[{},{},", "\n[{},{}", "\n[", "[]\n[{}"] {
             let mut documents = Documents::new(text.as_bytes(), 0);
             let error = loop {

@@ -11,9 +11,9 @@ const SHAPE: &str = "such as {\"key\":\"a\",\"value\":\"b\"}";
 /// Returns the record, and a note about ignored fields. `error` is the strict parser's error.
 pub(super) fn parse(text: &[u8], error: &str) -> Result<(Record, Option<String>), BadLine> {
     if str::from_utf8(text).is_err() {
-        let told =
+        let message =
             "the line is not valid UTF-8; --encoding windows-1252 would convert a legacy code page";
-        return Err(BadLine(told.into()));
+        return Err(BadLine(message.into()));
     }
     let twice =
         error.split("duplicate field `").nth(1).and_then(|rest| rest.split('`').next().map(quote));
@@ -120,12 +120,12 @@ fn encoding(name: &str, field: &Json) -> Result<Encoding, BadLine> {
 }
 
 fn end(field: &Json) -> Result<Option<u64>, BadLine> {
-    let spelled = match field {
+    let expiry_text = match field {
         Json::Null => return Ok(None),
         Json::String(text) => text.clone(),
         other => other.to_string(),
     };
-    match expiry::parse(&spelled)? {
+    match expiry::parse(&expiry_text)? {
         Expiry::At(unix_ms) => Ok(Some(unix_ms)),
         Expiry::Never | Expiry::Unspecified => Ok(None),
     }

@@ -5,11 +5,11 @@ use crate::Format;
 use crate::csv::Columns;
 use crate::testing::{pair, read, row, shown};
 
-fn line(key: &[u8], values: &[(&[u8], Option<u64>)], has_lifetime: bool) -> String {
+fn line(key: &[u8], values: &[(&[u8], Option<u64>)], has_default_ttl: bool) -> String {
     let mut line = Vec::new();
     let mut record = row(key, values);
     for value in &mut record.values {
-        if has_lifetime && value.expiry == Expiry::Unspecified {
+        if has_default_ttl && value.expiry == Expiry::Unspecified {
             value.expiry = Expiry::Never;
         }
     }
@@ -27,7 +27,7 @@ fn only(file: &str) -> Entry {
 const AT: u64 = 4_102_444_800_000;
 
 #[test]
-fn a_line_says_no_more_than_needed() {
+fn default_fields_are_omitted() {
     assert_eq!(line(b"k", &[(b"v", None)], false), "{\"key\":\"k\",\"value\":\"v\"}\n");
     assert_eq!(
         line(b"\xff\x00", &[(b"\xff", Some(5))], false),
@@ -49,7 +49,7 @@ fn a_line_says_no_more_than_needed() {
 }
 
 #[test]
-fn where_values_have_a_lifetime_it_is_said_that_one_never_ends() {
+fn a_null_expiry_means_never() {
     assert_eq!(
         line(b"k", &[(b"v", None)], true),
         "{\"key\":\"k\",\"value\":\"v\",\"expires_at\":null}\n"
@@ -61,7 +61,7 @@ fn where_values_have_a_lifetime_it_is_said_that_one_never_ends() {
 }
 
 #[test]
-fn concurrent_values_are_read_together() {
+fn siblings_are_read_as_one_record() {
     let two = only(r#"{"key":"k","values":[{"value":"v"},{"value":"w"}]}"#).record.unwrap();
     assert_eq!(two.values.iter().map(|value| &value.bytes[..]).collect::<Vec<_>>(), [b"v", b"w"]);
 }
@@ -93,7 +93,7 @@ fn objects_are_read_from_lines_an_array_or_over_lines() {
 }
 
 #[test]
-fn a_broken_line_takes_no_other_with_it_behind_a_first_line_of_any_length() {
+fn a_bad_line_is_isolated_after_a_long_first_line() {
     let first = format!(r#"{{"key":"a","value":"{}"}}"#, "v".repeat(70_000));
     let good = "{\"key\":\"b\",\"value\":\"2\"}\n".repeat(1000);
     let file = format!("{first}\n{{\"key\":\"x\",\"value\":\"\n{good}");
@@ -124,7 +124,7 @@ fn names_in_other_letter_case_and_times_in_other_spellings_are_understood() {
 }
 
 #[test]
-fn fields_without_a_meaning_are_noted_once_and_ignored() {
+fn unknown_fields_are_noted_once_and_ignored() {
     let file = "{\"key\":\"a\",\"value\":\"b\",\"colour\":\"red\"}\n".repeat(2);
     let entries = read(Format::Jsonl, file.as_bytes(), Columns::default()).unwrap();
     assert!(entries[0].note.as_ref().unwrap().ends_with("ignored: colour"));
@@ -132,8 +132,8 @@ fn fields_without_a_meaning_are_noted_once_and_ignored() {
 }
 
 #[test]
-fn what_is_no_pair_is_told_in_plain_words() {
-    for (line, told) in [
+fn invalid_objects_get_readable_errors() {
+    for (line, message) in [
         ("{", "truncated"),
         ("7", "the number 7, but expected an object"),
         ("{\"key\":\"k\" \"value\"", "invalid JSON at column 12:"),
@@ -152,7 +152,7 @@ fn what_is_no_pair_is_told_in_plain_words() {
         (r#"{"key":"k","value":"v","expires_at":4102444800}"#, "4102444800 is in February 1970"),
     ] {
         let error = only(line).record.unwrap_err().0;
-        assert!(error.contains(told), "{line}: {error}");
+        assert!(error.contains(message), "{line}: {error}");
         for rust in ["u64", "string", "struct", "enum", "variant", "EOF", "field `"] {
             assert!(!error.contains(rust), "{line}: {error}");
         }
@@ -164,7 +164,7 @@ fn what_is_no_pair_is_told_in_plain_words() {
 
 proptest! {
     #[test]
-    fn any_bytes_and_ends_come_back(
+    fn any_bytes_and_expiries_round_trip(
         key: Vec<u8>,
         values in prop::collection::vec((any::<Vec<u8>>(), prop::option::of(AT..)), 1..4),
     ) {

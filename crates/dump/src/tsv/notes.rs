@@ -2,10 +2,11 @@
 //! other programs. It never changes a record, because an export may contain the same bytes.
 
 use super::{TsvOptions, unescaped};
-use crate::format::content::{OLD_TEXT, looks_like_old_text};
+use crate::format::content::{LEGACY_TEXT_NOTE, looks_like_legacy_text};
 
-pub(super) const HEADER: &str = "this line names columns, but is stored as an entry; tsv has no header, --from-line 2 would \
-     skip it";
+pub(super) const HEADER: &str = "\
+    this line names columns, but is stored as an entry; tsv has no header, \
+    --from-line 2 would skip it";
 const QUOTES: &str =
     "the quotes are stored too; if a spreadsheet added them, --format csv removes them";
 const ESCAPES: &str = "the escapes \\t, \\n, \\r and \\\\ are decoded, here and below; if these \
@@ -30,7 +31,7 @@ const COLUMN_WORDS: [&str; 12] = [
 ];
 /// The maximum length of a column name in bytes, and the number of lines sampled to detect a
 /// header.
-const LONGEST_NAME: usize = 64;
+const MAX_NAME_BYTES: usize = 64;
 const SAMPLE: usize = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -39,7 +40,7 @@ enum Kind {
     EmptyColumns,
     Quotes,
     Escapes,
-    OldText,
+    LegacyText,
 }
 
 /// Gives each kind of note once.
@@ -79,7 +80,8 @@ impl Notes {
                 line + 1
             ));
         }
-        for kind in [Kind::Columns, Kind::EmptyColumns, Kind::Quotes, Kind::Escapes, Kind::OldText]
+        for kind in
+            [Kind::Columns, Kind::EmptyColumns, Kind::Quotes, Kind::Escapes, Kind::LegacyText]
         {
             if self.given.contains(&kind) {
                 continue;
@@ -95,7 +97,7 @@ impl Notes {
                 }
                 Kind::Quotes if is_quoted(text) => QUOTES.into(),
                 Kind::Escapes if self.options.has_escapes && has_escape(text) => ESCAPES.into(),
-                Kind::OldText if looks_like_old_text(text) => OLD_TEXT.into(),
+                Kind::LegacyText if looks_like_legacy_text(text) => LEGACY_TEXT_NOTE.into(),
                 _ => continue,
             });
             self.given.push(kind);
@@ -112,7 +114,7 @@ fn cells(line: &[u8]) -> impl Iterator<Item = &[u8]> {
 fn name(cell: &[u8]) -> Option<&str> {
     let name = str::from_utf8(cell).ok()?.trim_matches('"');
     let is_plain = name.chars().all(|c| c.is_alphabetic() || " _-.".contains(c));
-    (is_plain && (2..=LONGEST_NAME).contains(&name.len())).then_some(name)
+    (is_plain && (2..=MAX_NAME_BYTES).contains(&name.len())).then_some(name)
 }
 
 /// Whether the first two cells are names, and one of them is a common name or heads a column of

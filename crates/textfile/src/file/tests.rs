@@ -35,7 +35,7 @@ fn utf16(text: &str, to_bytes: impl Fn(u16) -> [u8; 2]) -> Vec<u8> {
 const TEXT: &str = "k\u{e9}y\tvalue \u{1f600}\r\n";
 
 #[test]
-fn a_byte_order_mark_is_taken_away_once() {
+fn only_one_byte_order_mark_is_removed() {
     assert_eq!(read(&[MARK, TEXT.as_bytes()].concat()), TEXT.as_bytes());
     assert_eq!(read(&[MARK, MARK, b"a"].concat()), [MARK, b"a"].concat());
     assert_eq!(read(MARK), b"");
@@ -55,7 +55,7 @@ fn utf_16_is_converted_in_both_byte_orders_with_and_without_a_mark() {
 }
 
 #[test]
-fn what_is_packed_is_unpacked_and_then_decoded() {
+fn compressed_input_is_decompressed_then_decoded() {
     let marked = utf16(&format!("\u{feff}{TEXT}"), u16::to_le_bytes);
     assert_eq!(read(&gzip(&marked)), TEXT.as_bytes());
     assert_eq!(read(&zstd(&marked)), TEXT.as_bytes());
@@ -70,7 +70,7 @@ fn what_is_packed_is_unpacked_and_then_decoded() {
 }
 
 #[test]
-fn a_packed_file_that_was_cut_short_is_an_error_and_not_an_end() {
+fn a_truncated_compressed_file_is_an_error() {
     let packed = gzip(&b"line\n".repeat(10_000));
     assert!(read_as(&packed[..packed.len() / 2], "auto").is_err());
     let packed = zstd(&b"line\n".repeat(10_000));
@@ -78,7 +78,7 @@ fn a_packed_file_that_was_cut_short_is_an_error_and_not_an_end() {
 }
 
 #[test]
-fn an_old_code_page_stays_as_it_is_unless_it_is_named() {
+fn a_legacy_code_page_is_converted_only_if_specified() {
     assert_eq!(read(b"caf\xe9"), b"caf\xe9");
     assert_eq!(read_as(b"caf\xe9", "windows-1252").unwrap(), "caf\u{e9}".as_bytes());
     assert_eq!(read_as(&gzip(b"caf\xe9"), "latin1").unwrap(), "caf\u{e9}".as_bytes());
@@ -90,7 +90,7 @@ fn an_old_code_page_stays_as_it_is_unless_it_is_named() {
 }
 
 #[test]
-fn as_bytes_nothing_is_touched() {
+fn the_bytes_encoding_changes_nothing() {
     for saved in [
         gzip(b"a"),
         utf16("\u{feff}a", u16::to_le_bytes),
@@ -102,7 +102,7 @@ fn as_bytes_nothing_is_touched() {
 }
 
 #[test]
-fn the_position_counts_what_is_read_of_the_file_itself() {
+fn the_position_counts_compressed_bytes() {
     let packed = gzip(&b"line\n".repeat(100_000));
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("packed");
@@ -114,7 +114,7 @@ fn the_position_counts_what_is_read_of_the_file_itself() {
 }
 
 #[test]
-fn the_head_is_shown_and_read_all_the_same() {
+fn head_does_not_consume_input() {
     let mut file = TextFile::new(&b"0123456789"[..], Encoding::Detect).unwrap();
     assert_eq!(
         (file.head(4).unwrap(), file.head(100).unwrap()),
@@ -126,7 +126,7 @@ fn the_head_is_shown_and_read_all_the_same() {
 }
 
 #[test]
-fn carriage_returns_alone_become_newlines_where_that_is_asked_for() {
+fn with_newlines_converts_carriage_returns() {
     let lines = |saved: &'static [u8]| {
         let mut text = String::new();
         TextFile::new(saved, Encoding::Detect)
@@ -142,7 +142,7 @@ fn carriage_returns_alone_become_newlines_where_that_is_asked_for() {
 }
 
 #[test]
-fn a_small_text_is_read_whole_or_refused_with_its_reason() {
+fn read_to_string_returns_the_text_or_a_reason() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("settings");
     let read = |saved: &[u8]| {
@@ -158,7 +158,7 @@ fn a_small_text_is_read_whole_or_refused_with_its_reason() {
 proptest! {
     /// Any bytes round-trip if the writer adds a byte-order mark when `needs_mark` requires one.
     #[test]
-    fn any_bytes_come_back_behind_a_mark_where_they_need_one(
+    fn any_bytes_round_trip_with_a_mark_if_needed(
         bytes in prop::collection::vec(
             prop_oneof![Just(0), Just(b'a'), Just(0xff), Just(0xfe), any::<u8>()],
             0..80,

@@ -6,7 +6,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use kvorum_cli::duration;
 use kvorum_client::{KeyspaceAlteration, Level, NewKeyspace};
 
-use crate::args::Counting;
+use crate::args::QuorumArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyspaceCommand {
@@ -98,7 +98,7 @@ pub(crate) struct CreateArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse_positive)]
     pub(crate) ttl: Option<Duration>,
     #[command(flatten)]
-    pub(crate) counting: Counting,
+    pub(crate) quorum: QuorumArgs,
 }
 
 #[derive(Debug, Args)]
@@ -146,7 +146,7 @@ pub(crate) struct AlterSettings {
     /// Remove the default TTL
     #[arg(long)]
     pub(crate) no_ttl: bool,
-    // Not a flattened `Counting`, whose flags would not be part of the required group.
+    // Not a flattened `QuorumArgs`, whose flags would not be part of the required group.
     /// Strict quorum: count only the key's replicas, never fallback nodes
     #[arg(long, conflicts_with = "sloppy")]
     pub(crate) strict: bool,
@@ -197,7 +197,7 @@ impl CreateArgs {
         let new =
             NewKeyspace::new(self.name).mode(mode).read(self.read).write(self.write).ttl(self.ttl);
         let new = new.min_read(self.min_read.unwrap_or(0)).min_write(self.min_write.unwrap_or(0));
-        let new = new.consistency(self.counting.consistency());
+        let new = new.consistency(self.quorum.consistency());
         if let Some(replication) = self.replication { new.replication(replication) } else { new }
     }
 }
@@ -220,8 +220,8 @@ impl AlterSettings {
         if self.ttl.is_some() || self.no_ttl {
             alteration = alteration.ttl(self.ttl);
         }
-        let counting = Counting { strict: self.strict, sloppy: self.sloppy };
-        if let Some(consistency) = counting.consistency() {
+        let quorum = QuorumArgs { strict: self.strict, sloppy: self.sloppy };
+        if let Some(consistency) = quorum.consistency() {
             alteration = alteration.consistency(consistency);
         }
         alteration
@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_command_lines_are_rejected() {
         for line in [
             "create",
             "create a b",
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alteration_sets_what_was_named() {
+    fn alter_sets_the_given_flags() {
         let settings = |line: &str| match parse(line).unwrap() {
             KeyspaceCommand::Alter(alter) => alter.settings,
             other => panic!("{other:?}"),

@@ -8,7 +8,7 @@ use kvorum_client::{Bytes, DeleteOptions, Level, ScanOptions};
 use crate::data::count;
 use crate::output::ask;
 use crate::output::{amended, number_of_keys, print, print_json, quoted};
-use crate::target::{Target, doing};
+use crate::target::{Target, key_action};
 
 /// The scan uses the write consistency level: a user who lowers it because nodes are down needs it
 /// lowered for both.
@@ -20,11 +20,11 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let scan = ScanOptions::new().prefix(prefix.clone()).level(level);
     if !yes && ask::is_possible() {
-        let there = count::keys(target, scan.clone(), "-w").await?;
-        let which = match (there, prefix.is_empty()) {
-            (0, _) => return say(target, 0),
-            (_, true) => format!("all {}", number_of_keys(there)),
-            (_, false) => format!("{} with prefix {}", number_of_keys(there), quoted(&prefix)),
+        let matching = count::keys(target, scan.clone(), "-w").await?;
+        let which = match (matching, prefix.is_empty()) {
+            (0, _) => return print_deleted(target, 0),
+            (_, true) => format!("all {}", number_of_keys(matching)),
+            (_, false) => format!("{} with prefix {}", number_of_keys(matching), quoted(&prefix)),
         };
         if !ask::confirmed(format!("delete {which} in keyspace `{}`?", target.keyspace)).await? {
             return Err(Failure::new(Exit::Refused, "nothing was deleted"));
@@ -36,14 +36,14 @@ pub(super) async fn run(
         return Err(Failure::new(Exit::Usage, message));
     }
     match delete_keys(&target.client, scan, &options).await {
-        Ok(deleted) => say(target, deleted),
+        Ok(deleted) => print_deleted(target, deleted),
         Err(error) => Err(failure(&error)),
     }
 }
 
 fn failure(error: &DeleteError) -> Failure {
     let what = match &error.key {
-        Some(key) => doing("delete", key),
+        Some(key) => key_action("delete", key),
         None => "find the keys to delete".to_owned(),
     };
     let failure = Failure::of(&what, &error.source).offering("-w");
@@ -56,7 +56,7 @@ fn failure(error: &DeleteError) -> Failure {
     amended(failure, |message| format!("{message}; {tally}, rerun the command to continue"))
 }
 
-fn say(target: &Target, deleted: u64) -> Result<(), Failure> {
+fn print_deleted(target: &Target, deleted: u64) -> Result<(), Failure> {
     if target.wants_json() {
         print_json(&serde_json::json!({ "deleted": deleted }))
     } else {

@@ -15,7 +15,7 @@ fn event(kind: &str, from: Option<&str>, to: Option<&str>) -> MemberEvent {
 }
 
 #[test]
-fn a_line_tells_when_who_what_and_who_saw_it() {
+fn an_event_line_has_time_member_change_and_observer() {
     assert_eq!(
         line(&event("changed", Some("up"), Some("suspect"))),
         "12:00:01 n3 up -> suspect (seen by n1)"
@@ -27,7 +27,7 @@ fn a_line_tells_when_who_what_and_who_saw_it() {
 }
 
 #[test]
-fn the_json_is_that_of_the_contract() {
+fn json_shape_is_stable() {
     let text = serde_json::to_string(&event("changed", Some("up"), Some("down"))).unwrap();
     let expected = concat!(
         r#"{"at":43201999,"event":"changed","name":"n3","id":"9f","#,

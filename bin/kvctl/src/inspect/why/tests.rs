@@ -61,7 +61,7 @@ fn why() -> Why {
 }
 
 #[test]
-fn people_see_what_each_replica_holds_and_what_it_has_replaced() {
+fn text_shows_current_and_replaced_versions_per_replica() {
     let text = text(&why(), 1000);
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines[0], "mode causal, partition ?");
@@ -88,7 +88,7 @@ fn people_see_what_each_replica_holds_and_what_it_has_replaced() {
 }
 
 #[test]
-fn times_are_shown_as_people_read_them() {
+fn timestamps_are_formatted_as_utc_times() {
     let at = |millis: u64, counter: u64| clock(Timestamp(millis << 16 | counter));
     assert_eq!(at(1_797_556_342_594, 0), "2026-12-18 01:12:22.594");
     assert_eq!(at(1_797_556_342_594, 2), "2026-12-18 01:12:22.594 +2");
@@ -96,9 +96,9 @@ fn times_are_shown_as_people_read_them() {
 }
 
 #[test]
-fn people_see_what_waits_for_a_replica_and_whose_hints_are_not_known() {
-    let told = why();
-    let text = text(&told, 1000);
+fn text_shows_pending_hints_and_unresponsive_members() {
+    let report = why();
+    let text = text(&report, 1000);
     let waiting: Vec<&str> =
         text.lines().filter(|line| line.starts_with("n3  ") && line.contains(" hint ")).collect();
     let [value, deletion, short_lived] = waiting[..] else { panic!("{text}") };
@@ -111,17 +111,17 @@ fn people_see_what_waits_for_a_replica_and_whose_hints_are_not_known() {
         "{text}"
     );
     assert!(short_lived.contains("hint on n2: value, expires in 2.0 s"), "{text}");
-    let notes = missing(&told);
+    let notes = missing(&report);
     assert!(
         notes[0].contains("from `n3`, `n4`:") && notes[1].contains("2 more members"),
         "{notes:?}"
     );
     let none: Vec<String> = Vec::new();
-    assert_eq!(missing(&Why { silent: Vec::new(), unasked: 0, ..told }), none);
+    assert_eq!(missing(&Why { silent: Vec::new(), unasked: 0, ..report }), none);
 }
 
 #[test]
-fn the_json_has_all_of_it() {
+fn json_has_versions_contexts_and_hints() {
     let value = serde_json::to_value(json::why(b"k", &why())).unwrap();
     assert_eq!(value["key"], "k");
     assert_eq!(value["replicas"][0]["versions"][0]["expires_at"], 3000);

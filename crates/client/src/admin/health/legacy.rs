@@ -31,7 +31,7 @@ pub(super) fn problems(status: &Status, ring: Option<&Ring>) -> Vec<String> {
         None => problems.push("there is no layout yet".to_owned()),
         // Missing replicas are being streamed, unless a node is down, which is reported above.
         Some(_) if status.phase == "moving" => {}
-        Some(ring) => problems.extend(thin(ring)),
+        Some(ring) => problems.extend(under_replicated(ring)),
     }
     if !status.ready && problems.is_empty() {
         problems.push(format!("{} serves no data", status.answered_by));
@@ -40,13 +40,13 @@ pub(super) fn problems(status: &Status, ring: Option<&Ring>) -> Vec<String> {
 }
 
 /// Describes the data centres that hold fewer replicas than the replication factor.
-fn thin(ring: &Ring) -> Vec<String> {
+fn under_replicated(ring: &Ring) -> Vec<String> {
     // A decommissioned node stays in the ring until it is stopped.
     let members = ring.shares.iter().filter(|share| share.weight > 0);
     let mut centres: Vec<&str> = members.map(|share| share.dc.as_str()).collect();
     centres.sort_unstable();
     centres.dedup();
-    let lacks = |dc: &str| {
+    let shortfall = |dc: &str| {
         let copies: u64 = ring
             .shares
             .iter()
@@ -58,7 +58,7 @@ fn thin(ring: &Ring) -> Vec<String> {
         (copies < factor * partitions)
             .then(|| format!("partitions have {replicas} of {factor} replicas in {dc}"))
     };
-    centres.into_iter().filter_map(lacks).collect()
+    centres.into_iter().filter_map(shortfall).collect()
 }
 
 /// Returns a data centre's replication factor, from a setting such as `3` or `dc1=3,dc2=2`.
@@ -125,15 +125,18 @@ mod tests {
     }
 
     #[test]
-    fn it_is_healthy_only_if_every_node_is_up_and_every_partition_has_its_replicas() {
+    fn health_requires_all_nodes_up_and_full_replication() {
         let (up, whole) = (status(&["up", "up", "up"]), ring("3", &[("dc1", 256); 3]));
         assert!(problems(&up, Some(&whole)).is_empty());
         assert!(problems(&status(&["up", "joining", "leaving"]), Some(&whole)).is_empty());
         for state in ["suspect", "unreachable", "down", "left"] {
             assert_eq!(problems(&status(&["up", state]), Some(&whole)), [format!("n2 is {state}")]);
         }
-        let thin = ring("3", &[("dc1", 256), ("dc1", 255)]);
-        assert_eq!(problems(&up, Some(&thin)), ["partitions have 1 of 3 replicas in dc1"]);
+        let under_replicated = ring("3", &[("dc1", 256), ("dc1", 255)]);
+        assert_eq!(
+            problems(&up, Some(&under_replicated)),
+            ["partitions have 1 of 3 replicas in dc1"]
+        );
         assert_eq!(problems(&up, None), ["there is no layout yet"]);
         let mut in_doubt = up.clone();
         in_doubt.members[0].in_doubt = true;
@@ -143,18 +146,24 @@ mod tests {
         assert_eq!(problems(&in_doubt, Some(&whole)), failed);
         let mut wrong = up.clone();
         wrong.members[2].clock_wrong = true;
-        let told = ["n3 takes no writes: its clock is wrong"];
-        assert_eq!(problems(&wrong, Some(&whole)), told);
+        let expected = ["n3 takes no writes: its clock is wrong"];
+        assert_eq!(problems(&wrong, Some(&whole)), expected);
     }
 
     #[test]
-    fn each_data_centre_has_replicas_of_its_own() {
+    fn replication_is_checked_per_data_centre() {
         let shares = [("dc1", 256), ("dc1", 256), ("dc2", 256)];
-        assert!(thin(&ring("dc1=2,dc2=1", &shares)).is_empty());
-        assert_eq!(thin(&ring("dc1=2,dc2=2", &shares)), ["partitions have 1 of 2 replicas in dc2"]);
-        assert_eq!(thin(&ring("2", &shares)), ["partitions have 1 of 2 replicas in dc2"]);
+        assert!(under_replicated(&ring("dc1=2,dc2=1", &shares)).is_empty());
+        assert_eq!(
+            under_replicated(&ring("dc1=2,dc2=2", &shares)),
+            ["partitions have 1 of 2 replicas in dc2"]
+        );
+        assert_eq!(
+            under_replicated(&ring("2", &shares)),
+            ["partitions have 1 of 2 replicas in dc2"]
+        );
         let mut left = ring("2", &[("dc1", 256), ("dc1", 256), ("dc2", 0)]);
         left.shares[2].weight = 0;
-        assert!(thin(&left).is_empty(), "the data centre has no node that takes data");
+        assert!(under_replicated(&left).is_empty(), "the data centre has no node that takes data");
     }
 }

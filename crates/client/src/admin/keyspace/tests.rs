@@ -4,7 +4,7 @@
 use super::*;
 
 #[test]
-fn an_alteration_names_what_it_sets_and_nothing_else() {
+fn an_alteration_lists_only_the_fields_it_sets() {
     assert!(KeyspaceAlteration::new().is_empty());
     let alteration = KeyspaceAlteration::new()
         .ttl(None)
@@ -18,7 +18,7 @@ fn an_alteration_names_what_it_sets_and_nothing_else() {
 }
 
 #[test]
-fn a_keyspace_is_understood() {
+fn a_keyspace_is_decoded() {
     let new = NewKeyspace::new("carts")
         .mode("causal")
         .read(Level::One)

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::{Client, Layout, NodeRepair, RepairOptions};
 
 /// Typical transfer rate for small values, in bytes per second, on an idle node without a limit.
-const USUAL_RATE: u64 = 16 << 20;
+const TYPICAL_RATE: u64 = 16 << 20;
 /// Timeout for fetching the nodes' rates, so that a hung node does not delay the layout report.
 const RATES_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -28,8 +28,8 @@ impl RebalanceEstimate {
         if layout.moves.is_empty() {
             return None;
         }
-        let told = client.repair(RepairOptions::default());
-        let nodes = tokio::time::timeout(RATES_TIMEOUT, told).await.ok()?.ok()?.nodes;
+        let request = client.repair(RepairOptions::default());
+        let nodes = tokio::time::timeout(RATES_TIMEOUT, request).await.ok()?.ok()?.nodes;
         let rate = |it: &NodeRepair| {
             [it.transfer_bytes_per_second, it.bytes_per_second].into_iter().find(|rate| *rate > 0)
         };
@@ -46,7 +46,7 @@ impl RebalanceEstimate {
         let replica_bytes = layout.bytes.checked_div(coming.values().sum())?;
         let estimate = |(node, replicas): (&str, u64)| {
             let (bytes, rate) = (replicas * replica_bytes, rate_of(node).filter(|rate| *rate > 0));
-            let ms = bytes.saturating_mul(1000) / rate.unwrap_or(USUAL_RATE);
+            let ms = bytes.saturating_mul(1000) / rate.unwrap_or(TYPICAL_RATE);
             Self {
                 duration: Duration::from_millis(ms.max(1000)),
                 node: node.to_owned(),

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_reaches_its_own_call() {
+    fn a_response_reaches_its_own_call() {
         let mut calls = Calls::default();
         let (a, b) = (calls.insert(), calls.insert());
         assert!(calls.mark_sent(a) && calls.mark_sent(b));
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_comes_late_or_twice_finds_nobody_even_if_the_slot_is_in_use_again() {
+    fn late_and_duplicate_responses_are_ignored_after_slot_reuse() {
         let mut calls = Calls::default();
         let old = calls.insert();
         assert!(calls.mark_sent(old));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_given_up_before_it_left_never_leaves() {
+    fn a_call_cancelled_while_queued_is_never_sent() {
         let mut calls = Calls::default();
         let id = calls.insert();
         assert!(!calls.abandon(id), "it cannot have been seen");
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_call_that_has_not_left_is_withdrawn() {
+    fn only_a_queued_call_can_be_withdrawn() {
         let mut calls = Calls::default();
         let (queued, sent) = (calls.insert(), calls.insert());
         assert!(calls.mark_sent(sent));
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_session_tells_what_was_sent_from_what_was_not() {
+    fn a_broken_session_distinguishes_sent_from_unsent_calls() {
         let mut calls = Calls::default();
         let (queued, sent, done) = (calls.insert(), calls.insert(), calls.insert());
         assert!(calls.mark_sent(sent) && calls.mark_sent(done));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_node_has_not_answered_when_it_ends_a_session_it_has_not_read() {
+    fn a_graceful_close_makes_pending_calls_unsent() {
         let mut calls = Calls::default();
         let sent = calls.insert();
         assert!(calls.mark_sent(sent));

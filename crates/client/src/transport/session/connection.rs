@@ -23,7 +23,7 @@ const RECEIVE_BYTES: usize = 64 * 1024 * 1024;
 
 /// The transport to open a session on.
 #[derive(Debug)]
-pub(crate) enum Way {
+pub(crate) enum Transport {
     Grpc(Box<Endpoint>),
     /// A raw TCP stream to this address.
     Plain(String),
@@ -31,7 +31,7 @@ pub(crate) enum Way {
 
 /// The metadata that a node sends when it accepts a session.
 #[derive(Debug, Default, Clone, Copy)]
-pub(super) struct Welcome {
+pub(super) struct Handshake {
     /// The node's process ID, if reported.
     pub(super) process: Option<u64>,
     /// Whether the node offers the raw TCP transport.
@@ -49,22 +49,23 @@ impl Connection {
     /// Connects, and waits until the node has accepted the session.
     pub(super) async fn open(
         session: &Arc<Shared>,
-        way: Way,
+        transport: Transport,
         cluster: &ClusterPin,
-    ) -> Result<(Self, Welcome), Failure> {
-        let accepted = match way {
-            Way::Grpc(endpoint) => {
+    ) -> Result<(Self, Handshake), Failure> {
+        let accepted = match transport {
+            Transport::Grpc(endpoint) => {
                 timeout(CONNECT_TIMEOUT, Self::grpc(session, &endpoint, cluster)).await
             }
-            Way::Plain(address) => {
+            Transport::Plain(address) => {
                 timeout(CONNECT_TIMEOUT, Self::plain(session, &address, cluster)).await
             }
         };
-        let (said, connection, _) = accepted.map_err(|_| Failure::Unaccepted)??.into_parts();
-        let process = said.get(PROCESS_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
-        let offers_plain = said.contains_key(plain::OFFER_HEADER);
-        let is_provisional = reported(&said) == Some("");
-        Ok((connection, Welcome { process, offers_plain, is_provisional }))
+        let (headers, connection, _) = accepted.map_err(|_| Failure::Unaccepted)??.into_parts();
+        let process =
+            headers.get(PROCESS_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
+        let offers_plain = headers.contains_key(plain::OFFER_HEADER);
+        let is_provisional = reported(&headers) == Some("");
+        Ok((connection, Handshake { process, offers_plain, is_provisional }))
     }
 
     /// Waits for the node's next message, sending requests meanwhile. Returns `None` when the node

@@ -36,7 +36,7 @@ pub(crate) enum Lost {
     /// The session broke after the request was sent.
     Broken(Failure),
     /// The request was sent, and timed out.
-    Silent,
+    TimedOut,
 }
 
 impl Failure {

@@ -56,7 +56,7 @@ impl Outbox {
             let has_time = request
                 .operation
                 .as_mut()
-                .is_some_and(|it| tell_when_asked(it, since, opened, now));
+                .is_some_and(|it| stamp_start_time(it, since, opened, now));
             if has_time && calls.mark_sent(request.id) {
                 bytes += weight;
                 taken.push(request);
@@ -72,7 +72,7 @@ impl Outbox {
 
 /// Stamps a request with its start time relative to `opened`. Returns false if it has already timed
 /// out.
-fn tell_when_asked(
+fn stamp_start_time(
     operation: &mut Operation,
     since: Instant,
     opened: Instant,

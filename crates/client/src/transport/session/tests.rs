@@ -10,7 +10,7 @@ const VALUE: usize = 10_000;
 fn shared() -> Arc<Shared> {
     Arc::new(Shared {
         state: Mutex::default(),
-        room: Notify::new(),
+        capacity: Notify::new(),
         over: AtomicBool::new(false),
         open: AtomicBool::new(false),
         provisional: AtomicBool::new(false),
@@ -33,7 +33,7 @@ fn poll(outgoing: &mut Outgoing) -> Poll<Option<usize>> {
 }
 
 #[test]
-fn the_outbox_takes_a_mebibyte_and_then_hands_requests_back() {
+fn the_outbox_holds_one_mebibyte() {
     let shared = shared();
     let calls = fill(&shared);
     assert_eq!(calls.len(), OUTBOX_BYTES.div_ceil(VALUE + FRAME_BYTES));
@@ -41,30 +41,30 @@ fn the_outbox_takes_a_mebibyte_and_then_hands_requests_back() {
 }
 
 #[test]
-fn a_message_that_leaves_makes_room_again() {
+fn sending_a_message_frees_capacity() {
     let shared = shared();
     let _calls = fill(&shared);
     let mut outgoing = Outgoing { shared: Arc::clone(&shared), greeted: false };
     assert_eq!(poll(&mut outgoing), Poll::Ready(Some(0)), "the greeting");
     assert_eq!(poll(&mut outgoing), Poll::Pending, "the node has not accepted yet");
-    shared.accepted(Welcome::default());
+    shared.accepted(Handshake::default());
     let sent = MESSAGE_BYTES / (VALUE + FRAME_BYTES);
     assert_eq!(poll(&mut outgoing), Poll::Ready(Some(sent)));
     assert!(fill(&shared).len() >= sent);
 }
 
 #[test]
-fn what_is_given_up_makes_room_too() {
+fn cancelled_calls_free_capacity() {
     let shared = shared();
     drop(fill(&shared));
     let mut outgoing = Outgoing { shared: Arc::clone(&shared), greeted: true };
-    shared.accepted(Welcome::default());
+    shared.accepted(Handshake::default());
     assert_eq!(poll(&mut outgoing), Poll::Pending, "all calls were cancelled");
     assert_eq!(fill(&shared).len(), OUTBOX_BYTES.div_ceil(VALUE + FRAME_BYTES));
 }
 
 #[test]
-fn a_session_that_is_over_takes_nothing_and_ends_its_stream() {
+fn an_ended_session_rejects_requests_and_ends_its_stream() {
     let shared = shared();
     let calls = fill(&shared);
     shared.end(Failure::Ended);
@@ -75,7 +75,7 @@ fn a_session_that_is_over_takes_nothing_and_ends_its_stream() {
 }
 
 #[test]
-fn a_request_tells_since_when_it_is_waited_for_and_does_not_leave_when_its_time_is_up() {
+fn requests_carry_their_start_time_and_expired_ones_are_dropped() {
     let shared = shared();
     let mut outgoing = Outgoing { shared: Arc::clone(&shared), greeted: true };
     let begin = Instant::now().checked_sub(Duration::from_millis(1_050)).unwrap();
@@ -85,12 +85,12 @@ fn a_request_tells_since_when_it_is_waited_for_and_does_not_leave_when_its_time_
         [1_000, 60_000].map(|timeout_ms| shared.push(put(timeout_ms), begin).unwrap().unwrap());
     shared.lock().asked = Some(after(100));
     let _after = shared.push(put(60_000), after(150)).unwrap().unwrap();
-    shared.accepted(Welcome::default());
+    shared.accepted(Handshake::default());
     let polled = Pin::new(&mut outgoing).poll_next(&mut Context::from_waker(Waker::noop()));
     let Poll::Ready(Some(message)) = polled else { panic!("{polled:?}") };
-    let told = message.requests.into_iter().map(|request| match request.operation {
+    let stamps = message.requests.into_iter().map(|request| match request.operation {
         Some(Operation::Put(put)) => (put.timeout_ms, put.asked_ms),
         other => panic!("{other:?}"),
     });
-    assert!(told.eq([(60_000, Some(-100)), (60_000, Some(50))]));
+    assert!(stamps.eq([(60_000, Some(-100)), (60_000, Some(50))]));
 }

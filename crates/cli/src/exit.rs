@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use kvorum_client::{Attempt, Error};
 
 /// Advice for an endpoint that is not a Kvorum node, or not its client port.
-const RIGHT_ONE: &str = "specify the right endpoint with -e or KVORUM_ENDPOINT";
+const WRONG_ENDPOINT_ADVICE: &str = "specify the right endpoint with -e or KVORUM_ENDPOINT";
 
 /// The exit code of a failed command. Success is 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,14 +145,14 @@ pub fn verdict(error: &Error) -> (Exit, &'static str) {
         | Error::Indeterminate { .. }
         | Error::TimedOut { .. } => (Exit::Unavailable, ""),
         Error::Connect { attempts, .. } if attempts.iter().all(Attempt::is_wrong_port) => {
-            (Exit::Unavailable, RIGHT_ONE)
+            (Exit::Unavailable, WRONG_ENDPOINT_ADVICE)
         }
         Error::Connect { .. } => (
             Exit::Unavailable,
             "is the node running? Use -e or KVORUM_ENDPOINT to specify another one",
         ),
         Error::DataLoss { .. } => (Exit::Other, "check the nodes' logs"),
-        Error::Protocol { .. } => (Exit::Other, RIGHT_ONE),
+        Error::Protocol { .. } => (Exit::Other, WRONG_ENDPOINT_ADVICE),
         _ => (Exit::Other, "see kvctl status"),
     }
 }
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shortage_is_told_once_with_what_helps() {
+    fn too_few_replicas_suggests_the_level_flag() {
         let message =
             "needs 2 of 3 replicas; n2 and n3 are down. Start one, or use level `one`".to_owned();
         let error = Error::Rejected { endpoint: "a:1".into(), message };
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn the_codes_are_those_of_the_contract() {
+    fn exit_codes_are_stable() {
         let codes = [Exit::Nothing, Exit::Usage, Exit::Unavailable, Exit::Refused, Exit::Other];
         assert_eq!(codes.map(|exit| exit as u8), [1, 2, 3, 4, 5]);
     }

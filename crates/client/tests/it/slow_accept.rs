@@ -6,7 +6,7 @@ use kvorum_client::{Client, Config, Route};
 use kvorum_wire::v1::error::Kind;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::fake::{Door, Fake, error};
+use crate::fake::{Fake, Gate, error};
 
 /// The call's timeout is shorter than the connect timeout, so a second round cannot help.
 fn client(endpoints: [&str; 2]) -> Client {
@@ -22,7 +22,7 @@ async fn way(target: Option<&Fake>, slow: &Fake) -> String {
     let (target, slow) = (target.cloned(), slow.clone());
     tokio::spawn(async move {
         let (mut from, _) = listener.accept().await.unwrap();
-        slow.door(Door::Open);
+        slow.gate(Gate::Open);
         let Some(target) = target else { return std::future::pending().await };
         slow.until("its request", |log| log.count() == 1).await;
         let mut to = TcpStream::connect(&target.address).await.unwrap();
@@ -32,20 +32,20 @@ async fn way(target: Option<&Fake>, slow: &Fake) -> String {
 }
 
 #[tokio::test]
-async fn a_node_that_accepts_late_gets_what_no_other_has_accepted() {
-    let slow = Fake::willing().await;
-    slow.door(Door::Shut);
+async fn a_slow_node_gets_the_request_if_no_other_accepts() {
+    let slow = Fake::healthy().await;
+    slow.gate(Gate::Shut);
     let silent = way(None, &slow).await;
     client([&slow.address, &silent]).put("key", "value").await.unwrap();
     assert_eq!((slow.log().sessions, slow.log().count()), (1, 1));
 }
 
 #[tokio::test]
-async fn a_node_that_accepts_after_the_first_is_asked_if_that_rejects() {
+async fn the_second_node_to_accept_is_tried_if_the_first_rejects() {
     let slow = Fake::start(|_| error(Kind::Rejected)).await;
-    slow.door(Door::Shut);
-    let willing = Fake::willing().await;
-    let way = way(Some(&willing), &slow).await;
+    slow.gate(Gate::Shut);
+    let healthy = Fake::healthy().await;
+    let way = way(Some(&healthy), &slow).await;
     client([&slow.address, &way]).put("key", "value").await.unwrap();
-    assert_eq!((slow.log().count(), willing.log().count()), (1, 1));
+    assert_eq!((slow.log().count(), healthy.log().count()), (1, 1));
 }
