@@ -276,8 +276,8 @@ Runs until Ctrl-C, and prints each decision with its time and reason. A node is
 added when any node stays busy. With --operations, the node whose name sorts
 last is decommissioned when the others can take its load; --remove is then run
 with its name in KVORUM_NODE, even if autoscale was restarted in between. No
-decisions are made during rebalancing, or for --pause after it. A dead node is
-reported, but never removed. JSON output is one object per line, with at
+decisions are made during rebalancing, or for --cooldown after it. A dead node
+is reported, but never removed. JSON output is one object per line, with at
 (milliseconds since 1970), action, node, reason and dry_run.")]
     Autoscale(AutoscaleArgs),
     /// Show the cluster members as one node sees them

@@ -16,7 +16,7 @@ use crate::output::print;
 use crate::target::Target;
 use log::{Action, Log};
 
-/// The poll interval is `--lasting`, clamped to these bounds.
+/// The poll interval is `--for`, clamped to these bounds.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
 /// Commands that run longer than this are reported.
@@ -48,13 +48,13 @@ pub(crate) struct AutoscaleArgs {
     #[arg(long, value_name = "N")]
     operations: Option<u64>,
     /// How long nodes must stay busy or idle before the cluster is scaled
-    #[arg(long, value_name = "DURATION", default_value = "1m")]
+    #[arg(long = "for", alias = "lasting", value_name = "DURATION", default_value = "1m")]
     #[arg(value_parser = duration::parse_positive)]
-    lasting: Duration,
+    sustained_for: Duration,
     /// Time to wait after a change before scaling again
-    #[arg(long, value_name = "DURATION", default_value = "5m")]
+    #[arg(long, alias = "pause", value_name = "DURATION", default_value = "5m")]
     #[arg(value_parser = duration::parse_positive)]
-    pause: Duration,
+    cooldown: Duration,
     /// Only print the decisions; --add and --remove are not required
     #[arg(long)]
     dry_run: bool,
@@ -68,12 +68,12 @@ pub(crate) async fn run(target: &Target, args: AutoscaleArgs) -> Result<(), Fail
     policy.queue = args.queue;
     policy.disk_percent = args.disk;
     policy.operations = args.operations;
-    policy.sustained_for = args.lasting;
-    policy.cooldown = args.pause;
+    policy.sustained_for = args.sustained_for;
+    policy.cooldown = args.cooldown;
     if args.dry_run && !target.wants_json() {
         print(b"dry run: no changes are made, but cooldowns still apply\n")?;
     }
-    let interval = args.lasting.clamp(MIN_INTERVAL, MAX_INTERVAL);
+    let interval = args.sustained_for.clamp(MIN_INTERVAL, MAX_INTERVAL);
     let mut scaler = Scaler {
         target,
         commands: args.add.as_deref().zip(args.remove.as_deref()).filter(|_| !args.dry_run),
@@ -194,5 +194,32 @@ impl Scaler<'_> {
         let remedy = node.map(|node| format!("; it is not retried, so stop {node} yourself"));
         self.log.event(Action::Error, node, &(error + &remedy.unwrap_or_default()))?;
         Ok(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::args::{self, Command};
+
+    #[test]
+    fn for_and_cooldown_accept_their_old_names() {
+        for (flags, seconds) in [
+            ("", (60, 300)),
+            ("--for 2s --cooldown 3s", (2, 3)),
+            ("--lasting 2s --pause 3s", (2, 3)),
+        ] {
+            let line = format!("kvctl autoscale --min 1 --max 2 --dry-run {flags}");
+            let parsed = args::parse(line.split_whitespace().map(Into::into)).unwrap();
+            let Command::Autoscale(args) = parsed.command else { panic!("{line}") };
+            assert_eq!((args.sustained_for.as_secs(), args.cooldown.as_secs()), seconds, "{line}");
+        }
+    }
+
+    #[test]
+    fn help_shows_only_the_new_names() {
+        let mut kvctl = args::definition();
+        let help = kvctl.find_subcommand_mut("autoscale").unwrap().render_long_help().to_string();
+        assert!(help.contains("--for <") && help.contains("--cooldown <"), "{help}");
+        assert!(!help.contains("--lasting") && !help.contains("--pause"), "{help}");
     }
 }
