@@ -150,7 +150,7 @@ fn find(mine: &Tree, theirs: &Tree) -> (BTreeSet<Part>, usize, usize) {
                 let answers = answer(&questions, 1, |()| Some(theirs));
                 comparison.answered(&answers, |()| Some(mine));
                 messages += 2;
-                // A level, an index and a sum; a tag, and four sums where there are any.
+                // A question has a level, an index and a digest.
                 bytes += questions.iter().map(|it| 5 + weight(&it.mine)).sum::<usize>();
                 bytes += 2 * answers.len();
             }

@@ -105,16 +105,16 @@ impl History {
         let cooldown_left = cooldown_after(self.changed.max(self.moved));
         let decision = match why_busy {
             _ if is_short && any_unreachable => Decision::Wait(format!(
-                "{short}, but the node that was asked may be cut off from the others"
+                "{short}, but the queried node may be partitioned from the others"
             )),
             _ if is_short
                 && cooldown_after(self.changed).is_zero()
                 && nodes.len() + self.started >= policy.min =>
             {
-                Decision::Wait(format!("{short}, and those that were started have not come"))
+                Decision::Wait(format!("{short}, and the started nodes have not appeared"))
             }
             _ if is_short && running >= policy.max => Decision::Wait(format!(
-                "{short}, but as many run as --max allows; `kvctl status` shows which hold no data"
+                "{short}, but --max nodes are running; `kvctl status` shows which hold no data"
             )),
             _ if is_awaited && cooldown_left.is_zero() => {
                 Decision::Wait("the node that was started has not appeared yet".to_owned())
@@ -124,40 +124,41 @@ impl History {
             _ if is_short && cooldown_after(self.changed).is_zero() && lasts(self.short_since) => {
                 Decision::Add(short)
             }
-            _ if is_moving => Decision::Wait("data is on its way between nodes".to_owned()),
+            _ if is_moving => Decision::Wait("rebalancing is in progress".to_owned()),
             _ if !cooldown_left.is_zero() => Decision::Wait(format!(
-                "the last change was a moment ago: {} s left",
+                "cooldown after the last change: {} s left",
                 cooldown_left.as_secs()
             )),
-            _ if is_short => Decision::Wait(format!("{short}, not for long yet")),
+            _ if is_short => Decision::Wait(format!("{short}, but for less than --for")),
             Some(why) if !lasts(self.busy_since) => {
-                Decision::Wait(format!("{why}, not for long yet"))
+                Decision::Wait(format!("{why}, but for less than --for"))
             }
             Some(why) if running >= policy.max => {
-                Decision::Wait(format!("{why}, and there are as many nodes as --max allows"))
+                Decision::Wait(format!("{why}, but the cluster is at --max"))
             }
             Some(why) => Decision::Add(why),
             None if let Some(why) = why_needed => {
                 Decision::Wait(format!("nodes are neither busy nor idle: {why}"))
             }
             None if nodes.len() <= policy.min => {
-                Decision::Wait("nodes are idle, and there are no more than --min".to_owned())
+                Decision::Wait("nodes are idle, but the cluster is at --min".to_owned())
             }
             None if unavailable.is_some() => {
                 let name = unavailable.map(|member| member.name.as_str()).unwrap_or_default();
-                Decision::Wait(format!("nodes are idle, but {name} is away"))
+                Decision::Wait(format!("nodes are idle, but {name} is down"))
             }
-            None if policy.operations.is_none() => Decision::Wait(
-                "nodes seem idle; only with --operations is it known what one can do".to_owned(),
-            ),
+            None if policy.operations.is_none() => {
+                Decision::Wait("nodes seem idle, but scaling down needs --operations".to_owned())
+            }
             None if !lasts(self.idle_since) => {
-                Decision::Wait("nodes are idle, not for long yet".to_owned())
+                Decision::Wait("nodes are idle, but for less than --for".to_owned())
             }
             None => {
                 // Last in, first out.
                 let last = nodes.iter().max_by_key(|node| rank(node));
                 let name = last.map(|node| node.name.clone()).unwrap_or_default();
-                let why = format!("{} nodes could do what {} do", nodes.len() - 1, nodes.len());
+                let why =
+                    format!("{} nodes can handle the load of {}", nodes.len() - 1, nodes.len());
                 Decision::Decommission { name, reason: why }
             }
         };
@@ -228,13 +229,13 @@ impl Policy {
         let (name, load) = (&node.name, node.load);
         let queue = Duration::from_micros(load.queue_us);
         if queue >= self.queue {
-            return Some(format!("requests wait {queue:.1?} at {name}"));
+            return Some(format!("requests queue for {queue:.1?} on {name}"));
         }
         if load.disk_permille >= 10 * self.disk_percent {
-            return Some(format!("the disk of {name} is {} % full", load.disk_permille / 10));
+            return Some(format!("the disk of {name} is {}% full", load.disk_permille / 10));
         }
         let operations = self.operations.filter(|most| load.operations >= *most);
-        operations.map(|_| format!("{name} does {} operations a second", load.operations))
+        operations.map(|_| format!("{name} serves {} operations per second", load.operations))
     }
 
     /// Returns why the cluster cannot shrink, or `None` if this node would stay well below all
@@ -249,7 +250,7 @@ impl Policy {
         let store = store.min(disk);
         let capacity = u64::from(10 * self.disk_percent).saturating_sub(disk - store);
         let bound = match () {
-            () if nodes == 1 => return Some("there is only one".to_owned()),
+            () if nodes == 1 => return Some("there is only one node".to_owned()),
             () if Duration::from_micros(load.queue_us) * 4 > self.queue => "--queue",
             () if !fits(store, capacity) => "--disk",
             () if self.operations.is_some_and(|most| !fits(load.operations, most)) => {
@@ -257,7 +258,7 @@ impl Policy {
             }
             () => return None,
         };
-        Some(format!("with one node less, {} would come near {bound}", node.name))
+        Some(format!("with one node fewer, {} would approach {bound}", node.name))
     }
 }
 
@@ -322,13 +323,13 @@ mod tests {
         let mut history = History::default();
         waits(
             &at(&mut history, 0, &nodes(3, 1500)),
-            "n1 does 1500 operations a second, not for long",
+            "n1 serves 1500 operations per second, but for less than --for",
         );
-        waits(&at(&mut history, 30, &nodes(3, 10)), "idle, not for long");
-        waits(&at(&mut history, 60, &nodes(3, 1500)), "not for long");
+        waits(&at(&mut history, 30, &nodes(3, 10)), "idle, but for less than --for");
+        waits(&at(&mut history, 60, &nodes(3, 1500)), "but for less than --for");
         assert!(matches!(at(&mut history, 120, &nodes(3, 1500)), Decision::Add(_)));
         waits(&at(&mut history, 200, &nodes(4, 1500)), "220 s left");
-        waits(&at(&mut history, 600, &nodes(4, 1500)), "as many nodes as --max");
+        waits(&at(&mut history, 600, &nodes(4, 1500)), "at --max");
     }
 
     #[test]
@@ -353,7 +354,7 @@ mod tests {
             at(&mut history, 60, &members)
         };
         assert!(matches!(after_a_minute(1), Decision::Decommission { name, .. } if name == "n3"));
-        waits(&after_a_minute(1500), "as many nodes as --max");
+        waits(&after_a_minute(1500), "at --max");
     }
 
     #[test]
@@ -365,8 +366,8 @@ mod tests {
             at(&mut History::default(), 0, &nodes)
         };
         waits(&judged(10, 1000), "nodes are idle");
-        waits(&judged(300, 1000), "n1 would come near --disk");
-        waits(&judged(10, 0), "n1 would come near --disk");
+        waits(&judged(300, 1000), "n1 would approach --disk");
+        waits(&judged(10, 0), "n1 would approach --disk");
     }
 
     #[test]
@@ -374,32 +375,32 @@ mod tests {
         let mut history = History::default();
         waits(
             &at(&mut history, 0, &nodes(3, 600)),
-            "nor idle: with one node less, n1 would come near --operations",
+            "nor idle: with one node fewer, n1 would approach --operations",
         );
-        waits(&at(&mut history, 0, &nodes(3, 500)), "not for long");
+        waits(&at(&mut history, 0, &nodes(3, 500)), "but for less than --for");
         let mut unavailable = nodes(3, 500);
         unavailable[2].state = "down".into();
         unavailable.extend(nodes(1, 500));
-        waits(&at(&mut history, 90, &unavailable), "n3 is away");
+        waits(&at(&mut history, 90, &unavailable), "n3 is down");
         let removed = at(&mut history, 100, &nodes(3, 500));
         assert!(
             matches!(removed, Decision::Decommission { ref name, .. } if name == "n3"),
             "{removed:?}"
         );
-        waits(&at(&mut history, 900, &nodes(2, 1)), "no more than --min");
+        waits(&at(&mut history, 900, &nodes(2, 1)), "at --min");
     }
 
     #[test]
     fn the_minimum_is_restored_and_rebalancing_defers_scaling() {
         let mut history = History::default();
-        waits(&at(&mut history, 0, &nodes(1, 1)), "fewer than --min, not for long yet");
-        waits(&at(&mut history, 30, &nodes(2, 1)), "no more than --min");
-        waits(&at(&mut history, 70, &nodes(1, 1)), "not for long yet");
+        waits(&at(&mut history, 0, &nodes(1, 1)), "fewer than --min, but for less than --for");
+        waits(&at(&mut history, 30, &nodes(2, 1)), "at --min");
+        waits(&at(&mut history, 70, &nodes(1, 1)), "but for less than --for");
         assert!(matches!(at(&mut history, 130, &nodes(1, 1)), Decision::Add(_)));
         waits(&at(&mut history, 200, &nodes(1, 1)), "230 s left");
         let mut history = History::default();
         let moving = history.decide(&POLICY, Duration::from_secs(100), &nodes(3, 5000), true);
-        waits(&moving, "on its way");
+        waits(&moving, "rebalancing is in progress");
     }
 
     #[test]
@@ -408,7 +409,7 @@ mod tests {
         cut_off[1..].iter_mut().for_each(|node| node.state = "unreachable".into());
         let mut history = History::default();
         for minute in 0..60 {
-            waits(&at(&mut history, 60 * minute, &cut_off), "may be cut off");
+            waits(&at(&mut history, 60 * minute, &cut_off), "may be partitioned");
         }
         // Nodes are started, but cannot join.
         let mut history = History::default();
@@ -426,7 +427,7 @@ mod tests {
         for minute in 0..60 {
             let busy = nodes(4, 50_000);
             let decision = history.decide(&policy, Duration::from_secs(60 * minute), &busy, false);
-            waits(&decision, "only with --operations");
+            waits(&decision, "needs --operations");
         }
     }
 
@@ -437,7 +438,10 @@ mod tests {
         assert!(matches!(at(&mut history, 60, &nodes(2, 1500)), Decision::Add(_)));
         for second in (100..2000).step_by(50) {
             let now = Duration::from_secs(second);
-            waits(&history.decide(&POLICY, now, &nodes(3, 1500), true), "on its way");
+            waits(
+                &history.decide(&POLICY, now, &nodes(3, 1500), true),
+                "rebalancing is in progress",
+            );
         }
         waits(&at(&mut history, 2000, &nodes(3, 1500)), "250 s left");
         waits(&at(&mut history, 2240, &nodes(3, 1500)), "10 s left");

@@ -10,16 +10,16 @@ pub(super) fn problems(status: &Status, ring: Option<&Ring>) -> Vec<String> {
         let state = if is_live(&member.state) { "up" } else { &member.state };
         match state {
             "up" if member.store_failed => {
-                problems.push(format!("{} serves nothing: its store has failed", member.name));
+                problems.push(format!("{} serves no data: its store has failed", member.name));
             }
             "up" if member.in_doubt => {
-                problems.push(format!("{} is in doubt and answers no reads", member.name));
+                problems.push(format!("{} is recovering and serves no reads", member.name));
             }
             "up" if member.disk_low => {
-                problems.push(format!("{} takes no writes: its disk is almost full", member.name));
+                problems.push(format!("{} rejects writes: its disk is almost full", member.name));
             }
             "up" if member.clock_wrong => {
-                problems.push(format!("{} takes no writes: its clock is wrong", member.name));
+                problems.push(format!("{} rejects writes: its clock is wrong", member.name));
             }
             "up" => {}
             // A decommissioned node without replicas is not a problem.
@@ -140,13 +140,13 @@ mod tests {
         assert_eq!(problems(&up, None), ["there is no layout yet"]);
         let mut in_doubt = up.clone();
         in_doubt.members[0].in_doubt = true;
-        assert_eq!(problems(&in_doubt, Some(&whole)), ["n1 is in doubt and answers no reads"]);
+        assert_eq!(problems(&in_doubt, Some(&whole)), ["n1 is recovering and serves no reads"]);
         in_doubt.members[0].store_failed = true;
-        let failed = ["n1 serves nothing: its store has failed"];
+        let failed = ["n1 serves no data: its store has failed"];
         assert_eq!(problems(&in_doubt, Some(&whole)), failed);
         let mut wrong = up.clone();
         wrong.members[2].clock_wrong = true;
-        let expected = ["n3 takes no writes: its clock is wrong"];
+        let expected = ["n3 rejects writes: its clock is wrong"];
         assert_eq!(problems(&wrong, Some(&whole)), expected);
     }
 

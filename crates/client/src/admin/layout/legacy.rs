@@ -42,8 +42,8 @@ fn reduction(before: &Layout, after: &Layout) -> Option<String> {
         let left = planned.get(dc).copied().unwrap_or(0);
         (left < now).then(|| {
             format!(
-                "of {now} replicas of each partition in {dc}, {left} would be left; if that is \
-                 intended, add --force"
+                "the replicas of each partition in {dc} would drop from {now} to {left}; if that \
+                 is intended, add --force"
             )
         })
     })
@@ -92,8 +92,14 @@ mod tests {
     fn fewer_replicas_in_any_data_centre_are_a_reduction() {
         let before = layout(&[("paris", 4), ("paris", 4), ("rome", 4)]);
         let why = |nodes| reduction(&before, &layout(nodes)).unwrap_or_default();
-        assert!(why(&[("paris", 2), ("paris", 2), ("rome", 4)]).contains("in paris, 1 would"));
-        assert!(why(&[("paris", 4), ("paris", 4), ("roma", 4)]).contains("in rome, 0 would"));
+        assert!(
+            why(&[("paris", 2), ("paris", 2), ("rome", 4)])
+                .contains("in paris would drop from 2 to 1")
+        );
+        assert!(
+            why(&[("paris", 4), ("paris", 4), ("roma", 4)])
+                .contains("in rome would drop from 1 to 0")
+        );
         assert_eq!(why(&[("paris", 3), ("paris", 3), ("paris", 2), ("rome", 4)]), "");
     }
 }

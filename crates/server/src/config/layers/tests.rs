@@ -175,7 +175,7 @@ fn a_file_is_read_however_an_editor_saves_it() {
         assert_eq!(name_in(&saved).unwrap(), "n1", "{}", saved.escape_ascii());
     }
     let error = chain(&name_in(b"name = 'n1'\ndc = 'caf\xe9'").unwrap_err());
-    assert!(error.contains("line 2 is no UTF-8 text; save the file as UTF-8"), "{error}");
+    assert!(error.contains("line 2 is not valid UTF-8; save the file as UTF-8"), "{error}");
     let error = chain(&name_in(b"PK\x03\x04").unwrap_err());
     assert!(error.contains("ZIP"), "{error}");
 }
