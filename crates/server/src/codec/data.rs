@@ -306,6 +306,7 @@ pub(crate) struct Unpacked {
 }
 
 /// A frame that a peer has sent.
+#[expect(clippy::large_enum_variant, reason = "never stored, and boxing would allocate per frame")]
 pub(crate) enum Received {
     /// The send time of the following frames, in milliseconds since the connection was opened.
     LeftAt(i64),
