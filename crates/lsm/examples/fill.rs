@@ -1,4 +1,4 @@
-//! Measures a database: random fill, synced puts, point reads, scans.
+//! Benchmarks a database: random fill, synced puts, point reads and scans.
 //!
 //! ```sh
 //! cargo run --release -p kvorum-lsm --example fill -- [directory] [million entries] [MiB of cache]
@@ -12,7 +12,7 @@ use kvorum_lsm::{Batch, Db, Durability, Options, Result};
 const KEY: usize = 16;
 const VALUE: usize = 128;
 
-/// A key for a number; numbers in order give keys in no order.
+/// Derives a key from a number. Consecutive numbers give keys in random order.
 fn key(number: u64) -> [u8; KEY] {
     let mut x = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -23,7 +23,7 @@ fn key(number: u64) -> [u8; KEY] {
     key
 }
 
-/// Half random, so that it can be compressed to about half.
+/// Returns a value that is half random, so it compresses to about 50%.
 fn value(number: u64) -> [u8; VALUE] {
     let mut value = [b'v'; VALUE];
     for (at, chunk) in value[..VALUE / 2].chunks_exact_mut(8).enumerate() {
@@ -57,7 +57,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         reads(&db, entries)?;
         let began = Instant::now();
         db.compact_range::<[u8]>(..)?;
-        println!("whole compaction: {:.1} s; {}", began.elapsed().as_secs_f64(), written(&db));
+        println!("full compaction: {:.1} s; {}", began.elapsed().as_secs_f64(), written(&db));
         reads(&db, entries)?;
     }
     let _ = std::fs::remove_dir_all(&dir);
@@ -78,7 +78,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let db = Db::open(&dir, options)?;
     assert!(db.get(key(1))?.is_some());
     println!(
-        "open with {} MiB of log, to the first get: {:.0} ms",
+        "open with {} MiB of WAL, until the first get: {:.0} ms",
         (800_000 * (KEY + VALUE + 44)) >> 20,
         1e3 * began.elapsed().as_secs_f64()
     );

@@ -1,6 +1,5 @@
-//! A store of sessions that expire: each value begins with the second at which it ends, readers
-//! check that, and compaction removes what has ended. Also shows a snapshot, a copy, and the
-//! figures.
+//! A session store with expiry. Each value starts with its expiry time in seconds, and a compaction
+//! filter removes expired entries. Also shows snapshots, checkpoints and metrics.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -35,7 +34,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     );
     drop(snapshot);
     db.compact_range::<str>(..)?;
-    println!("once nobody looks at them any more: {}", db.prefix("session/").count());
+    println!("after releasing the snapshot: {}", db.prefix("session/").count());
 
     db.checkpoint(dir.path().join("copy"))?;
     let metrics = db.metrics();

@@ -1,17 +1,17 @@
-//! A batch of writes that happen together or not at all, encoded once: what the log writes is the
-//! buffer that was filled here. It owns the encoding of operations and the limits of keys and
-//! values; sequence numbers are given later.
+//! Atomic write batches. A batch is encoded once: the WAL writes its buffer unchanged. This module
+//! defines the encoding of operations and the size limits of keys and values. Sequence numbers are
+//! assigned at commit.
 //!
 //! ```text
 //! operation = kind: 1 byte (0 delete, 1 put)
 //!             key length: varint
-//!             [value length: varint]      of a put alone
+//!             [value length: varint]      puts only
 //!             key
 //!             [value]
 //! ```
 //!
-//! Operations lie back to back. A varint has seven bits to a byte, the lowest first, and the top
-//! bit set in all but its last.
+//! Operations are concatenated without padding. Varints are LEB128: seven bits per byte, least
+//! significant first, with the top bit set in every byte but the last.
 
 use core::fmt;
 use core::iter::FusedIterator;
@@ -19,17 +19,17 @@ use core::iter::FusedIterator;
 use crate::error::{Error, Result};
 use crate::key::Kind;
 
-/// The longest key, in bytes; the shortest has one.
+/// Maximum key length in bytes. Keys must not be empty.
 pub const MAX_KEY: usize = 64 << 10;
-/// The longest value, in bytes.
+/// Maximum value length in bytes.
 pub const MAX_VALUE: usize = 1 << 30;
-/// The most bytes of all operations of one batch as they are encoded.
+/// Maximum encoded size of a batch in bytes.
 pub const MAX_BATCH: usize = 1 << 30;
 
-/// How long a varint of 32 bits can be.
+/// Maximum encoded length of a 32-bit varint.
 const MAX_VARINT: usize = 5;
 
-/// Writes that happen together or not at all, in this order.
+/// A sequence of writes that are applied atomically, in order.
 ///
 /// ```
 /// use kvorum_lsm::{Batch, Operation};
@@ -50,17 +50,17 @@ pub struct Batch {
     len: u32,
 }
 
-/// One write of a batch.
+/// A single write in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Operation<'a> {
-    /// A key has this value from then on.
+    /// Sets the value of a key.
     Put {
         /// The key.
         key: &'a [u8],
         /// The value.
         value: &'a [u8],
     },
-    /// A key has no value from then on.
+    /// Deletes a key.
     Delete {
         /// The key.
         key: &'a [u8],
@@ -68,27 +68,28 @@ pub enum Operation<'a> {
 }
 
 impl Batch {
-    /// A batch without operations.
+    /// Creates an empty batch.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// A batch without operations, but with room for this many bytes of them: keys, values, and up
-    /// to 11 bytes for each operation.
+    /// Creates an empty batch with capacity for `bytes` of encoded operations. An operation takes
+    /// its key, its value and up to 11 bytes of overhead.
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Self {
         Self { ops: Vec::with_capacity(bytes), len: 0 }
     }
 
-    /// Adds a put. Among operations on the same key the last one counts.
+    /// Adds a put. If several operations have the same key, the last one wins.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the key is empty or longer than [`MAX_KEY`], the value longer than
-    /// [`MAX_VALUE`], or the batch would be longer than [`MAX_BATCH`]. The batch is then as before.
+    /// Returns [`Error::Invalid`] if the key is empty or longer than [`MAX_KEY`], the value is
+    /// longer than [`MAX_VALUE`], or the batch would exceed [`MAX_BATCH`]. The batch is left
+    /// unchanged.
     pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<()> {
         if value.len() > MAX_VALUE {
-            return Err(Error::Invalid("a value is at most 1 GiB long"));
+            return Err(Error::Invalid("a value must be at most 1 GiB long"));
         }
         self.make_room(key, 1 + 2 * MAX_VARINT + key.len() + value.len())?;
         self.ops.push(Kind::Put as u8);
@@ -100,10 +101,10 @@ impl Batch {
         Ok(())
     }
 
-    /// Adds a delete, whether or not the key has a value.
+    /// Adds a delete. The key does not have to exist.
     ///
     /// # Errors
-    /// As of [`Self::put`].
+    /// Same as [`Self::put`].
     pub fn delete(&mut self, key: &[u8]) -> Result<()> {
         self.make_room(key, 1 + MAX_VARINT + key.len())?;
         self.ops.push(Kind::Delete as u8);
@@ -113,31 +114,31 @@ impl Batch {
         Ok(())
     }
 
-    /// How many operations it has.
+    /// Returns the number of operations.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len as usize
     }
 
-    /// Whether it has none.
+    /// Returns `true` if the batch has no operations.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// How many bytes they take when encoded.
+    /// Returns the encoded size in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.ops.len()
     }
 
-    /// Removes all operations and keeps the room they had.
+    /// Removes all operations, keeping the allocated capacity.
     pub fn clear(&mut self) {
         self.ops.clear();
         self.len = 0;
     }
 
-    /// The operations in their order.
+    /// Iterates over the operations in insertion order.
     pub fn iter(&self) -> Operations<'_> {
         Operations(self.view().ops())
     }
@@ -146,13 +147,13 @@ impl Batch {
         BatchView { bytes: &self.ops, len: self.len }
     }
 
-    /// Checks the limits and has room for so many bytes more.
+    /// Checks the size limits and reserves `bytes` of additional capacity.
     fn make_room(&mut self, key: &[u8], bytes: usize) -> Result<()> {
         if key.is_empty() || key.len() > MAX_KEY {
-            return Err(Error::Invalid("a key is 1 byte to 64 KiB long"));
+            return Err(Error::Invalid("a key must be 1 byte to 64 KiB long"));
         }
         if bytes > MAX_BATCH - self.ops.len() {
-            return Err(Error::Invalid("a batch is at most 1 GiB long"));
+            return Err(Error::Invalid("a batch must be at most 1 GiB long"));
         }
         self.ops.reserve(bytes);
         Ok(())
@@ -174,7 +175,7 @@ impl<'a> IntoIterator for &'a Batch {
     }
 }
 
-/// The operations of a [`Batch`], in their order.
+/// An iterator over the operations of a [`Batch`], in insertion order.
 #[derive(Clone)]
 pub struct Operations<'a>(Ops<'a>);
 
@@ -203,7 +204,7 @@ pub(crate) struct BatchView<'a> {
     len: u32,
 }
 
-/// What is wrong with encoded operations, and at which byte of them.
+/// A decoding error and its byte offset in the encoded operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Malformed {
     pub(crate) offset: usize,
@@ -211,7 +212,7 @@ pub(crate) struct Malformed {
 }
 
 impl<'a> BatchView<'a> {
-    /// Checks bytes from anywhere: they are exactly so many operations, within the limits.
+    /// Validates untrusted bytes: they must hold exactly `len` operations, within the size limits.
     pub(crate) fn decode(bytes: &'a [u8], len: u32) -> Result<Self, Malformed> {
         let mut rest = bytes;
         let malformed = |rest: &[u8], what| Malformed { offset: bytes.len() - rest.len(), what };
@@ -225,21 +226,21 @@ impl<'a> BatchView<'a> {
         if rest.is_empty() {
             Ok(Self { bytes, len })
         } else {
-            Err(malformed(rest, "a batch goes on behind its last operation"))
+            Err(malformed(rest, "a batch has trailing bytes after its last operation"))
         }
     }
 
-    /// How many operations there are.
+    /// Returns the number of operations.
     pub(crate) fn len(self) -> usize {
         self.len as usize
     }
 
-    /// As they are encoded.
+    /// Returns the encoded operations.
     pub(crate) fn bytes(self) -> &'a [u8] {
         self.bytes
     }
 
-    /// Kind, key and value of each; a delete has the empty value.
+    /// Iterates over `(kind, key, value)`. The value of a delete is empty.
     pub(crate) fn ops(self) -> Ops<'a> {
         Ops { rest: self.bytes, len: self.len }
     }
@@ -259,7 +260,7 @@ impl<'a> Iterator for Ops<'a> {
         self.len = self.len.checked_sub(1)?;
         Some(
             split_op(&mut self.rest)
-                .expect("a batch is encoded by us or was checked when it was read"),
+                .expect("a batch is encoded locally or validated when it is read"),
         )
     }
 
@@ -271,20 +272,21 @@ impl<'a> Iterator for Ops<'a> {
 impl ExactSizeIterator for Ops<'_> {}
 impl FusedIterator for Ops<'_> {}
 
-/// Takes the first operation off encoded ones. If it is malformed, they are as before or shorter.
+/// Decodes the first operation and advances `rest` past it. On error, `rest` may have been partly
+/// consumed.
 #[inline]
 fn split_op<'a>(rest: &mut &'a [u8]) -> Result<(Kind, &'a [u8], &'a [u8]), &'static str> {
     let (&kind, behind) = rest.split_first().ok_or("a batch ends before its last operation")?;
     *rest = behind;
-    let kind = Kind::from_byte(kind).ok_or("an operation is of no known kind")?;
+    let kind = Kind::from_byte(kind).ok_or("an operation has an unknown kind")?;
     let key_len = split_varint(rest)?;
     let value_len = if kind == Kind::Put { split_varint(rest)? } else { 0 };
     if !(1..=MAX_KEY).contains(&key_len) {
         return Err("a key is empty or too long");
     }
-    let (key, behind) = rest.split_at_checked(key_len).ok_or("a key ends behind its batch")?;
+    let (key, behind) = rest.split_at_checked(key_len).ok_or("a key extends past the end of its batch")?;
     let (value, behind) =
-        behind.split_at_checked(value_len).ok_or("a value ends behind its batch")?;
+        behind.split_at_checked(value_len).ok_or("a value extends past the end of its batch")?;
     *rest = behind;
     Ok((kind, key, value))
 }
@@ -307,10 +309,10 @@ fn split_varint(rest: &mut &[u8]) -> Result<usize, &'static str> {
             *rest = &rest[place + 1..];
             return u32::try_from(number)
                 .map(|number| number as usize)
-                .map_err(|_| "a length does not fit 32 bits");
+                .map_err(|_| "a length does not fit in 32 bits");
         }
     }
-    Err("a length has no end")
+    Err("a length varint is unterminated")
 }
 
 #[cfg(test)]

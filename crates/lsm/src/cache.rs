@@ -1,6 +1,5 @@
-//! Owns the memory for what is read from tables: which blocks and partitions stay in it, how much
-//! is pinned, and the counters of reads that all tables share. It does not know what a block is,
-//! but for its weight.
+//! The block cache: eviction of data blocks and index partitions, the budget for pinned memory, and
+//! the read counters that all tables share. Entries are opaque except for their weight.
 
 mod lru;
 mod pins;
@@ -17,25 +16,24 @@ pub(crate) use reads::{ReadTotals, Reads};
 
 use crate::table::{Block, Partition};
 
-/// The share of a cache that filters and indexes may be pinned in: 1/8. They take some 2 % of the
-/// data, so it suffices for data of six times the cache, and the rest goes through the cache like
+/// Up to 1/8 of the cache can hold pinned filters and indexes. These take about 2% of the data
+/// size, so that covers a data set of six times the cache. Beyond that, they are cached like data
 /// blocks.
 const PINNED_SHARE: u64 = 8;
-/// What an entry of a cache takes beside what it holds: the map and the queues, and what the
-/// allocator adds.
+/// Overhead per cache entry: the map, the queues and allocator padding.
 const ENTRY_BYTES: usize = 256;
 
-/// What a cache holds.
+/// A cache entry.
 #[derive(Clone)]
 pub(crate) enum Cached {
     /// A data block.
     Block(Arc<Block>),
-    /// Filter and index of some blocks.
+    /// The filter and index for a run of data blocks.
     Partition(Arc<Partition>),
 }
 
 impl Cached {
-    /// Bytes of memory that it takes.
+    /// Returns the entry's memory footprint in bytes.
     pub(crate) fn weight(&self) -> usize {
         ENTRY_BYTES
             + match self {
@@ -45,28 +43,28 @@ impl Cached {
     }
 }
 
-/// A bounded memory for parts of tables, named by their file's number and their offset in it. A
-/// file's number is never used again, so what is found is right, however old it is.
+/// A bounded cache of table blocks, keyed by file number and offset. File numbers are never reused,
+/// so an entry cannot become stale.
 pub(crate) trait BlockCache: Send + Sync {
-    /// What is there, if anything. It counts as a use even if not.
+    /// Looks up an entry and records the access, even on a miss.
     fn get(&self, file: u64, offset: u64) -> Option<Cached>;
-    /// What is there, if anything, which is no use of it.
+    /// Looks up an entry without recording an access.
     fn peek(&self, file: u64, offset: u64) -> Option<Cached>;
-    /// Counts a use of what was found without asking.
+    /// Records an access to an entry that was reached without a lookup.
     fn touch(&self, file: u64, offset: u64);
-    /// Offers something, which may be taken in, perhaps in place of other things.
+    /// Offers an entry to the cache, which may admit it and evict others.
     fn insert(&self, file: u64, offset: u64, cached: Cached);
-    /// Whether so many bytes more fit in without taking the place of others.
+    /// Returns whether `bytes` more would fit without an eviction.
     fn has_room(&self, bytes: usize) -> bool;
-    /// Forgets something, since its file will not be read again.
+    /// Removes an entry of a file that will not be read again.
     fn remove(&self, file: u64, offset: u64);
-    /// Bytes that it holds, and those that are pinned.
+    /// Returns the bytes in use, including pinned memory.
     fn weight(&self) -> u64;
-    /// Asks for memory that is not evicted, for filters and indexes of open tables. It counts
-    /// against the capacity.
+    /// Tries to reserve non-evictable memory for the filters and indexes of open tables. Pinned
+    /// memory counts against the capacity.
     fn pin(&self, bytes: u64) -> bool;
-    /// Gives back what was pinned.
+    /// Releases pinned memory.
     fn unpin(&self, bytes: u64);
-    /// What reads through this cache came to.
+    /// Returns the counters of reads through this cache.
     fn reads(&self) -> &Arc<Reads>;
 }

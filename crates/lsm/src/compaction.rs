@@ -1,7 +1,7 @@
-//! Owns compaction: merging tables downward, so that a read has few tables to look at and what is
-//! superseded gives its room back. `pick` chooses, `busy` keeps those that run apart, `survivors`
-//! decides what of the entries stays, `outputs` writes the new tables; here they are put together.
-//! The new version is made by the database, which also says when to compact.
+//! Compaction merges tables into lower levels, to limit read amplification and reclaim the space of
+//! obsolete versions. `pick` chooses the inputs, `busy` prevents conflicts between concurrent
+//! compactions, `survivors` decides which entries are kept, and `outputs` writes the new tables.
+//! The `db` module schedules compactions and installs the new version.
 
 pub(crate) mod busy;
 pub(crate) mod filter;

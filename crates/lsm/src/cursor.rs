@@ -1,25 +1,25 @@
-//! What every source of sorted entries offers: a position that moves both ways. Memtables, blocks,
-//! tables, levels and their merge are cursors over *internal* keys; what users see is made of one
-//! by `iter`.
+//! The bidirectional cursor that every source of sorted entries implements. Memtables, blocks,
+//! tables, levels and their merge are cursors over *internal* keys. The `iter` module builds the
+//! user-facing iterator on top.
 
 use crate::error::Result;
 
 /// A position among entries that are sorted by internal key (`key::compare`).
 pub(crate) trait Cursor {
-    /// Goes to the first entry.
+    /// Moves to the first entry.
     fn first(&mut self) -> Result<()>;
-    /// Goes to the last entry.
+    /// Moves to the last entry.
     fn last(&mut self) -> Result<()>;
-    /// Goes to the first entry at or after an encoded internal key.
+    /// Moves to the first entry at or after an encoded internal key.
     fn seek(&mut self, internal: &[u8]) -> Result<()>;
-    /// Goes to the last entry strictly before an encoded internal key.
+    /// Moves to the last entry strictly before an encoded internal key.
     fn seek_before(&mut self, internal: &[u8]) -> Result<()>;
-    /// Goes on to the next entry. The cursor must be at one.
+    /// Moves to the next entry. The cursor must be at an entry.
     fn next(&mut self) -> Result<()>;
-    /// Goes back to the entry before. The cursor must be at one.
+    /// Moves to the previous entry. The cursor must be at an entry.
     fn prev(&mut self) -> Result<()>;
-    /// The encoded internal key and the value here; none before the first, behind the last, and at
-    /// the start.
+    /// Returns the current encoded internal key and value, or `None` if the cursor is unpositioned
+    /// or past either end.
     fn entry(&self) -> Option<(&[u8], &[u8])>;
 }
 

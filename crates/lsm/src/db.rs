@@ -1,6 +1,6 @@
-//! Owns what users hold: the database, and what can be done with it. Each thing is done in a file
-//! of its own: `commit` writes, `read` reads, `background` flushes and compacts, `install` changes
-//! the set of tables, `open` recovers, and so on.
+//! The public database handle. Each operation is implemented in a submodule: `commit` writes,
+//! `read` reads, `background` flushes and compacts, `install` changes the set of tables, `open`
+//! recovers, and so on.
 
 use core::fmt;
 use core::ops::RangeBounds;
@@ -46,8 +46,8 @@ pub use self::verify::{Checked, Verified};
 use self::engine::Engine;
 use self::open::Opening;
 
-/// An open database. Clones are handles to the same one; it is closed by [`close`](Self::close), or
-/// with its last handle.
+/// A handle to an open database. Clones share the same database, which is closed by
+/// [`close`](Self::close) or when the last handle is dropped.
 ///
 /// ```
 /// # let dir = tempfile::tempdir()?;
@@ -68,97 +68,99 @@ pub struct Db {
     owner: Arc<Owner>,
 }
 
-/// What ends with the last handle.
+/// Closes the database when the last handle is dropped.
 struct Owner {
     engine: Arc<Engine>,
     threads: Threads,
 }
 
-/// A database that is about to be opened. Made by [`Db::at`].
-#[must_use = "nothing is opened before `open`"]
+/// Configures and opens a database. Created by [`Db::at`].
+#[must_use = "the database is not opened until `open` is called"]
 pub struct Builder {
     opening: Opening,
 }
 
 impl Builder {
-    /// With these settings, instead of the defaults.
+    /// Sets the options.
     pub fn options(mut self, options: Options) -> Self {
         self.opening.options = options;
         self
     }
 
-    /// On this disk, instead of the operating system's file system.
+    /// Uses `disk` instead of the operating system's file system.
     pub fn disk(mut self, disk: impl Disk) -> Self {
         self.opening.disk = Arc::new(disk);
         self
     }
 
-    /// With background work done by these, instead of threads.
+    /// Sets how background work is run. The default is [`Runner::Threads`].
     pub fn runner(mut self, runner: Runner) -> Self {
         self.opening.runner = runner;
         self
     }
 
-    /// With a filter that removes entries when they are compacted.
+    /// Sets a filter that can remove or rewrite entries during compaction.
     pub fn compaction_filter(mut self, filter: impl CompactionFilter) -> Self {
         self.opening.filter = Some(Arc::new(filter));
         self
     }
 
-    /// Without these tables, which [`Error::damaged_table`] names, if they are damaged or gone.
-    /// That takes as long as reading and writing them, however large the database is. What can
-    /// still be read of them is kept. The damaged files are moved into the directory `damaged`
-    /// beside the others, which nobody reads or empties. After a crash it is done, or can be done
-    /// again.
+    /// Quarantines these tables, as reported by [`Error::damaged_table`], if they are corrupt or
+    /// missing. Their readable entries are kept. The cost is that of rewriting these tables,
+    /// regardless of the database size. Corrupt files are moved to the subdirectory `damaged`,
+    /// which the engine never reads or empties. After a crash, the operation has either completed
+    /// or can be repeated.
     ///
-    /// What is lost is not known. A key whose newest version is lost may have an older value, or be
-    /// there although it was deleted. So this is for who has another source of what was written,
-    /// and asks that before any key is trusted.
+    /// There is no way to know which entries were lost. A key whose newest version is lost may
+    /// revert to an older value, or reappear after a delete. Use this only if you have another copy
+    /// of the data, and resync from it before trusting any key.
     pub fn set_aside(mut self, tables: impl IntoIterator<Item = PathBuf>) -> Self {
         self.opening.aside.extend(tables);
         self
     }
 
-    /// Calls a function when a write, a sync or a compaction has failed since which the database
-    /// takes no writes: once, with the cause, on the thread that came upon it.
-    pub fn on_failure(mut self, told: impl Fn(&Error) + Send + Sync + 'static) -> Self {
-        self.opening.on_failure = Some(Box::new(told));
+    /// Sets a callback for the failed write, sync or compaction that makes the database reject
+    /// further writes. It is called once, with the cause, on the thread that hit the failure.
+    pub fn on_failure(mut self, callback: impl Fn(&Error) + Send + Sync + 'static) -> Self {
+        self.opening.on_failure = Some(Box::new(callback));
         self
     }
 
-    /// Calls a function after each group of batches that went to the log together, when all who
-    /// waited for it have been told: on the thread that wrote them, so it should do little.
-    pub fn on_group(mut self, told: impl Fn(GroupTimes) + Send + Sync + 'static) -> Self {
-        self.opening.on_group = Some(Box::new(told));
+    /// Sets a callback that runs after each group commit, once all of its writers have been
+    /// notified. It runs on the committing thread, so it should be fast.
+    pub fn on_group(mut self, callback: impl Fn(GroupTimes) + Send + Sync + 'static) -> Self {
+        self.opening.on_group = Some(Box::new(callback));
         self
     }
 
-    /// Opens it, or makes a new one where there is none.
+    /// Opens the database, creating it if it does not exist.
     ///
     /// # Errors
-    /// [`Error::Locked`] if it is open already, [`Error::Corruption`] if it is damaged,
-    /// [`Error::Option`] for an impossible setting.
+    /// Returns [`Error::Locked`] if the database is already open, [`Error::Corruption`] if it is
+    /// corrupt, and [`Error::Option`] if an option is invalid.
     pub fn open(self) -> Result<Db> {
         Db::start(Engine::open(self.opening)?)
     }
 }
 
 impl Db {
-    /// Opens a database in a directory, or makes a new one there. What is in the logs, and not in
-    /// tables yet, is read into memory first: at most as much as [`Options::memtables`] hold. After
-    /// a crash it is also written to tables, so this can take as long as that.
+    /// Opens the database in `dir`, creating it if it does not exist.
+    ///
+    /// Unflushed writes are first replayed from the WAL, up to the size of [`Options::memtables`]
+    /// memtables. After a crash they are also flushed to tables, which adds to the time that this
+    /// call takes.
     ///
     /// # Errors
-    /// [`Error::Locked`] if it is open already, [`Error::Corruption`] if it is damaged,
-    /// [`Error::Option`] for an impossible setting.
+    /// Returns [`Error::Locked`] if the database is already open, [`Error::Corruption`] if it is
+    /// corrupt, and [`Error::Option`] if an option is invalid.
     pub fn open(dir: impl Into<PathBuf>, options: Options) -> Result<Self> {
         Self::at(dir).options(options).open()
     }
 
-    /// As [`open`](Self::open), on any disk, with any runner.
+    /// Like [`open`](Self::open), with a custom disk and runner.
     ///
     /// # Errors
-    /// As of [`open`](Self::open).
+    /// Same as [`open`](Self::open).
     pub fn open_on(
         disk: impl Disk,
         dir: impl Into<PathBuf>,
@@ -168,7 +170,7 @@ impl Db {
         Self::at(dir).disk(disk).options(options).runner(runner).open()
     }
 
-    /// Begins to open a database in a directory, for what else can be chosen.
+    /// Returns a [`Builder`] for the database in `dir`.
     pub fn at(dir: impl Into<PathBuf>) -> Builder {
         let (disk, options) = (Arc::new(RealDisk), Options::default());
         Builder {
@@ -207,108 +209,111 @@ impl Db {
         &self.owner.engine
     }
 
-    /// The value of a key. O(log n) in memory, and at most one block is read from each level.
+    /// Returns the value of a key. Takes O(log n) in memory, and reads at most one block per level.
     ///
     /// # Errors
-    /// When a file cannot be read, or is damaged.
+    /// Fails if a file is unreadable or corrupt.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>> {
         self.engine().get(key.as_ref(), None)
     }
 
-    /// The value of a key, as far as it can be told from memory: no file is read, so a thread that
-    /// serves others can ask, and leave the rest to a thread that may wait.
+    /// Looks up a key in memory only. It never reads a file, so an event loop can call it and pass
+    /// misses to a thread that may block.
     ///
     /// # Errors
-    /// When something in memory turns out to be damaged.
+    /// Fails if data in memory turns out to be corrupt.
     pub fn try_get(&self, key: impl AsRef<[u8]>) -> Result<TryGet> {
         self.engine().try_get(key.as_ref(), Reach::Memory)
     }
 
-    /// As [`try_get`](Self::try_get), and also from what the operating system has of the files in
-    /// its memory, where it can tell (Linux). That takes microseconds, less than to hand the read
-    /// to another thread. The block cache takes in nothing of it; [`get`](Self::get) fills that.
+    /// Like [`try_get`](Self::try_get), but also reads from the OS page cache if that is possible
+    /// without blocking (on Linux). This takes microseconds, less than a handoff to another thread.
+    /// Blocks read this way are not added to the block cache; [`get`](Self::get) does that.
     ///
     /// # Errors
-    /// As [`Db::get`].
+    /// Same as [`Db::get`].
     pub fn try_read(&self, key: impl AsRef<[u8]>) -> Result<TryGet> {
         self.engine().try_get(key.as_ref(), Reach::System)
     }
 
-    /// The values of several keys, all as of one moment.
+    /// Returns the values of several keys from one consistent view.
     ///
     /// # Errors
-    /// When a file cannot be read, or is damaged.
+    /// Fails if a file is unreadable or corrupt.
     pub fn multi_get<K: AsRef<[u8]>>(&self, keys: &[K]) -> Result<Vec<Option<Value>>> {
         self.engine().multi_get(keys, None)
     }
 
-    /// The entries of a range of keys as of now, from both ends: `db.range("a".."b")`,
-    /// `db.range::<str>(..)`. It first sorts the writes in memory that have come since the last
-    /// range was made.
+    /// Returns a double-ended iterator over a key range as of now: `db.range("a".."b")`,
+    /// `db.range::<str>(..)`. It first sorts the memtable entries written since the previous range
+    /// was created.
     pub fn range<K: AsRef<[u8]> + ?Sized>(&self, range: impl RangeBounds<K>) -> Range {
         self.engine().range(Edges::new(&range), None)
     }
 
-    /// The entries of all keys that begin with this, as of now, from both ends.
+    /// Returns a double-ended iterator over all keys with this prefix, as of now.
     pub fn prefix(&self, prefix: impl AsRef<[u8]>) -> Range {
         self.engine().range(Edges::prefix(prefix.as_ref()), None)
     }
 
-    /// Keeps the database as it is now, to be read later.
+    /// Takes a point-in-time snapshot of the database.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {
         Snapshot::new(self.engine())
     }
 
-    /// Writes a batch, and waits until it is as durable as asked. Gives the number of its last
-    /// operation. Batches happen in the order of their numbers; after a crash, none is there
-    /// without all before it. Readers see a batch as a whole, once this has returned or shortly
-    /// before. May be delayed while compaction is behind.
+    /// Writes a batch and waits until it has the requested durability. Returns the sequence number
+    /// of its last operation.
+    ///
+    /// Batches are applied in sequence order, and recovery after a crash restores a prefix of that
+    /// order. A batch becomes visible atomically, shortly before this call returns. Writes may
+    /// stall while compaction is behind.
     ///
     /// # Errors
-    /// Then nobody knows whether the batch will be there after reopening, but nothing that was
-    /// acknowledged is lost. From then on all writes fail.
+    /// After an error, the write is indeterminate: the batch may or may not be present after
+    /// reopening. No acknowledged write is lost. All later writes fail.
     pub fn write(&self, batch: Batch, durability: Durability) -> Result<Sequence> {
         let engine = self.engine();
         engine.check()?;
         engine.queue.write(&**engine, batch, durability)
     }
 
-    /// Gives a key a value, as durably as [`Options::durability`] says.
+    /// Sets the value of a key, with the durability of [`Options::durability`].
     ///
     /// # Errors
-    /// As of [`write`](Self::write); [`Error::Invalid`] if the key is empty, or either is too long.
+    /// Same as [`write`](Self::write). Also returns [`Error::Invalid`] if the key is empty, or if
+    /// the key or value is too long.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<()> {
         let mut batch = Batch::new();
         batch.put(key.as_ref(), value.as_ref())?;
         self.write(batch, self.engine().options.durability).map(|_| ())
     }
 
-    /// Takes a key's value away, as durably as [`Options::durability`] says.
+    /// Deletes a key, with the durability of [`Options::durability`].
     ///
     /// # Errors
-    /// As of [`put`](Self::put).
+    /// Same as [`put`](Self::put).
     pub fn delete(&self, key: impl AsRef<[u8]>) -> Result<()> {
         let mut batch = Batch::new();
         batch.delete(key.as_ref())?;
         self.write(batch, self.engine().options.durability).map(|_| ())
     }
 
-    /// Hands a batch over to be written, and returns at once: the ticket says how it went. Batches
-    /// happen in the order in which they are handed over.
+    /// Queues a batch and returns immediately. The ticket reports the result. Batches are applied
+    /// in submission order.
     ///
     /// # Errors
-    /// If the database takes no writes.
+    /// Fails if the database no longer accepts writes.
     pub fn submit(&self, batch: Batch, durability: Durability) -> Result<Ticket> {
         self.engine().check()?;
         Ticket::submit(self.engine(), batch, durability, None)
     }
 
-    /// As [`submit`](Self::submit), and calls a function with the outcome: on the thread that wrote
-    /// the batch, so it should do little and must not write to the database itself.
+    /// Like [`submit`](Self::submit), but also calls `done` with the result. The callback runs on
+    /// the committing thread, so it should be fast and must not write to the database.
     ///
     /// # Errors
-    /// If the database takes no writes; then nothing is called.
+    /// Fails if the database no longer accepts writes. In that case `done` is not called.
     pub fn submit_with(
         &self,
         batch: Batch,
@@ -319,108 +324,112 @@ impl Db {
         Ticket::submit(self.engine(), batch, durability, Some(Box::new(done)))
     }
 
-    /// Makes all that was written so far durable.
+    /// Makes all previous writes durable.
     ///
     /// # Errors
-    /// As of [`write`](Self::write).
+    /// Same as [`write`](Self::write).
     pub fn sync(&self) -> Result<()> {
         self.engine().check()?;
         self.engine().sync_log()
     }
 
-    /// Writes all that is in memory to tables. All that was written before is durable then.
+    /// Flushes all memtables to tables, which makes all previous writes durable.
     ///
     /// # Errors
-    /// As of [`write`](Self::write).
+    /// Same as [`write`](Self::write).
     pub fn flush(&self) -> Result<()> {
         self.engine().check()?;
         self.engine().flush_all()
     }
 
-    /// Compacts all tables that overlap a range of keys down to the last level in use, after a
-    /// [`flush`](Self::flush). What was overwritten or deleted there gives its room back.
+    /// Runs a [`flush`](Self::flush), then compacts all tables that overlap a key range down to the
+    /// last level in use. This reclaims the space of overwritten and deleted values in the range.
     ///
     /// # Errors
-    /// As of [`write`](Self::write).
+    /// Same as [`write`](Self::write).
     pub fn compact_range<K: AsRef<[u8]> + ?Sized>(&self, range: impl RangeBounds<K>) -> Result<()> {
         self.engine().check()?;
         self.engine().compact_range(&Edges::new(&range))
     }
 
-    /// Drops a whole range of keys at once, durably: takes as long as a [`flush`](Self::flush),
-    /// however much is in the range. Files that have nothing else are deleted, the rest goes when
-    /// it is compacted. Snapshots do not see it any more either.
+    /// Deletes a key range atomically and durably. It takes as long as a [`flush`](Self::flush),
+    /// regardless of the amount of data in the range. Tables entirely within the range are deleted,
+    /// and compaction removes the remaining entries later. The range also disappears from existing
+    /// snapshots.
     ///
     /// # Errors
-    /// As of [`write`](Self::write).
+    /// Same as [`write`](Self::write).
     pub fn drop_range<K: AsRef<[u8]> + ?Sized>(&self, range: impl RangeBounds<K>) -> Result<()> {
         self.engine().check()?;
         self.engine().drop_range(&Edges::new(&range))
     }
 
-    /// Makes a copy of the database as it is now in a directory that does not exist yet, on the
-    /// same file system. Tables never change, so they are shared by hard links. The copy is
-    /// durable, and can be opened as a database of its own.
+    /// Creates a point-in-time copy of the database in a new directory on the same file system.
+    /// Tables are immutable, so the copy shares them through hard links. It is durable and can be
+    /// opened as an independent database.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if there is a database in the directory.
+    /// Returns [`Error::Invalid`] if the directory already contains a database.
     pub fn checkpoint(&self, dir: impl AsRef<Path>) -> Result<()> {
         self.engine().check()?;
         self.engine().checkpoint(dir.as_ref())
     }
 
-    /// Begins to write entries in ascending order of their keys that become part of the database
-    /// all at once, by [`IngestWriter::finish`], without going through log and memtable.
+    /// Starts a bulk ingestion that bypasses the WAL and the memtable. Entries must be added in
+    /// ascending key order, and [`IngestWriter::finish`] commits them atomically.
     ///
     /// # Errors
-    /// If the database takes no writes.
+    /// Fails if the database no longer accepts writes.
     pub fn ingest(&self) -> Result<IngestWriter> {
         self.engine().check()?;
         Ok(IngestWriter::new(self.engine()))
     }
 
-    /// Reads every byte of every table, and says how much that was. Takes as long as that.
+    /// Verifies every table in full, and returns the amount of data checked. The time is
+    /// proportional to the database size.
     ///
     /// # Errors
-    /// The first damage: [`Error::Corruption`] with file and place.
+    /// Returns the first [`Error::Corruption`], with its file and offset.
     pub fn verify(&self) -> Result<Verified> {
         self.engine().verify()
     }
 
-    /// Reads every byte of every table, also when some are damaged, at the pace of the caller:
-    /// `pace` is told before so many bytes are read, may wait, and says whether to go on. Tables
-    /// that are compacted meanwhile are left out, since compaction checks what it reads.
+    /// Verifies every table in full, continuing past corrupt ones.
+    ///
+    /// `pace` is called with the number of bytes about to be read. It may sleep to throttle the
+    /// check, and returns `false` to stop it. Tables that are compacted away in the meantime are
+    /// skipped, since compaction verifies its inputs.
     ///
     /// # Errors
-    /// A failure that says nothing about a table, such as a lack of file descriptors.
+    /// Fails on errors that do not indicate corruption, such as running out of file descriptors.
     pub fn check_tables(&self, pace: impl FnMut(u64) -> bool) -> Result<Checked> {
         self.engine().check_tables(pace)
     }
 
-    /// Figures: what was written and read, how large everything is, how far compaction is behind.
+    /// Returns the current metrics: read and write counters, sizes and compaction debt.
     #[must_use]
     pub fn metrics(&self) -> Metrics {
         self.engine().metrics()
     }
 
-    /// [`Metrics::cache_bytes`] alone, which takes less time.
+    /// Returns [`Metrics::cache_bytes`] without the cost of collecting the other metrics.
     #[must_use]
     pub fn cache_bytes(&self) -> u64 {
         self.engine().home.cache.weight()
     }
 
-    /// Does one piece of background work, if there is any, and says whether there was. For
-    /// [`Runner::Manual`]; with threads there is no need for it, and no harm in it.
+    /// Runs one unit of background work, and returns whether there was any. Intended for
+    /// [`Runner::Manual`]; with threads it is unnecessary but harmless.
     pub fn run_one(&self) -> bool {
         self.engine().run_one()
     }
 
-    /// Closes the database: what was submitted is written, and all is made durable; nothing is
-    /// taken in any more. Waits for the background to end. Ranges and snapshots that are still held
-    /// can be read on.
+    /// Closes the database: stops accepting writes, commits the submitted batches, makes all writes
+    /// durable and waits for background work to stop. Existing ranges and snapshots remain
+    /// readable.
     ///
     /// # Errors
-    /// If something could not be made durable, now or before.
+    /// Fails if a write could not be made durable, now or earlier.
     pub fn close(&self) -> Result<()> {
         self.owner.close()
     }
@@ -445,18 +454,19 @@ impl Owner {
             return Ok(());
         }
         engine.queue.finish(&**engine);
-        // Workers go on until here, since writers may wait for them.
+        // Workers must run until this point, because stalled writers may be waiting for them.
         let sealed = engine.seal_log();
         engine.jobs.close();
         self.threads.join();
-        // Whoever flushes or compacts for himself ends, too: he deletes logs.
+        // Also wait for flushes and compactions on callers' threads, because they delete WAL
+        // segments.
         engine.jobs.wait_for_rest(|| engine.health.is_poisoned());
         let sealed = sealed.and_then(|()| engine.lock_manifest().seal());
         if sealed.is_ok() {
-            // What cannot be deleted now is when the database is opened.
+            // Files that cannot be deleted now are deleted on the next open.
             let _ = engine.clean();
         }
-        // Nobody deletes files any more, so another process may have them.
+        // No more files will be deleted, so another process can take over the directory.
         engine.guard.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
         sealed
     }
@@ -464,7 +474,7 @@ impl Owner {
 
 impl Drop for Owner {
     fn drop(&mut self) {
-        // Who wants to know calls `close`.
+        // Callers that need the error use `close`.
         let _ = self.close();
     }
 }

@@ -1,6 +1,6 @@
-//! The disk, as the engine sees it: a seam, so that the same engine runs on a real file system and
-//! on a simulated one that crashes at every call, tears writes and forgets what was not synced. It
-//! knows nothing of what is stored.
+//! The file system abstraction. It lets the engine run both on a real file system and on a
+//! simulated one that can crash at any call, tear writes and lose unsynced data. It is independent
+//! of the file formats.
 
 use std::io;
 use std::path::Path;
@@ -12,97 +12,98 @@ pub mod sim;
 
 pub use real::RealDisk;
 
-/// A file system. All paths are the caller's; nothing is created on the way.
+/// A file system. Paths are used as given, and parent directories are not created implicitly.
 pub trait Disk: Send + Sync + 'static {
     /// Creates an empty file for reading and writing.
     ///
     /// # Errors
-    /// Also if it exists.
+    /// Fails on I/O errors, and if the file exists.
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
     /// Opens an existing file for reading and writing.
     ///
     /// # Errors
-    /// Also if there is none.
+    /// Fails on I/O errors, and if the file does not exist.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
-    /// Gives a file another name, replacing what has it. Durable once the directory is synced;
-    /// after a crash either the old or the new state is there.
+    /// Renames a file, replacing any file at `to`. The rename is atomic across a crash, and durable
+    /// once the directory is synced.
     ///
     /// # Errors
-    /// Of the file system.
+    /// Fails on I/O errors.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
-    /// Gives a file a second name.
+    /// Creates a hard link.
     ///
     /// # Errors
-    /// Also if the name is taken, or lies on another file system.
+    /// Fails on I/O errors, and if `to` exists or is on another file system.
     fn link(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Removes a file.
     ///
     /// # Errors
-    /// Of the file system.
+    /// Fails on I/O errors.
     fn remove(&self, path: &Path) -> io::Result<()>;
-    /// Creates a directory; nothing happens if it exists.
+    /// Creates a directory. Succeeds if it already exists.
     ///
     /// # Errors
-    /// Of the file system.
+    /// Fails on I/O errors.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
-    /// The names in a directory, sorted.
+    /// Returns the sorted names in a directory.
     ///
     /// # Errors
-    /// Of the file system.
+    /// Fails on I/O errors.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
-    /// Makes what was created, renamed and removed in a directory durable.
+    /// Makes the creations, renames and removals in a directory durable.
     ///
     /// # Errors
-    /// Of the file system.
+    /// Fails on I/O errors.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// Keeps others out of a directory for as long as the guard lives, by a lock on a file in it.
+    /// Takes an exclusive lock on the file at `path`, which is held until the guard is dropped.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] if another holds it.
+    /// Returns [`io::ErrorKind::WouldBlock`] if the lock is already held.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
 }
 
-/// An open file. Positions are explicit, so it can be shared.
+/// An open file. All I/O is positional, so threads can share it.
 #[expect(
     clippy::len_without_is_empty,
-    reason = "to ask for the length is a call that can fail, and nobody asks only that"
+    reason = "`len` is a fallible system call, and no caller needs `is_empty`"
 )]
 pub trait DiskFile: Send + Sync {
-    /// Its length in bytes.
+    /// Returns the file length in bytes.
     ///
     /// # Errors
-    /// Of the file system.
+    /// Fails on I/O errors.
     fn len(&self) -> io::Result<u64>;
-    /// Fills the buffer from there.
+    /// Fills `buffer` from `offset`.
     ///
     /// # Errors
-    /// [`io::ErrorKind::UnexpectedEof`] if the file ends before.
+    /// Returns [`io::ErrorKind::UnexpectedEof`] if the file is too short.
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
-    /// Fills the buffer from there if the system has all of that in memory, without waiting for the
-    /// disk; whether it did. If not, [`read_exact_at`](Self::read_exact_at) waits, or tells why.
+    /// Fills `buffer` from `offset` without blocking, if the whole range is in the page cache, and
+    /// returns whether it did. On `false`, use [`read_exact_at`](Self::read_exact_at), which blocks
+    /// or reports the error.
     fn read_exact_at_once(&self, _buffer: &mut [u8], _offset: u64) -> bool {
         false
     }
-    /// Writes all of these one after the other, from there, growing the file if need be.
+    /// Writes `parts` consecutively at `offset`, extending the file if necessary.
     ///
     /// # Errors
-    /// Then any part of it may have been written.
+    /// After an error, any part of the data may have been written.
     fn write_all_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()>;
-    /// Makes room for the file to grow to this length, which it has from then on; the new part
-    /// reads as zeros. A file that is longer stays as it is.
+    /// Preallocates space and extends the file to `len` bytes. The new part reads as zeros. A
+    /// longer file is left unchanged.
     ///
     /// # Errors
-    /// Of the file system.
+    /// Fails on I/O errors.
     fn allocate(&self, len: u64) -> io::Result<()>;
-    /// Cuts it to this length.
+    /// Truncates the file to `len` bytes.
     ///
     /// # Errors
-    /// Of the file system.
+    /// Fails on I/O errors.
     fn truncate(&self, len: u64) -> io::Result<()>;
-    /// Makes its content and length durable. If it fails, nothing is known of anything written
-    /// since the last sync that succeeded, and a later success says nothing about it.
+    /// Makes the contents and length durable. After a failure, the state of all writes since the
+    /// last successful sync is unknown, even if a later sync succeeds.
     ///
     /// # Errors
-    /// Of the file system.
+    /// Fails on I/O errors.
     fn sync(&self) -> io::Result<()>;
 }

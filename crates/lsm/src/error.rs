@@ -1,4 +1,4 @@
-//! Owns what can go wrong, and what each failure means for what was stored.
+//! The error type, and the effect of each failure on stored data.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,63 +6,63 @@ use std::sync::Arc;
 
 use crate::names::FileName;
 
-/// Why an operation failed.
+/// An error from a database operation.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The operating system refused. Nothing was acknowledged; a failed write or sync also poisons
-    /// the database.
+    /// An I/O call failed. No write was acknowledged. A failed write or sync also poisons the
+    /// database.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// What was tried: "write", "sync", ...
+        /// The operation that failed, such as "write" or "sync".
         action: &'static str,
         /// The file or directory on which it failed.
         path: PathBuf,
-        /// What the operating system said.
+        /// The error from the operating system.
         #[source]
         source: Arc<io::Error>,
     },
-    /// Stored bytes are not what was written. Nothing read is wrong: the bad part is not shown.
-    #[error("{} is damaged at byte {offset}: {what}", file.display())]
+    /// Stored data is corrupt. Corrupt data is never returned to the caller.
+    #[error("{} is corrupt at byte {offset}: {what}", file.display())]
     Corruption {
-        /// The file.
+        /// The corrupt file.
         file: PathBuf,
-        /// Where in it.
+        /// The byte offset in the file.
         offset: u64,
-        /// What does not fit.
+        /// A description of the corruption.
         what: &'static str,
     },
-    /// Another version of this crate has written the file, in a format that this one does not read.
+    /// The file was written by another version of this crate, in an unsupported format.
     #[error("{} has a format that this version does not read", file.display())]
     Format {
         /// The file.
         file: PathBuf,
     },
-    /// An earlier write or sync failed, so nothing more is taken in. Open the database again.
-    #[error("the database takes no writes since an earlier failure: {0}")]
+    /// An earlier write or sync failed, so all writes are rejected. Reopen the database to recover.
+    #[error("the database rejects writes after an earlier failure: {0}")]
     Poisoned(Arc<str>),
-    /// Another process, or another handle of this one, has it open.
+    /// The database is already open, in another process or in this one.
     #[error("{} is in use by another process", path.display())]
     Locked {
         /// The directory.
         path: PathBuf,
     },
-    /// A setting is outside its limits. Nothing was opened.
+    /// An option is out of range. The database was not opened.
     #[error("option {name} must {must}")]
     Option {
         /// The field of [`Options`](crate::Options).
         name: &'static str,
-        /// What must hold, as in "option l0_stop must be more than l0_slow".
+        /// The violated constraint, as in "option l0_stop must be more than l0_slow".
         must: &'static str,
     },
-    /// The caller asked for something that cannot be. Nothing changed.
+    /// The request is invalid, and had no effect.
     #[error("{0}")]
     Invalid(&'static str),
 }
 
 impl Error {
-    /// The table that is damaged, or that the disk cannot read, if that is what went wrong. The
-    /// database can go on [without it](crate::Builder::set_aside).
+    /// Returns the path of the table if this error means that a table is corrupt or unreadable. The
+    /// database can be reopened [without it](crate::Builder::set_aside).
     #[must_use]
     pub fn damaged_table(&self) -> Option<&Path> {
         let file = match self {
@@ -82,5 +82,5 @@ impl Error {
     }
 }
 
-/// What operations give.
+/// The result type of this crate.
 pub type Result<T, E = Error> = core::result::Result<T, E>;

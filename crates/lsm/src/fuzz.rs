@@ -1,8 +1,8 @@
-//! Every decoder of bytes from disk, for fuzzing: each function takes any bytes and must neither
-//! panic, nor loop, nor ask for much more memory than they call for. What it decodes them to does
-//! not matter; it says whether they were taken, so that a test can tell that valid ones are. Where
-//! a checksum stands before a decoder, `forge` puts it right, since no fuzzer would guess it. Only
-//! in tests and with the feature `fuzzing`; no part of the interface.
+//! Fuzzing entry points for every on-disk decoder. Each function takes arbitrary bytes and must not
+//! panic, hang or allocate much more memory than the input warrants. It returns whether the input
+//! was accepted, so that tests can check valid samples. Where a checksum guards a decoder, `forge`
+//! computes it, since a fuzzer would not guess it. Only built for tests and with the `fuzzing`
+//! feature; not part of the public API.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ mod tests;
 
 pub use samples::samples;
 
-/// A target: what it is called, and its function.
+/// The name and entry point of a fuzz target.
 pub type Target = (&'static str, fn(&[u8]) -> bool);
 
 /// All targets.
@@ -59,17 +59,17 @@ fn disk_with(files: &[(&Path, &[u8])]) -> SimDisk {
     disk
 }
 
-/// The operations of a batch; the first byte says how many there should be.
+/// Decodes the operations of a batch. The first byte is the operation count.
 pub fn batch(bytes: &[u8]) -> bool {
     let Some((count, ops)) = bytes.split_first() else { return false };
     let Ok(batch) = BatchView::decode(ops, u32::from(*count)) else { return false };
     let length: usize = batch.ops().map(|(_, key, value)| key.len() + value.len()).sum();
-    assert!(length <= ops.len(), "what is decoded was there");
-    assert_eq!(batch.ops().count(), usize::from(*count), "there are as many operations as it says");
+    assert!(length <= ops.len(), "decoded data must not exceed the input");
+    assert_eq!(batch.ops().count(), usize::from(*count), "the operation count must match");
     true
 }
 
-/// A segment of a log.
+/// Decodes a WAL segment.
 pub fn log_segment(bytes: &[u8]) -> bool {
     let path = names::log(Path::new(""), NUMBER);
     let disk = disk_with(&[(&path, bytes)]);
@@ -82,21 +82,21 @@ pub fn log_segment(bytes: &[u8]) -> bool {
         log::recover(&disk, &path, NUMBER, synced, each).is_ok()
     };
     let (taken, _) = (recover(0), recover(5));
-    assert!(length <= 2 * bytes.len(), "what is recovered was there");
+    assert!(length <= 2 * bytes.len(), "recovered data must not exceed the input");
     let begins = log::beginning(&disk, &path, NUMBER);
     if let (Ok(traces), Ok(Some(begins))) = (log::traces(&disk, &path, NUMBER), begins) {
-        assert_eq!(traces.bytes > 0, begins.is_used, "there are frames or not");
-        assert!(traces.bytes <= bytes.len() as u64, "they are in the file");
+        assert_eq!(traces.bytes > 0, begins.is_used, "both scans must agree on whether there are frames");
+        assert!(traces.bytes <= bytes.len() as u64, "frames must lie within the file");
     }
     taken
 }
 
-/// Frames of a log with valid checksums.
+/// Decodes WAL frames with valid checksums.
 pub fn log_frames(bytes: &[u8]) -> bool {
     log_segment(&forge::log(NUMBER, bytes))
 }
 
-/// A database of which only two logs are arbitrary, but for their checksums.
+/// Opens a database with two WAL segments that are arbitrary except for their checksums.
 pub fn recovery(bytes: &[u8]) -> bool {
     let (dir, numbers) = (Path::new("db"), [NUMBER, NUMBER + 2]);
     let disk = SimDisk::new(1);
@@ -109,26 +109,26 @@ pub fn recovery(bytes: &[u8]) -> bool {
     }
     let options = Options::default().memtable_bytes(4 << 10).cache_bytes(0);
     let entries = |db: &Db| {
-        db.range::<[u8]>(..).map(|entry| entry.expect("what was recovered can be read")).collect()
+        db.range::<[u8]>(..).map(|entry| entry.expect("recovered data is readable")).collect()
     };
     let open = || Db::open_on(disk.clone(), dir, options.clone(), Runner::Manual);
     let Ok(db) = open() else { return false };
     let before: Vec<_> = entries(&db);
-    db.flush().expect("what was recovered can be flushed");
+    db.flush().expect("recovered data can be flushed");
     drop(db);
-    let db = open().expect("what was recovered once can be opened again");
-    assert!(before == entries(&db), "it has the same when it is opened again");
+    let db = open().expect("a recovered database can be reopened");
+    assert!(before == entries(&db), "reopening must not change the contents");
     true
 }
 
-/// An edit of a manifest.
+/// Decodes a manifest edit.
 pub fn edit(bytes: &[u8]) -> bool {
     let Some(edit) = Edit::decode(bytes) else { return false };
     assert_eq!(edit.encode(), bytes, "an edit has one encoding");
     true
 }
 
-/// What `CURRENT` says.
+/// Decodes the `CURRENT` file.
 pub fn current(bytes: &[u8]) -> bool {
     let dir = Path::new("");
     let manifest = samples::manifest();
@@ -137,7 +137,7 @@ pub fn current(bytes: &[u8]) -> bool {
     manifest::read(&disk, dir).is_ok()
 }
 
-/// A manifest.
+/// Decodes a manifest.
 pub fn manifest_file(bytes: &[u8]) -> bool {
     let dir = Path::new("");
     let disk = disk_with(&[
@@ -156,12 +156,12 @@ pub fn manifest_file(bytes: &[u8]) -> bool {
     true
 }
 
-/// Edits in a manifest, with valid checksums.
+/// Decodes manifest edits with valid checksums.
 pub fn manifest_frames(bytes: &[u8]) -> bool {
     manifest_file(&forge::manifest(NUMBER, bytes))
 }
 
-/// The file of a table; the first byte says whether to hold it in memory.
+/// Decodes a table file. The first byte selects whether the cache is enabled.
 pub fn whole_table(bytes: &[u8]) -> bool {
     let Some((held, bytes)) = bytes.split_first() else { return false };
     let path = names::table(Path::new(""), NUMBER);
@@ -199,12 +199,12 @@ pub fn whole_table(bytes: &[u8]) -> bool {
     taken
 }
 
-/// The last bytes of a table, with a valid checksum.
+/// Decodes a table footer with a valid checksum.
 pub fn footer(bytes: &[u8]) -> bool {
     whole_table(&forge::footer(NUMBER, bytes))
 }
 
-/// A part of a table of which all the rest is valid.
+/// Decodes one section of an otherwise valid table.
 fn part(place: impl FnOnce(&mut forge::Parts)) -> bool {
     let mut parts = forge::Parts::small();
     place(&mut parts);
@@ -215,28 +215,27 @@ fn part(place: impl FnOnce(&mut forge::Parts)) -> bool {
     taken & whole_table(&bytes)
 }
 
-/// The directory of a table.
+/// Decodes the partition directory of a table.
 pub fn directory(bytes: &[u8]) -> bool {
     part(|parts| parts.directory = Some(bytes.to_vec()))
 }
 
-/// The properties of a table.
+/// Decodes the properties of a table.
 pub fn properties(bytes: &[u8]) -> bool {
     part(|parts| parts.properties = bytes.to_vec())
 }
 
-/// The index of a partition of a table.
+/// Decodes the index of a table partition.
 pub fn index(bytes: &[u8]) -> bool {
     part(|parts| parts.index = Some(bytes.to_vec()))
 }
 
-/// The filter of a partition of a table.
+/// Decodes the filter of a table partition.
 pub fn filter(bytes: &[u8]) -> bool {
     part(|parts| parts.filter = bytes.to_vec())
 }
 
-/// A block of a table. The first byte says how it is compressed, the next two how long it is
-/// without that.
+/// Decodes a data block. The first byte is the codec, and the next two are the uncompressed length.
 pub fn block(bytes: &[u8]) -> bool {
     let Some((&[codec, low, high], stored)) = bytes.split_first_chunk() else { return false };
     let length =

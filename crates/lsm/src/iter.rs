@@ -1,7 +1,7 @@
-//! Owns the way from many sorted sources to what a user sees: [`MergeCursor`] makes one order of
-//! several sources, [`LevelCursor`] one source of a level's tables, [`SnapshotCursor`] shows of all
-//! versions those that a snapshot sees, and [`Range`] offers that as an iterator. It neither
-//! chooses the sources nor keeps them from being deleted.
+//! Turns many sorted sources into a user-facing iterator. [`MergeCursor`] merges sources,
+//! [`LevelCursor`] concatenates the tables of a level, [`SnapshotCursor`] selects the versions
+//! visible to a snapshot, and [`Range`] exposes the result as an iterator. The caller chooses the
+//! sources and keeps them alive.
 
 mod bounds;
 mod level;

@@ -1,6 +1,5 @@
-//! Owns what is to be done in the background and who does it: threads, or the caller, one job at a
-//! time. A job is found when somebody is free, in the order of its urgency; what it does is the
-//! database's business.
+//! Schedules background jobs on worker threads, or one at a time on the caller's thread. A free
+//! worker picks the most urgent job. The jobs themselves are implemented in `db`.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -13,41 +12,40 @@ mod threads;
 
 pub(crate) use threads::{Threads, stand_back};
 
-/// When a worker looks for something to do without being woken: a reader may have let go of the
-/// last tables that were replaced.
+/// Idle workers poll at this interval, because a reader may have released the last reference to
+/// obsolete tables without waking them.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
-/// Who does the background work.
+/// How background work is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Runner {
-    /// One thread for the log, and as many workers as [`Options::workers`](crate::Options::workers)
-    /// says.
+    /// One WAL thread and [`Options::workers`](crate::Options::workers) worker threads.
     Threads,
-    /// Whoever calls [`Db::run_one`](crate::Db::run_one). No thread is started and no clock is
-    /// read, so that everything happens in an order that the caller decides. A write that has to
-    /// wait for background work does that work itself.
+    /// The caller runs it with [`Db::run_one`](crate::Db::run_one). The engine starts no threads
+    /// and reads no clock, so the caller controls the order of all events. A write that would stall
+    /// runs the background work itself.
     Manual,
 }
 
-/// Something to be done.
+/// A background job.
 pub(crate) enum Job {
-    /// Write the oldest sealed memtable to a table.
+    /// Flush the oldest sealed memtable.
     Flush,
-    /// Compact; the number is the reservation to be released.
+    /// Run a compaction, then release the reservation with this ID.
     Compact(Box<Pick>, u64),
-    /// Delete the files of tables that nobody uses any more.
+    /// Delete the files of obsolete tables.
     Clean,
 }
 
-/// What is being done, and who waits.
+/// The running jobs, and the threads that wait for them.
 #[derive(Default)]
 pub(crate) struct Jobs {
     state: Mutex<State>,
-    /// Where workers wait for something to do.
+    /// Signalled when there may be a new job.
     work: Condvar,
-    /// Where others wait for something to be done.
+    /// Signalled when a job finishes.
     progress: Condvar,
-    /// A memtable waits to be flushed, and nobody has begun.
+    /// Whether a sealed memtable is waiting and its flush has not started.
     flush_waits: AtomicBool,
     closing: AtomicBool,
 }
@@ -60,7 +58,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// How often something was finished.
+    /// Returns the number of finished jobs.
     pub(crate) fn finished(&self) -> u64 {
         self.finished
     }
@@ -71,19 +69,19 @@ impl Jobs {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// There may be something to do.
+    /// Wakes the workers to look for a job.
     pub(crate) fn wake(&self) {
         drop(self.state());
         self.work.notify_all();
     }
 
-    /// A memtable is to be flushed.
+    /// Requests a flush.
     pub(crate) fn want_flush(&self) {
         self.flush_waits.store(true, Ordering::Relaxed);
         self.wake();
     }
 
-    /// Whether a long job should let a flush go first.
+    /// Returns whether a long job should yield to a flush.
     pub(crate) fn flush_waits(&self) -> bool {
         self.flush_waits.load(Ordering::Relaxed)
     }
@@ -92,7 +90,7 @@ impl Jobs {
         self.flush_waits.store(false, Ordering::Relaxed);
     }
 
-    /// Something was done; `change` says what, under the lock.
+    /// Records a finished job, applying `change` under the lock, and wakes all waiters.
     pub(crate) fn finish(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.state();
         change(&mut state);
@@ -102,7 +100,7 @@ impl Jobs {
         self.progress.notify_all();
     }
 
-    /// Waits until `ready` holds, asking again whenever something was done.
+    /// Waits until `ready` returns `true`, rechecking after each finished job.
     pub(crate) fn wait_until(&self, mut ready: impl FnMut() -> bool) {
         let mut state = self.state();
         while !ready() && !self.is_closing() {
@@ -110,7 +108,7 @@ impl Jobs {
         }
     }
 
-    /// Waits until more was done than that.
+    /// Waits until the number of finished jobs exceeds `finished`.
     pub(crate) fn wait_for_more(&self, finished: u64) {
         let mut state = self.state();
         while state.finished == finished && !self.is_closing() {
@@ -118,8 +116,8 @@ impl Jobs {
         }
     }
 
-    /// Waits until nothing is done any more, or nobody knows whether anything is. Nothing must
-    /// begin meanwhile.
+    /// Waits until no job is running, or until `is_unknown` reports that the job state is
+    /// unreliable. No job may start in the meantime.
     pub(crate) fn wait_for_rest(&self, is_unknown: impl Fn() -> bool) {
         let mut state = self.state();
         while (state.flushing || !state.busy.is_empty()) && !is_unknown() {
@@ -127,7 +125,7 @@ impl Jobs {
         }
     }
 
-    /// No job is begun from now on, and long ones stop.
+    /// Stops starting jobs, and asks long ones to abort.
     pub(crate) fn close(&self) {
         self.closing.store(true, Ordering::Release);
         drop(self.state());
@@ -139,7 +137,7 @@ impl Jobs {
         self.closing.load(Ordering::Acquire)
     }
 
-    /// A worker's life: does what `next` finds, until the end.
+    /// The worker loop: runs the jobs that `next` returns until shutdown.
     pub(crate) fn serve(
         self: &Arc<Self>,
         next: impl Fn(&mut State) -> Option<Job>,

@@ -1,18 +1,19 @@
-//! Internal keys: a user key, the sequence number of the write, and what it was. They order by user
-//! key upward, then by sequence downward, so that the newest version of a key comes first.
+//! Internal keys: a user key, the sequence number of the write, and its kind. They sort by
+//! ascending user key, then by descending sequence number, so the newest version of a key comes
+//! first.
 
 use core::cmp::Ordering;
 
-/// The number of a write; each operation of a batch has its own, counted upward from 1. 56 bits.
+/// The 56-bit sequence number of a write. Each operation in a batch has its own, counting from 1.
 pub type Sequence = u64;
 
 /// The largest sequence number.
 pub(crate) const LAST_SEQUENCE: Sequence = (1 << 56) - 1;
-/// What an internal key has behind its user key.
+/// Length of the trailer that follows the user key.
 pub(crate) const TRAILER: usize = 8;
 
-/// What a write did. The order matters: at one sequence, which cannot happen, a put would come
-/// first.
+/// The kind of a write. The order matters: at equal sequence numbers, which stored entries never
+/// have, a put sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
 pub(crate) enum Kind {
@@ -30,7 +31,7 @@ impl Kind {
     }
 }
 
-/// Sequence and kind in one number.
+/// Packs a sequence number and a kind into a trailer.
 pub(crate) fn trailer(sequence: Sequence, kind: Kind) -> u64 {
     debug_assert!(sequence <= LAST_SEQUENCE);
     sequence << 8 | kind as u64
@@ -43,15 +44,14 @@ pub(crate) fn encode(user_key: &[u8], sequence: Sequence, kind: Kind, into: &mut
     into.extend_from_slice(&trailer(sequence, kind).to_le_bytes());
 }
 
-/// Takes an encoded internal key apart: user key and trailer. The key comes from a checked source
-/// and has its trailer.
+/// Splits an encoded internal key into user key and trailer. The key must already be validated.
 pub(crate) fn split(internal: &[u8]) -> (&[u8], u64) {
     let (user_key, trailer) =
         internal.split_last_chunk::<TRAILER>().expect("an internal key has its trailer");
     (user_key, u64::from_le_bytes(*trailer))
 }
 
-/// The order of encoded internal keys.
+/// Compares encoded internal keys.
 pub(crate) fn compare(a: &[u8], b: &[u8]) -> Ordering {
     let ((a_key, a_trailer), (b_key, b_trailer)) = (split(a), split(b));
     a_key.cmp(b_key).then(b_trailer.cmp(&a_trailer))

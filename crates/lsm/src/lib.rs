@@ -1,41 +1,42 @@
 #![doc = include_str!("../README.md")]
 //!
-//! # Map
+//! # Module map
 //!
-//! | module | owns |
+//! | Module | Responsibility |
 //! |---|---|
-//! | `db` | what users hold, and how it is done: `commit`, `read`, `background`, `install`, ... |
-//! | `write` | the queue of writers, and who serves it |
-//! | `jobs` | the background: what is to be done, who does it |
-//! | `version` | which tables there are at a moment; edits, and the manifest they are written to |
-//! | `compaction` | what to compact, and what of it survives |
-//! | `log`, `batch` | the write-ahead log, and what is written to it |
-//! | `memtable` | the newest writes, in memory |
-//! | `table`, `cache` | sorted tables, and their blocks in memory |
-//! | `iter` | from many sorted sources to what a user sees |
-//! | `options`, `metrics`, `names`, `key`, `cursor`, `error` | settings, figures, what all speak |
+//! | `db` | the public API and its operations: `commit`, `read`, `background`, `install`, ... |
+//! | `write` | the write queue and its group commit leader |
+//! | `jobs` | scheduling of background work |
+//! | `version` | the set of live tables, edits to it, and the manifest |
+//! | `compaction` | picking compactions, and deciding which entries they keep |
+//! | `log`, `batch` | the write-ahead log (WAL) and write batches |
+//! | `memtable` | the most recent writes, in memory |
+//! | `table`, `cache` | SSTables and the block cache |
+//! | `iter` | merging sorted sources into a user-facing iterator |
+//! | `options`, `metrics`, `names`, `key`, `cursor`, `error` | options, metrics and shared types |
 //! | [`disk`] | the file system, real or simulated |
 //!
-//! # The path of a write
+//! # Write path
 //!
-//! [`Db::write`] puts the batch into the queue (`write`). Whoever finds no leader there leads: it
-//! takes all that is queued, and under the log's lock (`db/commit`) lets the pace of the background
-//! hold it back if need be, seals the memtable if that is full, appends a frame for each batch with
-//! one write to the log, syncs if somebody wants that, puts all operations into the memtable, and
-//! makes them visible by one store of the last sequence number. Then it tells the others.
+//! [`Db::write`] queues the batch (`write`). If there is no leader, the writer becomes the leader
+//! and commits all queued batches as a group under the WAL lock (`db/commit`). It stalls if
+//! background work is behind, seals the memtable if it is full, appends one frame per batch to the
+//! WAL in a single write, and syncs if any batch requires it. It then inserts the operations into
+//! the memtable, publishes them with one atomic store of the last sequence number, and wakes the
+//! other writers.
 //!
-//! A sealed memtable becomes a table of level 0 (`db/background`): the table is synced, then the
-//! directory, then an edit is appended to the manifest and synced, then readers get the new
-//! version, and then the log segment is used again, or deleted if nobody has asked to sync it
-//! (`db/install`). Compactions change the version in the same way.
+//! A sealed memtable is flushed to an L0 table (`db/background`). The table is synced, then the
+//! directory, and then an edit is appended to the manifest and synced. After that, readers get the
+//! new version, and the WAL segment is recycled, or deleted if it was never synced (`db/install`).
+//! Compactions install new versions in the same way.
 //!
-//! # The path of a read
+//! # Read path
 //!
-//! [`Db::get`] takes the current view, one `Arc` of memtables and version (`db/read/views`), and then
-//! the last visible sequence number. It looks into the memtable, the sealed ones, the tables of
-//! level 0 from the newest on, and then into the one table of each level that can have the key; the
-//! first version found is the newest one. In a table the filter comes first, then the index, then
-//! one block.
+//! [`Db::get`] acquires the current view, a single `Arc` of the memtables and the version
+//! (`db/read/views`), and then loads the last visible sequence number. It searches the active
+//! memtable, the sealed memtables, the L0 tables from newest to oldest, and then the one table in
+//! each level that can contain the key. The first version found is the newest. Within a table, it
+//! checks the Bloom filter, then the index, then one data block.
 
 mod batch;
 mod cache;

@@ -1,48 +1,47 @@
-//! The write-ahead log: batches in the order of their sequence numbers, one frame for each, in
-//! segment files that are allocated whole and used again. It owns the format, the writing, and the
-//! question after a crash where the log ends: at what was torn, or at what is damaged. When to
-//! sync, when to begin the next segment and what to do with the batches is decided by others.
+//! The write-ahead log (WAL): one frame per batch, in sequence order, in preallocated and recycled
+//! segment files. This module defines the format, writes it, and distinguishes a torn tail from
+//! corruption during recovery. The `db` module decides when to sync and rotate, and applies the
+//! batches.
 //!
 //! ```text
-//! segment = header, frame ..., whatever was there before
+//! segment = header, frame ..., zeros or stale data
 //!
 //! header (40 bytes)                          frame (40 bytes, then operations, then zeros up to
 //!                                            a multiple of 8)
 //!  0  magic "kvlsmlog"                        0  crc32 of bytes 4..40, masked with the frame's
-//!                                                place in the file
+//!                                                offset in the file
 //!  8  version: 2                              4  crc32 of operations and zeros
-//! 12  crc32 of the 36 other bytes             8  number of the log
-//! 16  number of the log                      16  sequence number of the first operation
+//! 12  crc32 of the 36 other bytes             8  segment number
+//! 16  segment number                         16  sequence number of the first operation
 //! 24  sequence number of its first operation 24  synced_upto: every write up to this one was
-//!                                                durable by then
+//!                                                durable when the frame was written
 //! 32  synced_upto, as in a frame             32  length of the operations in bytes
-//!                                            36  how many operations
+//!                                            36  number of operations
 //! ```
 //!
-//! All numbers are little-endian; frames begin at multiples of 8. A frame's own header has its own
-//! checksum, so that a length is believed only if it was written, and so that what the header says
-//! is known even if the operations are lost.
+//! All integers are little-endian, and frames are 8-byte aligned. A frame header has its own
+//! checksum, so that a corrupt length is never trusted, and so that the header remains usable if
+//! the operations are lost.
 //!
-//! **The end.** Frames that are written but not synced may be lost, a sector at a time, so after a
-//! crash the first bad frame is where the log ends, unless it was durable. Whether it was, later
-//! frames tell: each says up to where everything was durable when it was written. If one that is
-//! found anywhere behind the bad frame says so of it, something that was acknowledged is damaged,
-//! which is an error; otherwise the bad frame and all behind it are dropped. The header of a
-//! segment is such a claim too, once there is a frame. After the last frame of a closed log comes
-//! one without operations, only for its claim.
+//! **End of the log.** A crash can lose any sector of an unsynced frame, so the log ends at the
+//! first bad frame, unless that frame was durable. Later frames reveal this through `synced_upto`.
+//! If any frame after the bad one claims that it was durable, an acknowledged write is corrupt and
+//! recovery fails. Otherwise the bad frame and all later ones are discarded. The segment header
+//! makes the same claim, but it only counts once the segment has a frame. A cleanly closed log ends
+//! with an empty frame, which exists only to carry this claim.
 //!
-//! **From one segment to the next.** A segment is begun when its header and its name are durable,
-//! whether the one before is or not: that one is synced first when the next sync is asked for, and
-//! never if its batches are in tables by then. So a segment that nobody asked to sync is deleted
-//! before the system has written it. Until then a crash can take the end of a segment and leave
-//! something of those behind it. A segment that begins behind a gap is dropped with all that
-//! follow, unless it or one of them says that what is missing was durable. Recovery never goes on
-//! in such a log: what it keeps is in tables before the numbers of what was lost are given again,
-//! and all segments up to then are obsolete.
+//! **Rotation.** A new segment is in use as soon as its header and name are durable, even if the
+//! previous segment is not synced. The next sync covers the previous segment first, unless its
+//! batches have been flushed by then. So a segment that never needed a sync is deleted before the
+//! OS writes it back. Until then, a crash can lose the tail of one segment and keep parts of later
+//! ones. A segment that starts after a gap is discarded along with all later ones, unless one of
+//! them claims that the missing writes were durable. Recovery never continues such a log: it
+//! flushes the recovered writes, making all old segments obsolete, before it reuses the lost
+//! sequence numbers.
 //!
-//! **Used again.** A segment that is synced and whose batches are in tables is given the name and
-//! number of a new one. What lies in it bears the old number, so nobody takes it for the new log's.
-//! Numbers are never used twice.
+//! **Recycling.** A synced segment whose batches have been flushed is renamed and given a new
+//! number. Its stale frames carry the old number, so they cannot be mistaken for new ones. Segment
+//! numbers are never reused.
 
 mod frame;
 mod older;
@@ -62,10 +61,10 @@ use crate::key::Sequence;
 
 const MAGIC: [u8; 8] = *b"kvlsmlog";
 const VERSION: u32 = 2;
-/// How long a segment's header is, in bytes.
+/// Length of a segment header in bytes.
 const HEADER: usize = 40;
 
-/// What a segment begins with.
+/// The header of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Header {
     number: u64,
@@ -73,12 +72,12 @@ struct Header {
     synced_upto: Sequence,
 }
 
-/// Why a segment's header does not count.
+/// The reason why a segment header is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BadHeader {
-    /// It is damaged, was never written, or is that of another log.
+    /// The header is corrupt, was never written, or belongs to another segment.
     NotOurs,
-    /// It is that of this log, but of a version that this code does not know.
+    /// The header belongs to this segment, but has an unsupported format version.
     UnknownVersion,
 }
 
@@ -104,11 +103,11 @@ impl Header {
         if bytes[..8] != MAGIC || header.number != number {
             return Err(BadHeader::NotOurs);
         }
-        // How long the header of another version is, and so what its checksum covers, is not known.
+        // The header length of other versions is unknown, so their checksums cannot be verified.
         let has_our_checksum = u32_at(bytes, 12) == Self::checksum(&header.encode());
         match u32_at(bytes, 8) {
             VERSION if has_our_checksum && header.synced_upto < header.first => Ok(header),
-            // If nothing but the version differs, that is damaged.
+            // If only the version field differs, the header is corrupt.
             version if version != VERSION && !has_our_checksum => Err(BadHeader::UnknownVersion),
             _ => Err(BadHeader::NotOurs),
         }
@@ -123,9 +122,9 @@ impl Header {
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes are four bytes"))
+    u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))
 }
 
 fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes are eight bytes"))
+    u64::from_le_bytes(bytes[at..at + 8].try_into().expect("the slice has eight bytes"))
 }

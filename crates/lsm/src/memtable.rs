@@ -1,11 +1,11 @@
-//! Owns the newest writes, in memory, until they are written to a table. One writer at a time, any
-//! number of readers, who never see half an entry. Readers and the writer do not wait for each
-//! other. It does not decide which sequence numbers readers may see: an entry can be found as soon
-//! as it is in, so a reader must ask for a sequence number that has been published to it.
+//! The memtable holds recent writes until they are flushed. It supports one writer and any number
+//! of concurrent readers, which never see a partial entry. Readers and the writer do not block each
+//! other. The memtable does not control visibility: an entry can be found as soon as it is
+//! inserted, so readers must pass a sequence number that has been published to them.
 //!
-//! A write goes into a hash table ([`index`]), and is not sorted until somebody needs an order:
-//! many at once cost much less than each by itself, and no write waits for it. Cursors share a
-//! [`tree`]. A flush sorts by itself ([`sorted`]).
+//! Writes go into a hash table ([`index`]) and are sorted lazily. Sorting in bulk is much cheaper
+//! than sorted insertion, and no write waits for it. Cursors share a [`tree`], and a flush does its
+//! own sort ([`sorted`]).
 
 mod arena;
 mod cursor;
@@ -29,14 +29,14 @@ use tree::Tree;
 
 use crate::key::{self, Kind, Sequence};
 
-/// A read that would have to pass more newer versions of its key than this asks the tree.
+/// A lookup that would skip more newer versions of its key than this uses the tree instead.
 const MOST_PASSED: usize = 256;
 
-/// A set of writes. Its parts know records as `'static`, which stands for the life of the arena:
-/// nothing is handed out for longer than the memtable is borrowed.
+/// An in-memory write buffer. Internally, records have the lifetime `'static`, which stands for the
+/// lifetime of the arena: no reference is handed out for longer than the memtable is borrowed.
 pub(crate) struct Memtable {
     arena: Mutex<Arena>,
-    /// The entry that was inserted last, from which all others are reached.
+    /// The most recently inserted entry, which heads a list of all entries.
     last: Link,
     index: Index,
     tree: Tree,
@@ -47,7 +47,7 @@ pub(crate) struct Memtable {
     largest: AtomicU64,
 }
 
-/// The right to insert.
+/// Exclusive write access to a memtable.
 pub(crate) struct MemtableWriter<'a> {
     memtable: &'a Memtable,
     arena: MutexGuard<'a, Arena>,
@@ -59,7 +59,7 @@ impl Memtable {
         Self::with_room(64 << 10)
     }
 
-    /// One that is expected to take about so many bytes.
+    /// Creates a memtable with an expected size of `bytes`.
     pub(crate) fn with_room(bytes: usize) -> Self {
         Self {
             arena: Mutex::new(Arena::new(bytes)),
@@ -73,10 +73,10 @@ impl Memtable {
         }
     }
 
-    /// Takes the right to insert, for several entries.
+    /// Acquires write access for several inserts.
     ///
     /// # Panics
-    /// If another has it: the database's writers take turns.
+    /// Panics if there is already a writer. The database serialises its writers.
     pub(crate) fn writer(&self) -> MemtableWriter<'_> {
         let arena = self.arena.try_lock().expect("a memtable has one writer at a time");
         MemtableWriter { memtable: self, arena }
@@ -87,8 +87,9 @@ impl Memtable {
         self.writer().insert(user_key, sequence, kind, value);
     }
 
-    /// The newest version of a key at or below a sequence number, which is at most `LAST_SEQUENCE`.
-    /// O(1) and no lock, unless it is far from the newest of all; no copy.
+    /// Returns the newest version of a key at or below a sequence number, which must be at most
+    /// `LAST_SEQUENCE`. It does not copy, and is lock-free and O(1) unless the key has many newer
+    /// versions.
     pub(crate) fn get(
         &self,
         user_key: &[u8],
@@ -108,8 +109,8 @@ impl Memtable {
         Some(version(record))
     }
 
-    /// As [`get`](Self::get), for a sequence number that was published a moment ago. It neither
-    /// sorts nor waits, and takes a step for each newer version of the key.
+    /// Like [`get`](Self::get), for a recently published sequence number. It never sorts or blocks,
+    /// and is linear in the number of newer versions of the key.
     pub(crate) fn get_recent(
         &self,
         user_key: &[u8],
@@ -118,18 +119,18 @@ impl Memtable {
         self.index.versions(user_key).map(version).find(|(sequence, ..)| *sequence <= at_or_below)
     }
 
-    /// All entries, for who reads them once. Cursors do not wait for that, which may be done at a
-    /// low priority.
+    /// Returns all entries in order, for a single pass. It does not use the tree, so a low-priority
+    /// thread can call it without blocking cursors.
     pub(crate) fn sorted(&self) -> Sorted<'_> {
         Sorted::between(None, self.last.get())
     }
 
-    /// The memory that it uses, in bytes, with room for a tree of all entries.
+    /// Returns the memory usage in bytes, including a reserve for a tree of all entries.
     pub(crate) fn bytes(&self) -> usize {
         size_of::<Self>() + self.index.bytes() + self.bytes.load(Ordering::Relaxed)
     }
 
-    /// How many entries it has; each version of a key is one.
+    /// Returns the number of entries, counting each version of a key.
     pub(crate) fn len(&self) -> usize {
         self.len.load(Ordering::Relaxed)
     }
@@ -138,25 +139,26 @@ impl Memtable {
         self.len() == 0
     }
 
-    /// The smallest sequence number in it.
+    /// Returns the smallest sequence number in the memtable.
     #[cfg(test)]
     pub(crate) fn smallest_sequence(&self) -> Option<Sequence> {
         (!self.is_empty()).then(|| self.smallest.load(Ordering::Relaxed))
     }
 
-    /// The largest sequence number in it.
+    /// Returns the largest sequence number in the memtable.
     pub(crate) fn largest_sequence(&self) -> Option<Sequence> {
         (!self.is_empty()).then(|| self.largest.load(Ordering::Relaxed))
     }
 }
 
 impl MemtableWriter<'_> {
-    /// Inserts an entry; a deletion has an empty value. The sequence number must be new to the key.
-    /// Expected O(1) if it is the key's highest.
+    /// Inserts an entry. A tombstone has an empty value. The key must not already have a version
+    /// with this sequence number. Expected O(1) if this is its newest version.
     pub(crate) fn insert(&mut self, user_key: &[u8], sequence: Sequence, kind: Kind, value: &[u8]) {
         let Memtable { last, index, .. } = self.memtable;
         let trailer = key::trailer(sequence, kind);
-        // SAFETY: the record lies in the memtable's own arena, and only its parts get to know it.
+        // SAFETY: the record is allocated in the memtable's own arena, and is only stored in the
+        // memtable's own fields.
         #[expect(unsafe_code, reason = "the memtable borrows from its own arena")]
         let record = unsafe { Record::new(&mut self.arena, user_key, trailer, value) };
         record.previous().set(last.get());
@@ -172,8 +174,8 @@ impl MemtableWriter<'_> {
         bytes.store(self.arena.bytes_with(tree), Ordering::Relaxed);
         smallest.store(smallest.load(Ordering::Relaxed).min(sequence), Ordering::Relaxed);
         largest.store(largest.load(Ordering::Relaxed).max(sequence), Ordering::Relaxed);
-        // Last, and paired with nothing: who sees the entry by its sequence number sees all of this
-        // too.
+        // `Relaxed` is enough: a reader that sees the entry through its published sequence number
+        // also sees these stores.
         len.store(entries, Ordering::Relaxed);
     }
 }

@@ -1,4 +1,4 @@
-//! Owns the counters of a database and the plain figures that are made of them.
+//! The counters of a database, and the metrics derived from them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -6,103 +6,104 @@ use std::time::Duration;
 use crate::compaction::Gone;
 use crate::options::LEVELS;
 
-/// Figures of a database since it was opened, and of this moment.
+/// Database metrics: counters since it was opened, and current gauges.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Metrics {
-    /// Batches that were written.
+    /// Number of batches written.
     pub batches: u64,
-    /// Operations in them.
+    /// Number of operations written.
     pub operations: u64,
-    /// Bytes of them, as they are encoded: keys, values, and a few bytes for each operation.
+    /// Encoded size of the batches written: keys, values and a few bytes per operation.
     pub user_bytes: u64,
-    /// Groups of batches that went to the log in one write.
+    /// Number of group commits, each a single write to the WAL.
     pub groups: u64,
-    /// Syncs of the log for writes that wanted one.
+    /// Number of WAL syncs for writes that requested one.
     pub log_syncs: u64,
-    /// Bytes of logs that were dropped when the database was opened: the remains of writes that had
-    /// not been synced when the machine or the process stopped, behind the first that was lost.
+    /// WAL bytes discarded on open: the remains of writes that were unsynced when the machine or
+    /// process stopped, from the first lost write on.
     pub torn_bytes: u64,
-    /// How often writers were delayed because compaction was behind.
+    /// Number of write delays because compaction was behind.
     pub delays: u64,
-    /// How long all these delays were together.
+    /// Total duration of the write delays.
     pub delayed: Duration,
-    /// How often a writer had to wait until something was flushed or compacted.
+    /// Number of write stalls that waited for a flush or compaction.
     pub stops: u64,
-    /// Searches of tables that ended at the filter: the key is not in the table.
+    /// Table lookups that the Bloom filter ruled out.
     pub filter_hits: u64,
-    /// Searches of tables that found the key.
+    /// Table lookups that found the key.
     pub table_hits: u64,
-    /// Searches of tables that the filter had let pass in vain.
+    /// Table lookups that passed the Bloom filter but did not find the key (false positives).
     pub filter_misses: u64,
-    /// Blocks that were read from the disk.
+    /// Number of blocks read from disk.
     pub block_reads: u64,
-    /// Bytes that the cache holds, filters and indexes that stay in memory among them.
+    /// Bytes in the block cache, including pinned filters and indexes.
     pub cache_bytes: u64,
-    /// Memtables that were written to tables.
+    /// Number of memtable flushes.
     pub flushes: u64,
-    /// Compactions that wrote tables.
+    /// Number of compactions that wrote tables.
     pub compactions: u64,
-    /// Tables that became part of the next level as they are.
+    /// Number of tables moved to the next level without rewriting (trivial moves).
     pub moves: u64,
-    /// Versions that were left out by flushes and compactions since nobody could see them any more.
+    /// Overwritten versions that flushes and compactions discarded because no reader could see
+    /// them.
     pub hidden: u64,
-    /// Deletions that were left out, with nothing more to hide.
+    /// Tombstones discarded because no older version remained.
     pub tombstones: u64,
-    /// Entries of dropped ranges that were left out.
+    /// Entries discarded because they were in a dropped range.
     pub dropped: u64,
     /// Entries that the compaction filter removed.
     pub filtered: u64,
-    /// Entries that the compaction filter gave another value.
+    /// Entries whose value the compaction filter replaced.
     pub replaced: u64,
-    /// Changes of the set of tables.
+    /// Number of version edits, that is, changes to the set of tables.
     pub edits: u64,
-    /// The levels, from the one that memtables are written to down.
+    /// Per-level metrics, starting with L0.
     pub levels: [LevelMetrics; LEVELS],
-    /// Bytes of memory that memtables hold, or keep free for sorting.
+    /// Memory that memtables use or reserve for sorting, in bytes.
     pub memtable_bytes: u64,
-    /// Memtables that wait to be written to tables.
+    /// Number of immutable memtables waiting to be flushed.
     pub sealed_memtables: u64,
-    /// Snapshots that are held.
+    /// Number of live snapshots.
     pub snapshots: u64,
-    /// Dropped ranges of which tables still hold something.
+    /// Number of dropped ranges that still have entries in tables.
     pub dropped_ranges: u64,
-    /// Bytes that compaction is behind.
+    /// Compaction debt: bytes by which the levels exceed their targets.
     pub debt: u64,
 }
 
-/// Figures of one level.
+/// Metrics of one level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LevelMetrics {
-    /// Tables on it.
+    /// Number of tables.
     pub tables: u64,
-    /// Bytes of their files.
+    /// Total size of the tables in bytes.
     pub bytes: u64,
-    /// Entries in them; each version and each deletion is one.
+    /// Number of entries, counting each version and each tombstone.
     pub entries: u64,
-    /// Bytes of tables that were read from it to be compacted.
+    /// Bytes that compactions read from this level.
     pub read: u64,
-    /// Bytes of tables that were written to it.
+    /// Bytes of tables written to this level.
     pub written: u64,
 }
 
 impl Metrics {
-    /// Bytes of tables written per byte that users wrote; the log is one more.
+    /// Returns the table bytes written per user byte. The WAL adds 1 to this.
     #[must_use]
     pub fn write_amplification(&self) -> f64 {
         let written: u64 = self.levels.iter().map(|level| level.written).sum();
         written as f64 / self.user_bytes.max(1) as f64
     }
 
-    /// Bytes of all tables.
+    /// Returns the total size of all tables in bytes.
     #[must_use]
     pub fn table_bytes(&self) -> u64 {
         self.levels.iter().map(|level| level.bytes).sum()
     }
 }
 
-/// A number that only grows.
+/// A monotonic counter.
 #[derive(Default)]
 pub(crate) struct Counter(AtomicU64);
 
@@ -150,7 +151,7 @@ impl Counters {
         self.replaced.add(gone.replaced);
     }
 
-    /// The figures that are counted; those of the moment are still to be filled in.
+    /// Returns the counters as `Metrics`. The caller fills in the gauges.
     pub(crate) fn metrics(&self) -> Metrics {
         let mut metrics = Metrics {
             batches: self.batches.get(),

@@ -1,20 +1,20 @@
-//! Owns how the files of a database are called. It opens none of them.
+//! Builds and parses the names of database files.
 //!
 //! ```text
-//! CURRENT            which manifest is in force
-//! MANIFEST-000007    which tables and logs make up the database
+//! CURRENT            names the current manifest
+//! MANIFEST-000007    lists the live tables and WAL segments
 //! 000012.log         a segment of the write-ahead log
-//! 000013.table       a sorted table
-//! LOCK               keeps others out
-//! damaged/           damaged files that the database does without
-//! *.new              being written; worth nothing after a crash
+//! 000013.table       an SSTable
+//! LOCK               excludes other processes
+//! damaged/           quarantined corrupt files
+//! *.new              temporary; discarded after a crash
 //! ```
 //!
-//! One counter numbers logs, tables and manifests, and never gives a number twice.
+//! WAL segments, tables and manifests share one counter, and numbers are never reused.
 
 use std::path::{Path, PathBuf};
 
-/// What a file is, by its name.
+/// The type of a database file, as determined by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FileName {
     Current,
@@ -22,12 +22,12 @@ pub(crate) enum FileName {
     Manifest(u64),
     Log(u64),
     Table(u64),
-    /// Being written when its writer stopped.
+    /// A temporary file left by an interrupted write.
     Unfinished,
 }
 
 impl FileName {
-    /// None for what is not ours.
+    /// Returns `None` if the name is not that of a database file.
     pub(crate) fn parse(name: &str) -> Option<Self> {
         if name == "CURRENT" {
             return Some(Self::Current);
@@ -49,7 +49,7 @@ impl FileName {
         }
     }
 
-    /// The number of a log, table or manifest.
+    /// Returns the number of a WAL segment, table or manifest.
     pub(crate) fn number(self) -> Option<u64> {
         match self {
             Self::Manifest(number) | Self::Log(number) | Self::Table(number) => Some(number),
@@ -58,11 +58,11 @@ impl FileName {
     }
 }
 
-/// No file gets this number or a higher one: counting from one on, nobody comes that far. What
-/// bears such a number is not ours.
+/// An upper bound on file numbers that counting from 1 never reaches. Files with such numbers are
+/// not ours.
 pub(crate) const END_OF_NUMBERS: u64 = 1 << 62;
 
-/// Digits alone, at least six of them, so that a number has one spelling.
+/// Accepts only the canonical form of a number: digits, zero-padded to six.
 fn parse_number(digits: &str) -> Option<u64> {
     let plain = digits.len() >= 6 && digits.bytes().all(|byte| byte.is_ascii_digit());
     let number = plain.then(|| digits.parse().ok())??;
@@ -97,7 +97,7 @@ pub(crate) fn table(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("{number:06}.table"))
 }
 
-/// The directory of files that were set aside.
+/// Returns the quarantine directory.
 pub(crate) fn damaged(dir: &Path) -> PathBuf {
     dir.join("damaged")
 }

@@ -1,6 +1,6 @@
-//! Owns the settings of a database: their meaning, their defaults, their limits, and what follows
-//! from them alone: how large levels and filters should be ([`levels`]), and how fast writers and
-//! compactions may go ([`pace`]). It reads no file and no clock.
+//! Database options with their defaults and limits, and the policies derived from them: level and
+//! filter sizes ([`levels`]), and write and compaction throttling ([`pace`]). This module does no
+//! I/O and reads no clock.
 
 mod levels;
 mod pace;
@@ -14,65 +14,65 @@ pub(crate) use pace::{Pace, Pressure, TokenBucket};
 
 use crate::error::{Error, Result};
 
-/// When a write counts as done.
+/// When a write is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
-    /// When it is on disk, and survives a loss of power. Writers that wait at the same time share
-    /// one sync.
+    /// After the WAL is synced, so the write survives a power loss. Concurrent writers share one
+    /// sync.
     #[default]
     Always,
-    /// When the operating system has it: it survives the end of the process. It is synced within
-    /// [`sync_interval`](Options::sync_interval), so a loss of power takes what was written since.
+    /// After the write reaches the operating system, so it survives a process crash. The WAL is
+    /// synced within [`sync_interval`](Options::sync_interval), and a power loss can lose the
+    /// writes since the last sync.
     Interval,
-    /// As [`Interval`](Self::Interval), but nobody asks for a sync: a loss of power takes what the
-    /// operating system had not written by itself, and what was not flushed into tables. The log of
-    /// such writes is deleted when they are in tables, mostly before the system has written it. A
-    /// later write that wants a sync waits for all that is not in tables yet, since it makes that
-    /// durable too.
+    /// Like [`Interval`](Self::Interval), but without a scheduled sync. A power loss can lose any
+    /// write that has been neither flushed to a table nor written back by the OS. The WAL segments
+    /// of such writes are deleted after the flush, usually before the OS writes them back. A later
+    /// synced write makes all unflushed writes durable too, and has to wait for that.
     Never,
 }
 
-/// How blocks are compressed. A block that hardly shrinks is stored as it is.
+/// The compression algorithm for blocks. A block that barely shrinks is stored uncompressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Compression {
-    /// Not at all.
+    /// No compression.
     None,
-    /// Fast, and good enough for what is read often.
+    /// LZ4: fast, and suitable for hot data.
     Lz4,
-    /// Smaller and slower; for what is many and read seldom.
+    /// Zstandard: smaller but slower, and suitable for large amounts of cold data.
     #[cfg(feature = "zstd")]
     Zstd,
 }
 
-/// How a database uses memory, disk and processor.
+/// Options that control a database's use of memory, disk and CPU.
 ///
-/// Nothing here is written down: each setting may differ each time the database is opened, and
-/// holds for what is written from then on.
+/// Options are not persisted. They can change on every open, and apply to data written from then
+/// on.
 ///
-/// | field | default | more of it |
+/// | Field | Default | Effect of a higher value |
 /// |---|---|---|
-/// | `memtable_bytes` | 64 MiB | overwrites more in memory, not on disk; takes longer to recover |
-/// | `memtables` | 3 | takes longer bursts without delay; each is memory |
-/// | `cache_bytes` | 64 MiB | reads less from disk |
-/// | `block_bytes` | 4 KiB | compresses better and needs less index; each point read decodes more |
-/// | `restart_interval` | 16 | packs keys closer; each search in a block decodes more |
-/// | `compression` | Lz4 | (zstd) takes less disk; compactions and reads from disk cost more time |
-/// | `bottom_compression` | Lz4 | (zstd) as above, where nine tenths of the data are |
-/// | `uncompressed_levels` | 2 | spares compressing what is soon rewritten; takes more disk |
-/// | `filter_bits` | 10 | spares more reads for keys that are not there; takes memory and disk |
-/// | `level_base_bytes` | 256 MiB | makes fewer levels; compactions of new tables take longer |
-/// | `level_multiplier` | 10 | makes fewer levels and less overhead on disk; rewrites more |
-/// | `target_file_bytes` | 64 MiB | makes fewer files; compactions divide less, need more disk |
-/// | `l0_compact` | 4 | rewrites less; reads look into more tables |
-/// | `l0_slow` | 12 | takes longer bursts; reads look into more tables meanwhile |
-/// | `l0_stop` | 36 | makes the slowing down gentler; as above |
-/// | `debt_slow_bytes` | 16 GiB | takes longer bursts; takes more disk meanwhile |
-/// | `debt_stop_bytes` | 64 GiB | makes the slowing down gentler; as above |
-/// | `compaction_bytes_per_second` | None | compacts sooner; leaves the disk less to readers |
-/// | `durability` | Always | (less of it) acknowledges sooner; loses the last writes with power |
-/// | `sync_interval` | 100 ms | syncs less often; a loss of power takes more |
-/// | `workers` | 2 | compacts more at once; takes processors from readers |
+/// | `memtable_bytes` | 64 MiB | more overwrites absorbed in memory; slower recovery |
+/// | `memtables` | 3 | longer write bursts without a stall; more memory |
+/// | `cache_bytes` | 64 MiB | fewer disk reads |
+/// | `block_bytes` | 4 KiB | better compression, smaller index; more decoding per point read |
+/// | `restart_interval` | 16 | better key compression; more decoding per block search |
+/// | `compression` | Lz4 | (zstd) less disk space; slower compactions and disk reads |
+/// | `bottom_compression` | Lz4 | (zstd) the same, for the level with 90% of the data |
+/// | `uncompressed_levels` | 2 | less CPU spent on short-lived tables; more disk space |
+/// | `filter_bits` | 10 | fewer disk reads for absent keys; more memory and disk space |
+/// | `level_base_bytes` | 256 MiB | fewer levels; longer L0 compactions |
+/// | `level_multiplier` | 10 | fewer levels, less space overhead; more write amplification |
+/// | `target_file_bytes` | 64 MiB | fewer files; larger compactions that need more free space |
+/// | `l0_compact` | 4 | less write amplification; more read amplification |
+/// | `l0_slow` | 12 | longer write bursts; more read amplification during them |
+/// | `l0_stop` | 36 | gentler throttling; more read amplification during bursts |
+/// | `debt_slow_bytes` | 16 GiB | longer write bursts; more disk space during them |
+/// | `debt_stop_bytes` | 64 GiB | gentler throttling; more disk space during bursts |
+/// | `compaction_bytes_per_second` | None | faster compaction; less disk bandwidth for reads |
+/// | `durability` | Always | (weaker) lower latency; a power loss can lose recent writes |
+/// | `sync_interval` | 100 ms | fewer syncs; a power loss can lose more writes |
+/// | `workers` | 2 | more concurrent compactions; less CPU for reads |
 ///
 /// ```
 /// use kvorum_lsm::{Durability, Options};
@@ -83,58 +83,57 @@ pub enum Compression {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Options {
-    /// A memtable that holds so many bytes of memory is written to a table, and a new one begun. At
-    /// least 4 KiB.
+    /// Memory usage at which a memtable is sealed and flushed. At least 4 KiB.
     pub memtable_bytes: usize,
-    /// How many memtables there may be: the one that takes writes, and those being written to
-    /// tables. At least 2.
+    /// Maximum number of memtables, including the active one and those being flushed. At least 2.
     pub memtables: usize,
-    /// Memory for blocks, and for the filters and indexes of open tables. 0 for none.
+    /// Capacity of the block cache, which also holds the filters and indexes of open tables. 0
+    /// disables it.
     pub cache_bytes: usize,
-    /// A block of a table is closed when it has so many bytes. 256 bytes to 1 MiB.
+    /// Target size of a data block. 256 bytes to 1 MiB.
     pub block_bytes: usize,
-    /// Every so many entries of a block one stands with its whole key. 1 to 256.
+    /// Number of entries between restart points, which store their key in full. 1 to 256.
     pub restart_interval: usize,
-    /// How blocks of all levels but the last are compressed, below the
-    /// [uncompressed](Self::uncompressed_levels) ones.
+    /// Compression for the levels between the [uncompressed](Self::uncompressed_levels) ones and
+    /// the last.
     pub compression: Compression,
-    /// How blocks of the last level are compressed.
+    /// Compression for the last level.
     pub bottom_compression: Compression,
-    /// How many levels, counted from the newest tables on, are not compressed. The last level is
-    /// not among them. At most 7.
+    /// Number of levels, starting with L0, that are not compressed. Never includes the last level.
+    /// At most 7.
     pub uncompressed_levels: usize,
-    /// Bits of a filter per key, on average over all levels: where there is less data, each key
-    /// gets more. 0 for no filters, at most 20.
+    /// Bloom filter bits per key, averaged over all levels; smaller levels get more. 0 disables
+    /// filters. At most 20.
     pub filter_bits: u8,
-    /// The least size of a level that new tables are merged into. There is one more level when the
-    /// topmost would be larger than four times this. At least 4 KiB; about
-    /// [`memtable_bytes`](Self::memtable_bytes) times [`l0_compact`](Self::l0_compact) is good.
+    /// Minimum target size of the base level, which L0 is compacted into. A level is added when the
+    /// base level would exceed four times this. At least 4 KiB. A good value is about
+    /// [`memtable_bytes`](Self::memtable_bytes) times [`l0_compact`](Self::l0_compact).
     pub level_base_bytes: u64,
-    /// A level is so many times as large as the one above it. 2 to 100.
+    /// Size ratio between adjacent levels. 2 to 100.
     pub level_multiplier: u64,
-    /// Compactions begin a new table when one has so many bytes. At least 4 KiB.
+    /// Size at which a compaction starts a new output table. At least 4 KiB.
     pub target_file_bytes: u64,
-    /// So many new tables are merged into the first level. At least 1.
+    /// Number of L0 tables that triggers a compaction. At least 1.
     pub l0_compact: usize,
-    /// With more new tables than this, writers are delayed. At least
+    /// Number of L0 tables above which writes are delayed. At least
     /// [`l0_compact`](Self::l0_compact).
     pub l0_slow: usize,
-    /// With so many new tables, writers wait for a compaction. More than
+    /// Number of L0 tables at which writes stall until a compaction finishes. More than
     /// [`l0_slow`](Self::l0_slow).
     pub l0_stop: usize,
-    /// With more bytes than this to be compacted, writers are delayed.
+    /// Compaction debt in bytes above which writes are delayed.
     pub debt_slow_bytes: u64,
-    /// With so many bytes to be compacted, writers wait for a compaction. More than
+    /// Compaction debt in bytes at which writes stall until a compaction finishes. More than
     /// [`debt_slow_bytes`](Self::debt_slow_bytes).
     pub debt_stop_bytes: u64,
-    /// What all compactions together read and write, in bytes per second; none for no limit.
-    /// Writing memtables to tables is not limited. At least 64 KiB.
+    /// Combined rate limit for all compactions in bytes per second, or `None` for no limit. Flushes
+    /// are not limited. At least 64 KiB.
     pub compaction_bytes_per_second: Option<u64>,
-    /// What a write waits for if it does not say.
+    /// Durability of writes that do not specify one.
     pub durability: Durability,
-    /// The time within which writes that do not wait for it are synced. At least 1 ms.
+    /// Maximum time before a write with [`Durability::Interval`] is synced. At least 1 ms.
     pub sync_interval: Duration,
-    /// Threads that flush and compact. 1 to 64.
+    /// Number of flush and compaction threads. 1 to 64.
     pub workers: usize,
 }
 
@@ -166,7 +165,7 @@ impl Default for Options {
     }
 }
 
-/// One method for each field, so that settings can be changed in a chain.
+/// Generates a chainable setter for each field.
 macro_rules! setters {
     ($($field:ident: $type:ty,)*) => {
         impl Options {
@@ -209,10 +208,10 @@ setters! {
 }
 
 impl Options {
-    /// Checks every limit stated at the fields. Opening a database does so first.
+    /// Checks every field against its documented limits. Opening a database calls this first.
     ///
     /// # Errors
-    /// [`Error::Option`] with the first field that is outside its limits.
+    /// Returns [`Error::Option`] for the first field that is out of range.
     pub fn validate(&self) -> Result<()> {
         let checks = [
             ("memtable_bytes", self.memtable_bytes >= 4 << 10, "be at least 4 KiB"),

@@ -1,8 +1,8 @@
-//! Owns sorted string tables: immutable files of entries in the order of internal keys, how they
-//! are written and how they are read. It does not know levels, versions of the database or
-//! snapshots: an entry is an internal key and a value.
+//! Sorted string tables (SSTables): immutable files of entries in internal key order, with their
+//! builder and reader. Tables know only internal keys and values, not levels, versions or
+//! snapshots.
 //!
-//! # The file
+//! # File format
 //!
 //! ```text
 //! +--------------+-----+--------------+ 0
@@ -14,22 +14,22 @@
 //! +-----------------------------------------+
 //! | properties                              |    counts, first and last key
 //! +-----------------------------------------+
-//! | footer                                  |    fixed size: where the above are, version, magic
+//! | footer                                  |    fixed size: section offsets, version, magic
 //! +-----------------------------------------+ file end
 //! ```
 //!
-//! Everything but the footer is a *frame* ([`frame`]): bytes, perhaps compressed, and a trailer
-//! with the codec, the length before compression, and a checksum salted with the file's number and
-//! the frame's offset, so that a block that was written to or read from the wrong place is noticed.
-//! Frames touch: the index has only their lengths, and that these add up to where the next section
-//! begins is checked. So no byte of the file is outside a checksum.
+//! Every section except the footer is a *frame* ([`frame`]): optionally compressed bytes, followed
+//! by a trailer with the codec, the uncompressed length and a checksum. The checksum is salted with
+//! the file number and the frame's offset, which detects misdirected reads and writes. Frames are
+//! contiguous: the index stores only their lengths, and the reader checks that these add up to the
+//! start of the next section. So every byte of the file is covered by a checksum.
 //!
 //! A small table has one partition. A large one has many, so that its filters and indexes need not
-//! be in memory as a whole: what the cache's budget for pinning does not admit is read and cached a
-//! partition at a time. Since a partition's filter covers the same keys as its index, a search
-//! needs one of each.
+//! be in memory all at once: those that do not fit the pinning budget are read and cached one
+//! partition at a time. A partition's filter and index cover the same keys, so a lookup needs one
+//! of each.
 //!
-//! All numbers are little-endian, or LEB128 where called varint.
+//! All integers are little-endian, and varints are LEB128.
 
 mod block;
 mod builder;
@@ -63,16 +63,15 @@ pub(crate) use partition::Partition;
 pub(crate) use reader::{Lookup, Reach, Table};
 pub(crate) use value::Value;
 
-/// How a table is written. Readers need not know.
+/// Options for writing a table. Readers do not need them.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct TableOptions {
-    /// A data block is closed before it would have more bytes than this, uncompressed. One entry
-    /// always fits.
+    /// Maximum uncompressed size of a data block. A single larger entry still gets a block.
     pub(crate) block_bytes: usize,
-    /// Every so many entries of a block one stands with its whole key. 1 to 65535.
+    /// Number of entries between restart points, which store their key in full. 1 to 65,535.
     pub(crate) restart_interval: usize,
-    /// How blocks are compressed that shrink by it.
+    /// The compression for blocks that benefit from it.
     pub(crate) compression: Compression,
-    /// Bits of the filter per user key; 0 for no filter.
+    /// Filter bits per user key, or 0 for no filter.
     pub(crate) filter_bits: u8,
 }

@@ -1,10 +1,10 @@
-//! Owns the durable part of the database at one moment: which tables lie on which level, which
-//! ranges were dropped, and from which log on there is more. A version never changes; readers hold
-//! on to theirs while newer ones are made by [`Edit`]s. What is in memory only is not part of it.
+//! A version is the durable state of the database at one point in time: the tables in each level,
+//! the dropped ranges, and the first live WAL segment. It excludes the memtables. Versions are
+//! immutable, so readers can keep theirs while [`Edit`]s produce newer ones.
 //!
-//! Level 0 has what was flushed, newest first; its tables overlap. On every other level tables are
-//! sorted and have no user key in common, not even different versions of one, and all versions of a
-//! key there are older than on the levels above.
+//! L0 holds flushed tables, newest first, and these may overlap. In every other level, tables are
+//! sorted and have disjoint user key ranges, so all of a level's versions of a key are in one
+//! table. They are older than its versions in the levels above.
 
 use std::sync::Arc;
 
@@ -25,19 +25,19 @@ pub(crate) use file::{File, FileMeta, Home};
 /// Tables of one level.
 pub(crate) type Level = Arc<[Arc<File>]>;
 
-/// What lies on the disk at one moment.
+/// The on-disk state at one point in time.
 #[derive(Clone)]
 pub(crate) struct Version {
     pub(crate) levels: [Level; LEVELS],
     pub(crate) dropped: Arc<[Dropped]>,
-    /// What logs with lower numbers held is in the tables.
+    /// WAL segments with lower numbers have been flushed to tables.
     pub(crate) log_number: u64,
-    /// All up to this sequence is in the tables, or was superseded.
+    /// All writes up to this sequence number are in tables or have been superseded.
     pub(crate) flushed: Sequence,
 }
 
 impl Version {
-    /// A database without anything in it.
+    /// Returns the version of an empty database.
     pub(crate) fn empty() -> Self {
         Self {
             levels: std::array::from_fn(|_| Level::from([])),
@@ -47,17 +47,18 @@ impl Version {
         }
     }
 
-    /// The version after an edit.
+    /// Returns the version that results from applying an edit.
     ///
     /// # Errors
-    /// What in the edit contradicts this version; from a manifest that means corruption.
+    /// Describes how the edit contradicts this version. For an edit from the manifest, that means
+    /// corruption.
     pub(crate) fn apply(
         &self,
         edit: &Edit,
         mut file: impl FnMut(&FileMeta) -> Arc<File>,
     ) -> Result<Self, &'static str> {
         if edit.log_number < self.log_number || edit.flushed < self.flushed {
-            return Err("an edit goes back behind an earlier one");
+            return Err("an edit lowers the WAL number or the flushed sequence number");
         }
         let mut next = Self { log_number: edit.log_number, flushed: edit.flushed, ..self.clone() };
         for (level, now) in next.levels.iter_mut().enumerate() {
@@ -74,7 +75,7 @@ impl Version {
             let mut files: Vec<Arc<File>> = now.to_vec();
             files.retain(|file| !removed.contains(&file.meta.number));
             if files.len() + removed.len() != now.len() {
-                return Err("an edit removes a table that is not there");
+                return Err("an edit removes a table that is not in the version");
             }
             files.extend(added.map(|(_, meta)| file(meta)));
             if level == 0 {
@@ -93,12 +94,12 @@ impl Version {
         Ok(next)
     }
 
-    /// An edit that changes nothing yet.
+    /// Returns a no-op edit, for the caller to fill in.
     pub(crate) fn edit(&self, next_file: u64) -> Edit {
         Edit { next_file, log_number: self.log_number, flushed: self.flushed, ..Edit::default() }
     }
 
-    /// The edit that makes this version of an empty one.
+    /// Returns the edit that builds this version from an empty one.
     pub(crate) fn whole(&self, next_file: u64) -> Edit {
         let mut edit = self.edit(next_file);
         edit.added = self.files().map(|(level, file)| (level, file.meta.clone())).collect();
@@ -106,7 +107,7 @@ impl Version {
         edit
     }
 
-    /// All tables with their levels.
+    /// Iterates over all tables with their levels.
     pub(crate) fn files(&self) -> impl Iterator<Item = (usize, &Arc<File>)> {
         self.levels
             .iter()
@@ -114,12 +115,12 @@ impl Version {
             .flat_map(|(level, files)| files.iter().map(move |file| (level, file)))
     }
 
-    /// What the tables of a level are long together, in bytes.
+    /// Returns the total size of a level in bytes.
     pub(crate) fn bytes(&self, level: usize) -> u64 {
         self.levels[level].iter().map(|file| file.meta.size).sum()
     }
 
-    /// The tables of a level that may hold a user key from `first` to `last`.
+    /// Returns the tables of a level that overlap the user keys `first..=last`.
     pub(crate) fn overlapping<'a>(
         &'a self,
         level: usize,
@@ -127,7 +128,7 @@ impl Version {
         last: &'a [u8],
     ) -> impl Iterator<Item = &'a Arc<File>> {
         let files = &self.levels[level];
-        // On level 0 all are looked at, on the others those in between are found by halving.
+        // L0 needs a full scan. Other levels use binary search.
         let (from, to) = match level {
             0 => (0, files.len()),
             _ => {
@@ -138,21 +139,21 @@ impl Version {
         files[from..to].iter().filter(move |file| file.meta.overlaps(first, last))
     }
 
-    /// The one table of a level below 0 that may hold a key.
+    /// Returns the one table of a level other than L0 that may hold a key.
     pub(crate) fn holding(&self, level: usize, key: &[u8]) -> Option<&File> {
         let files = &self.levels[level];
         let file = files.get(files.partition_point(|file| file.meta.last() < key))?;
         (file.meta.first() <= key).then_some(&**file)
     }
 
-    /// The dropped ranges that still hide something in a table.
+    /// Returns the dropped ranges that may still cover entries in a table.
     pub(crate) fn dropped_in_use(&self) -> Vec<Dropped> {
         let hides = |range: &&Dropped| self.files().any(|(_, file)| hides(range, &file.meta));
         self.dropped.iter().filter(hides).cloned().collect()
     }
 }
 
-/// Whether a dropped range may hide something in a table.
+/// Returns whether a dropped range may cover entries in a table.
 pub(crate) fn hides(range: &Dropped, meta: &FileMeta) -> bool {
     meta.cleaned < range.id
         && meta.oldest <= range.upto

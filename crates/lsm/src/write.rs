@@ -1,7 +1,7 @@
-//! Owns the queue of writes and who serves it. Whoever comes while nobody leads becomes the leader,
-//! takes the whole queue and has it written together; whoever comes meanwhile waits in the queue
-//! for the next group. So a lone writer does its own work without any hop, and many writers share
-//! one sync. How a group is written is the database's business.
+//! The write queue, with leader-based group commit. A writer that finds no leader becomes the
+//! leader and commits the whole queue as one group. Writers that arrive in the meantime queue up
+//! for the next group. So a single writer commits on its own thread, and concurrent writers share
+//! one sync. The commit itself is in `db::commit`.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
@@ -18,22 +18,22 @@ mod tests;
 
 pub(crate) use completion::{Callback, Completion};
 
-/// So many groups in a row a leader writes for others, as long as nobody waits for a sync; then it
-/// has its own life to live.
+/// Maximum number of consecutive groups that a leader commits for other writers before it returns
+/// to its caller. It stops earlier after a synced group.
 const ROUNDS: usize = 16;
 
 /// A batch in the queue.
 pub(crate) struct Request {
     pub(crate) batch: Batch,
     pub(crate) durability: Durability,
-    /// Since when it waits; none where no clock is read.
+    /// When the batch was queued, or `None` if the clock must not be read.
     pub(crate) since: Option<Instant>,
-    /// Whom to tell; none for the leader's own.
+    /// Receives the result. `None` for the leader's own batch.
     done: Option<Arc<Completion>>,
 }
 
 impl Request {
-    /// Acknowledges it, or says why not.
+    /// Delivers the result to the writer.
     fn complete(&mut self, result: Result<Sequence>) {
         if let Some(done) = self.done.take() {
             done.complete(result);
@@ -47,37 +47,37 @@ impl Drop for Request {
     }
 }
 
-/// Writes a group, and gives the sequence number of the last operation of each.
+/// The operations that the queue needs from the database.
 pub(crate) trait Commit {
-    /// The sequence number before the first operation of the group.
+    /// Commits a group, and returns the sequence number before its first operation.
     fn commit(&self, group: &[Request]) -> Result<Sequence>;
-    /// Who waited for the last group has been told.
+    /// Called after the writers of the last group have been notified.
     fn told(&self);
-    /// The time, where a clock may be read.
+    /// Returns the current time, or `None` if the clock must not be read.
     fn time(&self) -> Option<Instant>;
-    /// Does what is due from time to time, and says when to ask again; none if there will be
-    /// nothing to do until [`rouse`](Queue::rouse) is called.
+    /// Runs timed work that is due, and returns the delay until the next call. `None` means that
+    /// there is none until [`rouse`](Queue::rouse) is called.
     fn tick(&self) -> Option<Duration>;
 }
 
 #[derive(Default)]
 pub(crate) struct Queue {
     state: Mutex<State>,
-    /// Where the log thread waits.
+    /// The WAL thread waits on this.
     idle: Condvar,
 }
 
 #[derive(Default)]
 struct State {
     pending: Vec<Request>,
-    /// The thread that writes groups.
+    /// The thread that is committing groups.
     leader: Option<ThreadId>,
-    /// The log thread has been woken and has not looked yet.
+    /// Whether the WAL thread has a pending wakeup.
     roused: bool,
     closed: bool,
 }
 
-/// The right to write groups.
+/// A guard for group commit leadership, which is handed over on drop.
 struct Lead<'a> {
     queue: &'a Queue,
 }
@@ -89,7 +89,7 @@ impl Drop for Lead<'_> {
 }
 
 impl Queue {
-    /// Writes a batch, and perhaps others' too. Waits for that.
+    /// Commits a batch, possibly along with other writers' batches, and waits for the result.
     pub(crate) fn write(
         &self,
         commit: &impl Commit,
@@ -115,7 +115,7 @@ impl Queue {
         result
     }
 
-    /// Puts a batch into the queue. Waits for nothing.
+    /// Queues a batch without waiting.
     pub(crate) fn submit(
         &self,
         commit: &impl Commit,
@@ -130,15 +130,15 @@ impl Queue {
         let done = self.push(&mut state, commit, batch, durability, callback);
         if state.leader.is_none() && !state.roused {
             state.roused = true;
-            // First, or the log thread would take this processor only to wait for the lock.
+            // Unlock first, or the WAL thread would preempt this one only to block on the lock.
             drop(state);
             self.idle.notify_one();
         }
         Ok(done)
     }
 
-    /// Waits until a batch is written; writes it if nobody else does. `soon` says that this is not
-    /// expected to take long.
+    /// Waits until a batch is committed, becoming the leader if there is none. With `soon`, it
+    /// spins briefly before sleeping.
     pub(crate) fn wait(
         &self,
         commit: &impl Commit,
@@ -151,17 +151,17 @@ impl Queue {
             drop(state);
             Lead { queue: self }.serve(commit, ROUNDS);
         } else {
-            // Still under the queue's lock: the leader looks for waiting ones under it.
+            // Register under the queue lock, which the leader holds when it looks for a successor.
             done.stage().waits = Some(thread::current().id());
             drop(state);
             if done.wait_or_lead(soon) {
                 Lead { queue: self }.serve(commit, ROUNDS);
             }
         }
-        done.result().expect("the leader has written everything that was in the queue")
+        done.result().expect("the leader has committed the whole queue")
     }
 
-    /// Writes what is in the queue. Gives whether there was anything.
+    /// Commits the queued batches, and returns whether there were any.
     pub(crate) fn serve_once(&self, commit: &impl Commit) -> bool {
         let mut state = self.state();
         if state.leader.is_some() || state.pending.is_empty() {
@@ -173,9 +173,8 @@ impl Queue {
         true
     }
 
-    /// Takes nothing in from now on, writes what was taken in, and waits for whoever writes. Who is
-    /// told of a group by the thread that writes it may close the database, too, and waits for
-    /// nobody.
+    /// Closes the queue, commits the remaining batches and waits for the current leader. A
+    /// completion callback on the leader's thread may call this too, and then does not wait.
     pub(crate) fn finish(&self, commit: &impl Commit) {
         self.state().closed = true;
         self.idle.notify_all();
@@ -191,13 +190,14 @@ impl Queue {
         }
     }
 
-    /// The log thread's life: serves what was submitted, until the queue is closed and empty.
+    /// The main loop of the WAL thread: commits submitted batches until the queue is closed and
+    /// empty.
     pub(crate) fn serve_all(&self, commit: &impl Commit) {
         loop {
             let again = commit.tick();
             let mut state = self.state();
-            // Whoever leads finds out itself whether there is more to do, and rouses this thread if
-            // so.
+            // An active leader checks for remaining work itself, and wakes this thread if there is
+            // any.
             let has_work = |state: &State| state.leader.is_none() && !state.pending.is_empty();
             if !has_work(&state) && !state.closed && !state.roused {
                 state = match again {
@@ -221,7 +221,7 @@ impl Queue {
         }
     }
 
-    /// Lets the log thread ask what is due.
+    /// Wakes the WAL thread to check for timed work.
     pub(crate) fn rouse(&self) {
         self.state().roused = true;
         self.idle.notify_one();
@@ -241,7 +241,7 @@ impl Queue {
         done
     }
 
-    /// Ends a leadership: the next is whoever waits in the queue, or else the log thread.
+    /// Passes leadership to a writer that is waiting in the queue, or else to the WAL thread.
     fn hand_over(&self) {
         let mut state = self.state();
         state.leader = state.pending.iter().find_map(|request| request.done.as_ref()?.appoint());
@@ -262,7 +262,8 @@ impl Queue {
 }
 
 impl Lead<'_> {
-    /// Writes so many groups, if there are any, and fewer if one of them was synced.
+    /// Commits up to `rounds` groups, stopping early when the queue is empty or after a synced
+    /// group.
     fn serve(self, commit: &impl Commit, rounds: usize) {
         for _ in 0..rounds {
             let mut group = std::mem::take(&mut self.queue.state().pending);

@@ -1,4 +1,4 @@
-//! Fuzzes `kvorum_lsm::fuzz::log_segment`, which says what the bytes are.
+//! Fuzzes `kvorum_lsm::fuzz::log_segment`, which documents the input format.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

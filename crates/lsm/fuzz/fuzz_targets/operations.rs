@@ -1,5 +1,5 @@
-//! Any operations on a database, on a simulated disk that crashes now and then, against a sorted
-//! map. What was not durable may be lost in a crash, but only from some moment on.
+//! Runs arbitrary operations and crashes on a simulated disk, and compares the database with a
+//! sorted map. A crash may only lose a suffix of the writes that were not yet durable.
 #![no_main]
 
 use std::collections::BTreeMap;
@@ -11,7 +11,8 @@ use kvorum_lsm::{Batch, Db, Durability, Options, Result, Runner, Snapshot};
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// A key of few, so that operations meet. Some share a prefix, some are a prefix of others.
+/// A key from a small key space, so that operations collide. Some keys share a prefix, and some are
+/// a prefix of others.
 #[derive(Arbitrary, Clone, Copy, Debug)]
 struct Key(u8);
 
@@ -52,7 +53,7 @@ struct Life {
     disk: SimDisk,
     options: Options,
     db: Db,
-    /// The state after each change since what is durable, which comes first.
+    /// The last durable state, followed by the state after each later change.
     states: Vec<Model>,
     snapshot: Option<(Snapshot, Model)>,
     copies: usize,
@@ -63,12 +64,12 @@ fn value(number: u8) -> Vec<u8> {
 }
 
 fn all(db: &Db) -> Model {
-    db.range::<[u8]>(..).collect::<Result<_>>().expect("the disk is whole")
+    db.range::<[u8]>(..).collect::<Result<_>>().expect("the disk has no faults")
 }
 
 fn open(disk: &SimDisk, dir: &Path, options: &Options) -> Db {
     Db::open_on(disk.clone(), dir, options.clone(), Runner::Manual)
-        .expect("no crash leaves what cannot be opened")
+        .expect("the database opens after any crash")
 }
 
 impl Life {
@@ -104,7 +105,7 @@ impl Life {
                         None => batch.delete(&key.bytes())?,
                     }
                 }
-                // A batch of nothing asks for nothing.
+                // An empty batch does not trigger a sync.
                 let durable = durable && !entries.is_empty();
                 self.db
                     .write(batch, if durable { Durability::Always } else { Durability::Never })?;
@@ -177,7 +178,7 @@ impl Life {
                 let mut ingest = self.db.ingest()?;
                 entries.iter().try_for_each(|(key, value)| ingest.put(key, value))?;
                 ingest.finish()?;
-                // What was written before is only durable if there was something to ingest.
+                // Earlier writes only become durable if the ingestion was not empty.
                 let durable = !entries.is_empty();
                 self.change(|state| state.extend(entries), durable);
             }
@@ -199,7 +200,7 @@ impl Life {
                 self.disk = self.disk.crash(seed);
                 self.reopen();
                 let found = all(&self.db);
-                assert!(self.states.contains(&found), "a crash leaves a state that there was");
+                assert!(self.states.contains(&found), "a crash recovers to an earlier state");
                 self.states = vec![found];
             }
         }
@@ -226,8 +227,8 @@ libfuzzer_sys::fuzz_target!(|input: Input| {
     let mut life =
         Life { disk, options, db, states: vec![Model::new()], snapshot: None, copies: 0 };
     for operation in input.operations {
-        life.perform(operation).expect("the disk is whole");
+        life.perform(operation).expect("the disk has no faults");
     }
     assert_eq!(all(&life.db), *life.state());
-    life.db.verify().expect("the tables are whole");
+    life.db.verify().expect("the tables are intact");
 });

@@ -1,4 +1,4 @@
-//! Batches against the list of what was put in, and the decoder against damaged bytes.
+//! Round-trip tests for batches, and tests of the decoder on corrupt input.
 
 use proptest::prelude::*;
 
@@ -94,28 +94,28 @@ fn malformed_operations_name_their_first_byte() {
     };
     assert_eq!(decode(b"", 0), Ok(()));
     assert_eq!(decode(b"", 1), Err((0, "a batch ends before its last operation")));
-    assert_eq!(decode(&[0, 1, 9, 2, 1, 9], 2), Err((3, "an operation is of no known kind")));
+    assert_eq!(decode(&[0, 1, 9, 2, 1, 9], 2), Err((3, "an operation has an unknown kind")));
     assert_eq!(decode(&[0, 1, 9, 0, 0], 2), Err((3, "a key is empty or too long")));
     assert_eq!(decode(&[0, 0x81, 0x80, 0x04], 1), Err((0, "a key is empty or too long")));
-    assert_eq!(decode(&[0, 2, 9], 1), Err((0, "a key ends behind its batch")));
-    assert_eq!(decode(&[1, 1, 2, 9, 9], 1), Err((0, "a value ends behind its batch")));
+    assert_eq!(decode(&[0, 2, 9], 1), Err((0, "a key extends past the end of its batch")));
+    assert_eq!(decode(&[1, 1, 2, 9, 9], 1), Err((0, "a value extends past the end of its batch")));
     assert_eq!(
         decode(&[1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f, 9], 1),
-        Err((0, "a value ends behind its batch"))
+        Err((0, "a value extends past the end of its batch"))
     );
     assert_eq!(
         decode(&[1, 1, 0xff, 0xff, 0xff, 0xff, 0x10, 9], 1),
-        Err((0, "a length does not fit 32 bits"))
+        Err((0, "a length does not fit in 32 bits"))
     );
-    assert_eq!(decode(&[0, 0xff, 0xff, 0xff, 0xff, 0xff, 0], 1), Err((0, "a length has no end")));
-    assert_eq!(decode(&[0, 0x80], 1), Err((0, "a length has no end")));
+    assert_eq!(decode(&[0, 0xff, 0xff, 0xff, 0xff, 0xff, 0], 1), Err((0, "a length varint is unterminated")));
+    assert_eq!(decode(&[0, 0x80], 1), Err((0, "a length varint is unterminated")));
     assert_eq!(
         decode(&[0, 1, 9, 0, 1, 9], 1),
-        Err((3, "a batch goes on behind its last operation"))
+        Err((3, "a batch has trailing bytes after its last operation"))
     );
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: skipped by `cargo test`, run by `cargo xtask ci`.
 mod long {
     use super::*;
 
@@ -126,11 +126,11 @@ mod long {
         let mut batch = Batch::new();
         assert!(matches!(
             batch.put(b"key", &value),
-            Err(Error::Invalid("a value is at most 1 GiB long"))
+            Err(Error::Invalid("a value must be at most 1 GiB long"))
         ));
         assert!(matches!(
             batch.put(b"key", &value[..MAX_VALUE]),
-            Err(Error::Invalid("a batch is at most 1 GiB long"))
+            Err(Error::Invalid("a batch must be at most 1 GiB long"))
         ));
         batch.put(b"key", &value[..MAX_VALUE - 20]).unwrap();
         assert!(batch.put(b"key", b"other").is_err());

@@ -1,5 +1,4 @@
-//! A plain cache that evicts what was not used for longest: the same each time for the same calls,
-//! as simulation needs it.
+//! A simple LRU cache. It is deterministic, as simulation requires.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,7 +7,7 @@ use super::pins::Pins;
 use super::reads::Reads;
 use super::{BlockCache, Cached, PINNED_SHARE};
 
-/// A cache behind one lock.
+/// An LRU cache behind a single mutex.
 pub(crate) struct LruCache {
     entries: Mutex<Entries>,
     pins: Pins,
@@ -19,14 +18,14 @@ pub(crate) struct LruCache {
 struct Entries {
     capacity: u64,
     weight: u64,
-    /// Counts uses; each entry is in `by_use` under its last.
+    /// Access counter. `by_use` indexes each entry by its latest access.
     uses: u64,
     by_name: BTreeMap<(u64, u64), (u64, Cached)>,
     by_use: BTreeMap<u64, (u64, u64)>,
 }
 
 impl LruCache {
-    /// A cache of at most so many bytes, what is pinned among them.
+    /// Creates a cache of `capacity` bytes, including pinned memory.
     pub(crate) fn new(capacity: u64) -> Self {
         let pinned = capacity / PINNED_SHARE;
         let entries = Entries { capacity: capacity - pinned, ..Entries::default() };

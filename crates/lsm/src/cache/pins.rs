@@ -1,8 +1,8 @@
-//! The budget of what is pinned.
+//! The budget for pinned memory.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// So many bytes at most.
+/// Tracks pinned bytes against a limit.
 pub(super) struct Pins {
     limit: u64,
     used: AtomicU64,
@@ -17,7 +17,7 @@ impl Pins {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Takes bytes, if that many are left.
+    /// Reserves `bytes` if the budget allows it.
     pub(super) fn take(&self, bytes: u64) -> bool {
         let fits = |used: u64| used.checked_add(bytes).filter(|used| *used <= self.limit);
         self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_ok()
@@ -25,6 +25,6 @@ impl Pins {
 
     pub(super) fn give_back(&self, bytes: u64) {
         let before = self.used.fetch_sub(bytes, Ordering::Relaxed);
-        assert!(bytes <= before, "no more is unpinned than was pinned");
+        assert!(bytes <= before, "unpinned more bytes than were pinned");
     }
 }

@@ -1,7 +1,6 @@
-//! The cache of a database in use: quick_cache, which keeps what is used often (S3-FIFO and
-//! CLOCK-Pro), and so is not emptied by one large scan. It makes room for an entry when that comes
-//! in, and puts nothing off: with moka, before, readers did the upkeep that others had put off, and
-//! one read of a hundred took ten times as long.
+//! The production block cache, built on quick_cache. Its eviction policy (S3-FIFO and CLOCK-Pro)
+//! keeps frequently used entries, so a large scan does not flush it. It evicts on insert and defers
+//! no work. With moka, readers run deferred maintenance, which made 1% of reads ten times slower.
 
 use std::hash::{BuildHasher, Hasher};
 use std::sync::Arc;
@@ -13,16 +12,16 @@ use super::pins::Pins;
 use super::reads::Reads;
 use super::{BlockCache, Cached, PINNED_SHARE};
 
-/// A cache for many threads.
+/// A concurrent block cache.
 pub(crate) struct QuickCache {
     entries: Cache<(u64, u64), Cached, Weight, Mixing>,
-    /// So much may be in it before it takes in only what was read.
+    /// Above this weight, the cache only admits blocks that were read, not newly written ones.
     offered_bytes: u64,
     pins: Pins,
     reads: Arc<Reads>,
 }
 
-/// Bytes, as [`Cached`] counts them.
+/// Weighs entries by [`Cached::weight`].
 #[derive(Clone, Copy)]
 struct Weight;
 
@@ -32,21 +31,21 @@ impl Weighter<(u64, u64), Cached> for Weight {
     }
 }
 
-/// Most entries are blocks of that size, or larger by little.
+/// Typical entry size: most entries are blocks of this size or slightly more.
 const COMMON_ENTRY: u64 = 4 << 10;
 
-/// A cache below this is full soon, and what comes and goes unread in it costs memory beside it:
-/// the allocator keeps gaps.
+/// Smaller caches do not admit newly written blocks. They fill quickly, and churning unread blocks
+/// fragments the heap.
 const SMALL: u64 = 64 << 20;
 
 impl QuickCache {
-    /// A cache of at most so many bytes, what is pinned among them.
+    /// Creates a cache of `capacity` bytes, including pinned memory.
     pub(crate) fn new(capacity: u64) -> Self {
         let pinned = capacity / PINNED_SHARE;
         let rest = capacity - pinned;
         let entries = usize::try_from(rest / COMMON_ENTRY).unwrap_or(usize::MAX).max(1);
         let entries = Cache::with(entries, rest, Weight, Mixing, DefaultLifecycle::default());
-        // Its parts do not fill up evenly.
+        // Leave headroom, because the cache's shards fill unevenly.
         let offered_bytes = if rest < SMALL { 0 } else { rest / 8 * 7 };
         Self { entries, offered_bytes, pins: Pins::new(pinned), reads: Arc::default() }
     }
@@ -94,7 +93,7 @@ impl BlockCache for QuickCache {
     }
 }
 
-/// Hashes two numbers that nobody chooses to collide.
+/// A fast hasher for (file, offset) keys, which are not attacker-controlled.
 #[derive(Clone, Copy, Default)]
 struct Mixing;
 

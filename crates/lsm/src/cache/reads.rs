@@ -1,5 +1,4 @@
-//! Counters of reads. Each thread counts in a stripe of its own, or nearly, so that readers do not
-//! pass a cache line around.
+//! Read counters, striped across threads so that readers rarely contend for a cache line.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -7,11 +6,11 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 const STRIPES: usize = 16;
 const COUNTERS: usize = 4;
 
-/// What point reads of tables came to.
+/// Counts the outcomes of table lookups.
 #[derive(Default)]
 pub(crate) struct Reads([Stripe; STRIPES]);
 
-/// Two cache lines, since processors fetch them in pairs.
+/// Aligned to two cache lines, because CPUs prefetch adjacent lines together.
 #[derive(Default)]
 #[repr(align(128))]
 struct Stripe([AtomicU64; COUNTERS]);
@@ -20,17 +19,17 @@ struct Stripe([AtomicU64; COUNTERS]);
 #[derive(Clone, Copy)]
 pub(crate) struct Counted(usize);
 
-/// The sums of [`Reads`] at a moment.
+/// A snapshot of the totals in [`Reads`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReadTotals {
-    /// Searches that a filter ended: the key is not in the table.
+    /// Lookups that a filter ruled out.
     pub(crate) filtered: u64,
-    /// Searches that a filter let pass, or that had no filter, and that found a version of the key.
+    /// Lookups that passed the filter, or had none, and found a version of the key.
     pub(crate) found: u64,
-    /// Searches that a filter let pass in vain, of keys that the table has only in newer versions
-    /// too.
+    /// Lookups that passed the filter but found no version. Includes keys whose versions in the
+    /// table are all too new for the reader.
     pub(crate) false_positives: u64,
-    /// Blocks that were read from disk, for searches and scans.
+    /// Blocks read from disk, by lookups and scans.
     pub(crate) blocks: u64,
 }
 

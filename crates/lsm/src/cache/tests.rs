@@ -1,4 +1,4 @@
-//! Both caches hold what they may, and no more.
+//! Tests of eviction and capacity limits for both caches.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::table::tests::some_block;
 #[test]
 fn the_least_recently_used_goes_first() {
     let weight = Cached::Block(some_block(4000)).weight() as u64;
-    // An eighth is for what is pinned.
+    // One eighth is reserved for pinned memory.
     let cache = LruCache::new(weight * 3 * 8 / 7 + 8);
     (0..3).for_each(|offset| cache.insert(1, offset, Cached::Block(some_block(4000))));
     assert!(cache.get(1, 0).is_some());
@@ -66,7 +66,7 @@ fn blocks_that_are_evicted_are_freed_and_read_again() {
             assert!(table.get(&number.to_be_bytes(), 1).unwrap().is_some());
         }
         assert!(cache.weight() <= 600_000);
-        // In turn, so that none is there when it is needed again.
+        // Cyclic access evicts every block before it is needed again.
         assert_eq!(table.reads().blocks, round * table.properties().blocks);
     }
     assert_eq!(table.reads().found, 40_000);

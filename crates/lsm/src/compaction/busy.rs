@@ -1,5 +1,4 @@
-//! Owns which keys of which levels are being compacted, so that two compactions that run at once
-//! never meet.
+//! Tracks the key ranges and levels under compaction, so that concurrent compactions never overlap.
 
 use super::pick::Pick;
 
@@ -18,29 +17,29 @@ struct Reserved {
 }
 
 impl Busy {
-    /// Whether a compaction between these levels, of user keys from `first` to `last`, would meet a
-    /// running one.
+    /// Returns whether a compaction of user keys `first..=last` between `levels` would conflict
+    /// with a running one.
     pub(crate) fn meets(&self, levels: [usize; 2], first: &[u8], last: &[u8]) -> bool {
         self.ranges.iter().any(|reserved| {
             let same_level = reserved.levels.iter().any(|level| levels.contains(level));
-            // Flushed tables come and go as a whole, so level 0 has one compaction at a time.
+            // L0 tables are compacted together, so only one L0 compaction runs at a time.
             let both_top = reserved.levels[0] == 0 && levels[0] == 0;
             both_top || same_level && *reserved.first <= *last && *reserved.last >= *first
         })
     }
 
-    /// Reserves what a compaction needs, and says under which name.
+    /// Reserves the range of a compaction and returns the reservation ID.
     pub(crate) fn reserve(&mut self, pick: &Pick) -> u64 {
         let (first, last) = pick.hull();
         debug_assert!(
             !self.meets([pick.level, pick.output], first, last),
-            "a compaction is picked where none is running"
+            "a picked compaction must not conflict with a running one"
         );
         self.reserve_together(pick)
     }
 
-    /// Reserves one of several picks that are one compaction: it does not matter whether they meet
-    /// each other.
+    /// Reserves one of several picks that form a single operation, and may therefore overlap each
+    /// other.
     pub(crate) fn reserve_together(&mut self, pick: &Pick) -> u64 {
         let (levels, (first, last)) = ([pick.level, pick.output], pick.hull());
         self.last += 1;

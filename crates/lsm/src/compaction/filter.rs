@@ -1,26 +1,26 @@
-//! What a user may decide during compaction.
+//! User-defined compaction filters.
 
-/// Decides, while tables are compacted, which entries have outlived their use: for example those
-/// that have expired.
+/// Removes or rewrites entries during compaction, for example to expire them.
 ///
-/// It is asked about a value only if no snapshot that is held sees that, so a long-lived snapshot
-/// keeps entries alive. It may be asked at any time, by several threads, never, or twice, and then
-/// about what it has made of an entry; so it must answer by key and value, and an entry that was to
-/// go once must be so for ever. Until an entry is compacted readers still see it as it was.
+/// The filter is not called for values that a live snapshot can see, so a long-lived snapshot keeps
+/// entries alive. It may be called at any time and from several threads. For a given entry it may
+/// be called never or repeatedly, also on its own replacement value. Decisions must therefore be
+/// based on the key and value, and an entry that was removable once must stay removable. Readers
+/// see an entry unchanged until it is compacted.
 pub trait CompactionFilter: Send + Sync + 'static {
-    /// Says what becomes of an entry.
+    /// Decides whether to keep, remove or replace an entry.
     fn decide(&self, key: &[u8], value: &[u8]) -> Decision;
 }
 
-/// What becomes of an entry.
+/// The decision of a [`CompactionFilter`] for one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// The entry stays.
+    /// Keep the entry.
     Keep,
-    /// It goes, and no older version of the key comes back.
+    /// Remove the entry. Older versions of the key do not reappear.
     Remove,
-    /// It stays with this value, of at most [`MAX_VALUE`](crate::MAX_VALUE) bytes. Readers may see
-    /// either for some time.
+    /// Replace the value with this one, of at most [`MAX_VALUE`](crate::MAX_VALUE) bytes. Readers
+    /// may see either value for some time.
     Replace(Vec<u8>),
 }
 

@@ -1,6 +1,6 @@
-//! Writes what survives a compaction into new tables, and decides where one ends and the next
-//! begins: at a size, and where going on would make a table that overlaps too much of the level
-//! below. All versions of a key stay in one table.
+//! Writes the output of a compaction to new tables. A new table starts when the current one reaches
+//! the target size or overlaps too much of the level below. All versions of a key stay in one
+//! table.
 
 use std::sync::Arc;
 
@@ -9,27 +9,28 @@ use crate::key;
 use crate::table::{TableBuilder, TableMeta};
 use crate::version::{File, FileMeta};
 
-/// Where tables are cut.
+/// Limits at which the output is split into tables.
 pub(crate) struct Cuts<'a> {
-    /// A table of this size is closed.
+    /// Target table size.
     pub(crate) table_bytes: u64,
-    /// The tables of the level below, in order, and how many bytes of them a table may overlap.
+    /// The tables of the level below, in key order. An output table may overlap `overlap` bytes of
+    /// them.
     pub(crate) below: &'a [Arc<File>],
     pub(crate) overlap: u64,
-    /// The last dropped range that is respected.
+    /// ID of the latest dropped range that has been applied to the output.
     pub(crate) cleaned: u64,
 }
 
-/// Tables that are being written one after the other.
+/// Writes a sequence of output tables.
 pub(crate) struct Outputs<'a, B: FnMut() -> Result<(u64, TableBuilder)>> {
     cuts: Cuts<'a>,
-    /// Begins a table with a new number.
+    /// Creates a table with a new file number.
     begin: B,
     current: Option<(u64, TableBuilder)>,
-    /// The user key added last.
+    /// The most recently added user key.
     last: Vec<u8>,
-    /// How many of the tables below lie before the current key, and how much the current table
-    /// overlaps.
+    /// Number of tables in `below` that end before the current key. `overlapped` is the size of
+    /// those that the current output table overlaps.
     passed: usize,
     overlapped: u64,
     done: Vec<FileMeta>,
@@ -48,7 +49,7 @@ impl<'a, B: FnMut() -> Result<(u64, TableBuilder)>> Outputs<'a, B> {
         }
     }
 
-    /// Adds the next entry. Gives how many bytes it has.
+    /// Appends an entry, starting a new table first if necessary.
     pub(crate) fn add(&mut self, internal: &[u8], value: &[u8]) -> Result<()> {
         let (user_key, _) = key::split(internal);
         if self.last != user_key {
@@ -71,11 +72,12 @@ impl<'a, B: FnMut() -> Result<(u64, TableBuilder)>> Outputs<'a, B> {
             self.overlapped = 0;
             self.current = Some((self.begin)()?);
         }
-        let (_, table) = self.current.as_mut().expect("begun above");
+        let (_, table) = self.current.as_mut().expect("created above");
         table.add(internal, value)
     }
 
-    /// All tables, durable but for their names.
+    /// Finishes the last table and returns all of them. Their contents are durable, but the
+    /// directory is not synced.
     pub(crate) fn finish(mut self) -> Result<Vec<FileMeta>> {
         self.close()?;
         Ok(self.done)
@@ -89,7 +91,7 @@ impl<'a, B: FnMut() -> Result<(u64, TableBuilder)>> Outputs<'a, B> {
     }
 }
 
-/// What the manifest says of a new table.
+/// Builds the manifest entry for a new table.
 pub(crate) fn file_meta(number: u64, meta: TableMeta, cleaned: u64) -> FileMeta {
     FileMeta {
         number,

@@ -1,18 +1,19 @@
-//! Chooses what to compact next. It looks at a version and says which tables are to be merged and
-//! where the result goes; it reads no table and changes nothing.
+//! Picks the next compaction from a version: its input tables and its output level. Picking does no
+//! I/O and changes no state.
 //!
-//! - The level that is most above its target comes first; level 0 counts tables, the others bytes.
-//! - From level 0 the oldest tables are taken together, into the uppermost level that is in use
-//!   (`base`).
-//! - From any other level one table is taken: the one with the least to rewrite below it, in
-//!   proportion to its own size. That is what makes random writes cheap, since a table that
-//!   overlaps little lets the others ripen.
-//! - A table that overlaps nothing on the level below, and not too much on the one below that, is
-//!   moved by changing the manifest alone.
-//! - When nothing else is to be done, tables of which a dropped range hides something are rewritten
-//!   where they are, and tables go down whose entries are much smaller than those below: deletions
-//!   give back no room before they meet what they delete. Where that gave back little, it is not
-//!   tried again soon.
+//! - The level that exceeds its target the most goes first. L0 is scored by table count, other
+//!   levels by size.
+//! - From L0, the oldest tables are compacted together into the base level, the highest level in
+//!   use.
+//! - From any other level, the table with the smallest overlap ratio (overlapping bytes in the next
+//!   level over its own size) is compacted. This keeps write amplification low for random writes,
+//!   because the other tables accumulate more data in the meantime.
+//! - A table that overlaps no table in the next level, and not too much in the level after that, is
+//!   moved by a manifest edit alone (a trivial move).
+//! - When no other compaction is due, tables with entries in a dropped range are rewritten in
+//!   place, and tables whose entries are much smaller than those below are pushed down: tombstones
+//!   only reclaim space once they are merged with the values they delete. If that reclaims little,
+//!   it is not retried for a while.
 
 use std::sync::Arc;
 
@@ -20,23 +21,23 @@ use super::busy::Busy;
 use crate::options::{LAST_LEVEL, LEVELS, LevelTargets, Options};
 use crate::version::{File, Version, hides};
 
-/// What decides whether, and how much, to compact.
+/// The thresholds that trigger and size compactions.
 #[derive(Clone, Debug)]
 pub(crate) struct Limits {
-    /// So many flushed tables call for a compaction.
+    /// Number of L0 tables that triggers a compaction.
     pub(crate) flushed_tables: usize,
-    /// How large levels should be.
+    /// Target size of each level.
     pub(crate) targets: LevelTargets,
-    /// Into which level level 0 is compacted: none that has tables lies above it.
+    /// The level that L0 is compacted into. All levels between the two are empty.
     pub(crate) base: usize,
-    /// How large a table should be.
+    /// Target table size.
     pub(crate) table_bytes: u64,
-    /// Whether it is worth while to look for tables that give back room.
+    /// Whether to look for compactions that only reclaim space.
     pub(crate) shrinks: bool,
 }
 
 impl Limits {
-    /// What the settings say of a version.
+    /// Derives the limits for `version` from the options.
     pub(crate) fn new(options: &Options, version: &Version) -> Self {
         let targets = options.level_targets(version.bytes(LAST_LEVEL));
         let used =
@@ -46,28 +47,28 @@ impl Limits {
         Self { flushed_tables, targets, base, table_bytes, shrinks: true }
     }
 
-    /// How much a table may overlap on the level two below it: what compacting it will cost one
-    /// day.
+    /// Maximum overlap of an output table with the grandparent level, which bounds the cost of
+    /// compacting that table later.
     pub(crate) fn overlap(&self) -> u64 {
         10 * self.table_bytes
     }
 
-    /// How much is taken from level 0 at once.
+    /// Maximum number of bytes in one L0 compaction.
     fn batch(&self) -> u64 {
-        // Fewer would compact the level below several times over; all of them could be more than
-        // the disk has room for.
+        // Less would rewrite the base level repeatedly. Taking all of L0 could exhaust the free
+        // disk space.
         64 * self.table_bytes
     }
 }
 
-/// What is to be done.
+/// The kind of compaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Merge the tables and write new ones.
     Merge,
-    /// Let the tables belong to the next level, as they are.
+    /// Reassign the tables to the next level without rewriting them (a trivial move).
     Move,
-    /// Write the tables anew, on the same level.
+    /// Rewrite the tables within their level.
     Rewrite,
 }
 
@@ -76,39 +77,39 @@ pub(crate) enum Action {
 pub(crate) struct Pick {
     pub(crate) action: Action,
     pub(crate) level: usize,
-    /// The level of the result.
+    /// The output level.
     pub(crate) output: usize,
     /// Tables of `level`.
     pub(crate) inputs: Vec<Arc<File>>,
-    /// Those of `output` that overlap them.
+    /// Tables of `output` that overlap `inputs`.
     pub(crate) next: Vec<Arc<File>>,
-    /// Those below that which overlap either, in order.
+    /// Tables one level below `output` that overlap `inputs` or `next`, in key order.
     pub(crate) grandparents: Vec<Arc<File>>,
-    /// Whether it is done only to give back room.
+    /// Whether the only purpose is to reclaim space.
     pub(crate) is_to_shrink: bool,
 }
 
 impl Pick {
-    /// All tables that are read.
+    /// Returns all input tables.
     pub(crate) fn files(&self) -> impl Iterator<Item = &Arc<File>> {
         self.inputs.iter().chain(&self.next)
     }
 
-    /// The first and the last user key.
+    /// Returns the smallest and largest user key of the inputs.
     pub(crate) fn hull(&self) -> (&[u8], &[u8]) {
         hull(self.files()).expect("a compaction has tables")
     }
 }
 
-/// The first and the last user key of tables.
+/// Returns the smallest and largest user key of `files`.
 fn hull<'a>(files: impl Iterator<Item = &'a Arc<File>>) -> Option<(&'a [u8], &'a [u8])> {
     files
         .map(|file| (file.meta.first(), file.meta.last()))
         .reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
 }
 
-/// What to compact next; none if all levels are as they should be, or what is to be done meets what
-/// is being done.
+/// Picks the next compaction. Returns `None` if none is due, or if all candidates conflict with
+/// running compactions.
 pub(crate) fn pick(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
     let mut levels: Vec<(f64, usize)> =
         (0..LEVELS - 1).map(|level| (score(version, limits, level), level)).collect();
@@ -125,12 +126,12 @@ pub(crate) fn pick(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pi
     })
 }
 
-/// How full a level is: from 1 on it calls for a compaction.
+/// Returns the compaction score of a level. A score of 1 or more means that a compaction is due.
 pub(crate) fn score(version: &Version, limits: &Limits, level: usize) -> f64 {
     match level {
         0 => version.levels[0].len() as f64 / limits.flushed_tables as f64,
-        // What lies above the levels in use is there from a time when there was more; it goes down,
-        // without haste.
+        // Tables above the base level are left over from when the database was larger. Move them
+        // down at the lowest priority.
         _ if level < limits.targets.base => {
             if version.levels[level].is_empty() {
                 0.0
@@ -142,7 +143,7 @@ pub(crate) fn score(version: &Version, limits: &Limits, level: usize) -> f64 {
     }
 }
 
-/// By how many bytes the levels together exceed their targets: what compaction is behind.
+/// Returns the compaction debt: the total number of bytes by which the levels exceed their targets.
 pub(crate) fn debt(version: &Version, limits: &Limits) -> u64 {
     let flushed = version.levels[0].len().saturating_sub(limits.flushed_tables);
     let above: u64 = (1..LEVELS - 1)
@@ -151,7 +152,8 @@ pub(crate) fn debt(version: &Version, limits: &Limits) -> u64 {
     above + version.levels[0].iter().take(flushed).map(|file| file.meta.size).sum::<u64>()
 }
 
-/// The oldest flushed tables. Newer ones may stay above: they hide what is older, wherever that is.
+/// Picks the oldest L0 tables. Newer ones can stay in L0, because they shadow older data in any
+/// level.
 fn pick_flushed(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
     let mut bytes = 0;
     let oldest = version.levels[0].iter().rev().take_while(|file| {
@@ -162,7 +164,7 @@ fn pick_flushed(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick>
     downward(version, limits, busy, 0, limits.base, oldest.cloned().collect())
 }
 
-/// The table that has the least to rewrite below.
+/// Picks the table with the smallest overlap ratio.
 fn pick_cheapest(version: &Version, limits: &Limits, busy: &Busy, level: usize) -> Option<Pick> {
     let cost = |file: &Arc<File>| {
         let below = version.overlapping(level + 1, file.meta.first(), file.meta.last());
@@ -176,7 +178,7 @@ fn pick_cheapest(version: &Version, limits: &Limits, busy: &Busy, level: usize) 
     })
 }
 
-/// A compaction of these tables into a level below, unless it would meet another.
+/// Builds a compaction of `inputs` into a lower level, unless it conflicts with a running one.
 fn downward(
     version: &Version,
     limits: &Limits,
@@ -203,7 +205,7 @@ fn downward(
     Some(Pick { action, level, output, inputs, next, grandparents, is_to_shrink: false })
 }
 
-/// A table of which a dropped range hides something.
+/// Picks a table with entries in a dropped range.
 fn pick_hidden(version: &Version, busy: &Busy) -> Option<Pick> {
     if version.dropped.is_empty() {
         return None;
@@ -216,7 +218,7 @@ fn pick_hidden(version: &Version, busy: &Busy) -> Option<Pick> {
     Some(rewrite(level, file.clone()))
 }
 
-/// Tables that may give back much room if they are merged with what lies below them.
+/// Picks tables that are likely to reclaim much space when merged with the level below.
 fn pick_shrinking(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pick> {
     let flushed = || shrinks(version, 0, &version.levels[0]);
     let flushed = flushed().then(|| pick_flushed(version, limits, busy)).flatten();
@@ -232,8 +234,8 @@ fn pick_shrinking(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pic
     })
 }
 
-/// Whether the entries of tables are at most half as large as those on the next level that has any
-/// between their keys, and so many that a quarter of that level's part may go.
+/// Estimates whether `files` are mostly tombstones for the next level that overlaps them. Their
+/// entries must be at most half as large on average, and at least a quarter as many.
 fn shrinks(version: &Version, level: usize, files: &[Arc<File>]) -> bool {
     let sum = |files: &mut dyn Iterator<Item = &Arc<File>>| {
         files.fold((0, 0), |(size, entries), file| {
@@ -251,14 +253,15 @@ fn shrinks(version: &Version, level: usize, files: &[Arc<File>]) -> bool {
         && replaced >= 0.25
 }
 
-/// A compaction of one table on its own level.
+/// Builds a compaction that rewrites one table within its level.
 pub(crate) fn rewrite(level: usize, file: Arc<File>) -> Pick {
     let (action, inputs, next, grandparents) = (Action::Rewrite, vec![file], vec![], vec![]);
     Pick { action, level, output: level, inputs, next, grandparents, is_to_shrink: false }
 }
 
-/// A compaction of all tables of a level that overlap a range of user keys, into the next level in
-/// use. None if there are none; `Err` if it would meet a running one.
+/// Builds a compaction of all tables in `level` that overlap a user key range, into the next level
+/// in use. Returns `None` if there are no such tables, and `Err` on a conflict with a running
+/// compaction.
 pub(crate) fn pick_range(
     version: &Version,
     limits: &Limits,
@@ -282,6 +285,6 @@ pub(crate) fn pick_range(
     Some(pick.ok_or(Meets))
 }
 
-/// A running compaction is in the way.
+/// The compaction conflicts with a running one.
 #[derive(Debug)]
 pub(crate) struct Meets;

@@ -1,5 +1,6 @@
-//! Decides what of merged tables is written again: versions that nobody can see any more go, and so
-//! do deletions with nothing left to hide, dropped ranges, and what the user's filter removes.
+//! Decides which entries a compaction keeps. It discards versions that no reader can see,
+//! tombstones that no longer shadow a value, entries in dropped ranges, and entries that the
+//! compaction filter removes.
 
 use super::filter::{CompactionFilter, Decision};
 use crate::batch::MAX_VALUE;
@@ -9,30 +10,29 @@ use crate::key::{self, Kind, Sequence};
 use crate::version::Dropped;
 use crate::version::dropped::covered;
 
-/// By what it is decided.
+/// The inputs that determine which entries are kept.
 pub(crate) struct Rules<'a> {
-    /// Sequence numbers at which somebody reads, ascending; the last one is that of readers who
-    /// come now.
+    /// Sequence numbers that readers may use, ascending. The last one applies to new readers.
     pub(crate) snapshots: &'a [Sequence],
-    /// The newest of them that somebody holds: what it sees the filter may not remove.
+    /// The newest live snapshot. The filter does not apply to entries at or below it.
     pub(crate) held: Option<Sequence>,
     pub(crate) dropped: &'a [Dropped],
     pub(crate) filter: Option<&'a dyn CompactionFilter>,
 }
 
-/// Why entries were not written again.
+/// Counts of discarded entries, by reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Gone {
     pub(crate) hidden: u64,
     pub(crate) tombstones: u64,
     pub(crate) dropped: u64,
     pub(crate) filtered: u64,
-    /// These stay, with another value.
+    /// Entries that were kept with a new value.
     pub(crate) replaced: u64,
 }
 
-/// Hands on what survives, from where the cursor stands to its end. `lowest` says whether no table
-/// below may hold an older version of a key; it is asked with ascending keys.
+/// Calls `each` for every surviving entry from the cursor's position to its end. `lowest` returns
+/// `true` if no lower table can hold an older version of the key; it is called with ascending keys.
 pub(crate) fn survivors(
     cursor: &mut dyn Cursor,
     rules: &Rules<'_>,
@@ -42,14 +42,13 @@ pub(crate) fn survivors(
     let mut gone = Gone::default();
     let mut current: Vec<u8> = Vec::new();
     let mut tombstone: Vec<u8> = Vec::new();
-    // Which snapshot, counted from the oldest, was the oldest to see the last version of the
-    // current key.
+    // Index of the oldest snapshot that can see the previous version of the current key.
     let mut seen = None;
     while let Some((internal, value)) = cursor.entry() {
         let (user_key, trailer) = key::split(internal);
         let sequence = trailer >> 8;
         let kind = Kind::from_byte(trailer as u8)
-            .ok_or(Error::Invalid("an entry is of a kind that this version does not know"))?;
+            .ok_or(Error::Invalid("an entry has a kind that this version does not support"))?;
         if current != user_key || current.is_empty() {
             current.clear();
             current.extend_from_slice(user_key);
@@ -86,7 +85,7 @@ pub(crate) fn survivors(
                 }
                 Decision::Replace(value) if value.len() > MAX_VALUE => {
                     return Err(Error::Invalid(
-                        "the compaction filter made a value that is too long",
+                        "the compaction filter returned a value that is too long",
                     ));
                 }
                 Decision::Replace(value) => {

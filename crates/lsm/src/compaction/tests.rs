@@ -76,12 +76,12 @@ fn deletions_go_down_by_themselves_to_what_they_delete() {
     };
     let merged = Some((Action::Merge, 0, LAST_LEVEL, vec![1]));
     assert_eq!(picked(&[(0, deletions(1, 90)), below.clone()]), merged);
-    // On its way it crosses levels that have nothing there.
+    // The table is moved through levels where it overlaps no other table.
     let moved = Some((Action::Move, 4, 5, vec![1]));
     let files = [(4, deletions(1, 90)), (5, meta(2, 20, 29, 900)), below.clone()];
     assert_eq!(picked(&files), moved);
-    assert_eq!(picked(&[(0, deletions(1, 20)), below.clone()]), None, "they are too few");
-    assert_eq!(picked(&[(0, deletions(1, 9)), below]), None, "they are no smaller");
+    assert_eq!(picked(&[(0, deletions(1, 20)), below.clone()]), None, "too few entries");
+    assert_eq!(picked(&[(0, deletions(1, 9)), below]), None, "the entries are not smaller");
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn flushed_tables_go_together_into_the_first_level_in_use() {
     let reservation = busy.reserve(&pick);
     assert!(
         super::pick::pick(&version, &limits, &busy).is_none(),
-        "there is one compaction of flushed tables at a time"
+        "only one L0 compaction runs at a time"
     );
     busy.release(reservation);
     assert!(super::pick::pick(&version, &limits, &busy).is_some());
@@ -152,11 +152,11 @@ fn what_a_dropped_range_hides_is_rewritten_when_there_is_time() {
     let rewrite = pick(&version, &limits, &busy).unwrap();
     assert_eq!((rewrite.action, numbers(&rewrite.inputs)), (Action::Rewrite, vec![1]));
     busy.reserve(&rewrite);
-    assert!(pick(&version, &limits, &busy).is_none(), "the other is newer than the range");
+    assert!(pick(&version, &limits, &busy).is_none(), "the other table is newer than the dropped range");
 }
 
-/// Carries picks out on the metadata alone, several at once, until there is nothing to do; at each
-/// step all must be in order.
+/// Simulates concurrent compactions on metadata alone until none is due, checking the invariants at
+/// each step.
 #[test]
 fn compactions_that_run_at_once_never_meet_and_come_to_an_end() {
     for seed in 0..200 {
@@ -168,7 +168,7 @@ fn compactions_that_run_at_once_never_meet_and_come_to_an_end() {
         let mut steps = 0;
         while steps < 400 || !running.is_empty() {
             steps += 1;
-            assert!(steps < 5_000, "seed {seed}: it does not end");
+            assert!(steps < 5_000, "seed {seed}: compaction does not terminate");
             let limits = Limits::new(&options(), &version);
             if steps < 200 && random.below(3) == 0 {
                 number += 1;
@@ -210,7 +210,7 @@ fn compactions_that_run_at_once_never_meet_and_come_to_an_end() {
                     whole.largest = [last, &[0; 8]].concat().into();
                 }
                 edit.added.push((done.output, whole));
-                // That no two tables of a level overlap, `apply` checks.
+                // `apply` checks that no two tables of a level overlap.
                 version = version.apply(&edit, file).unwrap();
                 busy.release(reservation);
             }
@@ -223,8 +223,7 @@ fn compactions_that_run_at_once_never_meet_and_come_to_an_end() {
     }
 }
 
-/// A version of a key as it is after compaction: what is visible at each snapshot must be the same
-/// as before.
+/// Every snapshot must see the same values before and after a compaction.
 #[test]
 fn what_survives_looks_the_same_to_every_snapshot() {
     for seed in 0..500 {
@@ -272,7 +271,7 @@ fn what_survives_looks_the_same_to_every_snapshot() {
             Ok(())
         };
         let gone = survivors(&mut cursor, &rules, |_| lowest, each).unwrap();
-        // What the filter removed may still be there as a deletion.
+        // An entry that the filter removed may remain as a tombstone.
         let others = gone.hidden + gone.dropped + gone.tombstones + left.len() as u64;
         assert!(
             others <= 60 && others + gone.filtered >= 60,
@@ -288,15 +287,15 @@ fn what_survives_looks_the_same_to_every_snapshot() {
         };
         for (at, key) in snapshots.iter().flat_map(|at| (b'a'..b'g').map(move |key| (at, [key]))) {
             let before = look(&versions, &key, *at);
-            // The filter may remove only what none of those sees that are held; the last one is
-            // not.
+            // The filter may only remove entries that no live snapshot sees. The last sequence
+            // number is not a live snapshot.
             let removed = filtered && before == Some(vec![0]) && *at == 60;
             let after = look(&left, &key, *at);
             assert!(after == before || removed && after.is_none(), "seed {seed}: {key:?} at {at}");
         }
         assert!(
             left.len() <= snapshots.len() * 6,
-            "seed {seed}: a version per key and snapshot is enough"
+            "seed {seed}: more than one version per key and snapshot"
         );
     }
 }
@@ -305,7 +304,7 @@ fn what_survives_looks_the_same_to_every_snapshot() {
 fn levels_are_counted_from_where_there_is_something() {
     let version = version(&[(2, meta(1, 0, 9, 100))]);
     let limits = Limits::new(&options(), &version);
-    assert_eq!(limits.base, 2, "nothing new may come below what is older");
+    assert_eq!(limits.base, 2, "newer data must not end up below older data");
     let pick = pick(&version, &limits, &Busy::default()).unwrap();
     assert_eq!((pick.action, pick.level, pick.output), (Action::Move, 2, 3));
     assert!(pick.output < LEVELS);

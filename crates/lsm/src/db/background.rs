@@ -1,4 +1,4 @@
-//! What is done in the background: finding the most urgent job, and doing it.
+//! Background work: scheduling and running flushes, compactions and file deletion.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -19,14 +19,14 @@ use crate::options::LEVELS;
 use crate::table::{NOT_ASCENDING, TableBuilder};
 use crate::version::{FileMeta, Version};
 
-/// Tables that compaction has replaced are deleted before more is written when they take more than
-/// this: a compaction that is behind would fill the disk with them.
+/// Once obsolete tables exceed this size, deleting them takes priority over compaction. Otherwise a
+/// compaction backlog could fill the disk with them.
 const MOST_GARBAGE: u64 = 4 << 20;
-/// After so many entries a compaction looks up from its work.
+/// A compaction checks for shutdown, pending flushes and its rate limit at this interval.
 const ENTRIES_BETWEEN_LOOKS: u32 = 128;
 
 impl Engine {
-    /// The most urgent job that nobody does yet.
+    /// Claims the most urgent job that is not already running.
     pub(crate) fn next_job(&self, state: &mut State) -> Option<Job> {
         if self.health.is_poisoned() {
             return None;
@@ -48,9 +48,9 @@ impl Engine {
         (garbage > 0).then_some(Job::Clean)
     }
 
-    /// A worker's life.
+    /// The main loop of a worker thread.
     pub(crate) fn work(&self) {
-        /// Lets nobody wait for a worker that is no more.
+        /// Poisons the database if the worker panics, so that no thread waits for it forever.
         struct Alarm<'a>(&'a Engine);
 
         impl Drop for Alarm<'_> {
@@ -66,17 +66,16 @@ impl Engine {
         self.jobs.serve(|state| self.next_job(state), |job| self.perform(job));
     }
 
-    /// Does one piece of work of any kind, if there is one: a group of writes, a job, a sync that
-    /// is due.
+    /// Runs one unit of work, if there is any: a group commit, a background job or a pending sync.
     pub(crate) fn run_one(&self) -> bool {
         if self.queue.serve_once(self) || self.run_background() {
             return true;
         }
-        // A failure is remembered, and told to the next writer.
+        // A failure poisons the database, so the next writer sees it.
         self.unsynced.swap(false, Ordering::Relaxed) && self.sync_log().is_ok()
     }
 
-    /// Writes all that is in memory to tables.
+    /// Flushes all memtables.
     pub(crate) fn flush_all(&self) -> Result<()> {
         let last = {
             let mut log = self.lock_log();
@@ -87,8 +86,8 @@ impl Engine {
         self.flush_upto(last)
     }
 
-    /// Writes sealed memtables to tables, or waits until others have, until there are none up to a
-    /// sequence.
+    /// Flushes the sealed memtables up to sequence number `last`, or waits for another thread to do
+    /// so.
     pub(crate) fn flush_upto(&self, last: Sequence) -> Result<()> {
         let pending = || self.views.load().sealed.last().is_some_and(|sealed| sealed.last <= last);
         while pending() {
@@ -111,13 +110,13 @@ impl Engine {
         self.health.check()
     }
 
-    /// Does one job, if there is one. Gives whether there was.
+    /// Runs one background job, and returns whether there was one.
     pub(crate) fn run_background(&self) -> bool {
         let job = self.next_job(&mut self.jobs.state());
         job.map(|job| self.perform(job)).is_some()
     }
 
-    /// Does a job. A failure poisons the database.
+    /// Runs a job. A failure poisons the database.
     pub(crate) fn perform(&self, job: Job) {
         let done = match job {
             Job::Flush => self.flush_oldest(),
@@ -131,7 +130,7 @@ impl Engine {
         }
     }
 
-    /// Writes the oldest sealed memtable to a table. The caller has set `flushing`.
+    /// Flushes the oldest sealed memtable. The caller must have set `flushing`.
     pub(crate) fn flush_oldest(&self) -> Result<()> {
         let sealed = self.views.load().sealed.last().cloned();
         let flushed = sealed.map_or(Ok(()), |sealed| self.flush(&sealed));
@@ -157,7 +156,7 @@ impl Engine {
         self.retire_logs(sealed.next_log)
     }
 
-    /// Does a compaction, and gives the reservation back.
+    /// Runs a compaction and releases its reservation.
     pub(crate) fn compact(&self, pick: &Pick, reservation: u64) -> Result<()> {
         let began = self.now();
         let compacted = match pick.action {
@@ -185,8 +184,8 @@ impl Engine {
     }
 
     fn merge(&self, pick: &Pick) -> Result<()> {
-        // Whatever else changes meanwhile: nothing that this compaction reads, writes, or asks
-        // about below.
+        // Concurrent changes cannot affect the ranges that this compaction reads, writes or checks
+        // in lower levels.
         let version = self.views.load().version.clone();
         let mut sources: Vec<_> = match pick.level {
             0 => pick.inputs.iter().map(|file| cursors::bulk([file.clone()].into())).collect(),
@@ -200,23 +199,23 @@ impl Engine {
         let cuts =
             Cuts { table_bytes: limits.table_bytes, below, overlap: limits.overlap(), cleaned };
         let lowest = |key: &[u8]| {
-            // Other flushed tables may be older than one that is rewritten among them.
+            // When an L0 table is rewritten in place, other L0 tables may hold older versions.
             let beside = pick.level == 0 && pick.action == Action::Rewrite;
             !beside && (pick.output + 1..LEVELS).all(|level| version.holding(level, key).is_none())
         };
         let pause = |bytes| self.pause(bytes);
         let tables = self.write_tables(&mut cursor, &version, pick.output, cuts, lowest, pause);
         if matches!(tables, Err(Error::Invalid(NOT_ASCENDING))) {
-            // One of them is damaged, though its checksums are right: it is named.
+            // An input is corrupt despite valid checksums. Verify the inputs to identify it.
             pick.files().try_for_each(|file| file.table()?.verify())?;
         }
         let tables = tables?;
-        // On their way through an empty level, deletions meet nothing yet.
+        // Tombstones that pass through an empty level cannot reclaim space yet.
         if pick.is_to_shrink && !pick.next.is_empty() {
             let before: u64 = pick.files().map(|file| file.meta.size).sum();
             let after: u64 = tables.iter().map(|meta| meta.size).sum();
             if after > before / 4 * 3 {
-                // Small entries lie beside the large ones, and do not replace them.
+                // The small entries did not replace the large ones, so back off.
                 let next = self.counters.user_bytes.get() + before;
                 self.shrink_after.store(next, Ordering::Relaxed);
             }
@@ -235,8 +234,8 @@ impl Engine {
         )
     }
 
-    /// Writes what survives of a source to tables for a level. They are durable, but not yet part
-    /// of the database. If that fails nothing is left of them.
+    /// Writes the surviving entries of `cursor` to tables for `level`. The tables are durable but
+    /// not yet installed. On failure they are deleted.
     pub(crate) fn write_tables(
         &self,
         cursor: &mut dyn Cursor,
@@ -251,18 +250,18 @@ impl Engine {
         written.inspect_err(|_| self.remove_begun(&begun))
     }
 
-    /// Deletes tables that were begun in vain: the disk may be full.
+    /// Deletes the outputs of a failed operation, since the disk may be full.
     pub(crate) fn remove_begun(&self, tables: &[u64]) {
         for number in tables {
-            // What cannot be deleted now is when the database is opened.
+            // Files that cannot be deleted now are deleted on the next open.
             let _ = self.disk.remove(&names::table(&self.dir, *number));
         }
     }
 
-    /// Does so, and gives the numbers of the files that it has begun.
+    /// Implements `write_tables`, recording the numbers of the files it creates in `created`.
     #[expect(
         clippy::too_many_arguments,
-        reason = "what is written, where, and what has come of it"
+        reason = "the arguments of `write_tables`, plus the list of created files"
     )]
     fn begin_tables(
         &self,
@@ -306,8 +305,7 @@ impl Engine {
         Ok(tables)
     }
 
-    /// Lets the time pass that so many compacted bytes should take, and a flush that waits go
-    /// first.
+    /// Applies the compaction rate limit for `bytes`, and runs a pending flush first.
     fn pause(&self, bytes: u64) -> Result<()> {
         if self.jobs.is_closing() {
             return Err(Error::Invalid("the database is closed"));

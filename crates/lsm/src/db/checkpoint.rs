@@ -1,5 +1,4 @@
-//! How a copy of the database is made: its tables get a second name in another directory, and that
-//! directory a manifest of its own.
+//! Checkpoints: hard links to the tables in another directory, with a new manifest.
 
 use std::path::Path;
 
@@ -9,17 +8,17 @@ use crate::names::{self, FileName};
 use crate::version::manifest::Manifest;
 
 impl Engine {
-    /// Makes a database in another directory that has what this one has now.
+    /// Creates a copy of the current database state in `dir`.
     pub(crate) fn checkpoint(&self, dir: &Path) -> Result<()> {
         self.flush_all()?;
         let disk = &*self.disk;
         disk.create_dir(dir).map_err(|error| Error::io("create", dir, error))?;
         let names = disk.list(dir).map_err(|error| Error::io("list", dir, error))?;
         if names.iter().any(|name| FileName::parse(name).is_some()) {
-            return Err(Error::Invalid("a checkpoint is made in a directory without a database"));
+            return Err(Error::Invalid("the checkpoint directory already contains a database"));
         }
-        // A version is what was written up to some moment, and as long as it is held, no file of it
-        // is deleted.
+        // A version holds a prefix of the write history, and its files are not deleted while it is
+        // referenced.
         let version = self.views.load().version.clone();
         for (_, file) in version.files() {
             let to = names::table(dir, file.meta.number);
@@ -27,7 +26,7 @@ impl Engine {
         }
         let number = self.new_number();
         let mut whole = version.whole(number + 1);
-        // Everything is in the tables, so there is no log.
+        // All data is in tables, so the checkpoint needs no WAL.
         whole.log_number = 0;
         if let Some(parent) = dir.parent() {
             disk.sync_dir(parent).map_err(|error| Error::io("sync", parent, error))?;

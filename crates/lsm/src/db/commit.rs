@@ -1,6 +1,6 @@
-//! How a group of batches is written: log, sync, memtable, and then visible to readers. It also
-//! seals the memtable when it is full, and holds writers back when the background is behind. One
-//! group is written at a time.
+//! Group commit: append to the WAL, sync, insert into the memtable, then publish to readers. Groups
+//! are committed one at a time. This module also seals full memtables and stalls writes when
+//! flushes or compactions fall behind.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,33 +17,32 @@ use crate::names;
 use crate::options::{Durability, Options, Pace};
 use crate::write::{Commit, Request};
 
-/// Delays are saved up until they are worth putting a thread to sleep for.
+/// Write delays accumulate until they reach this duration, which is worth a sleep.
 const LEAST_SLEEP: Duration = Duration::from_millis(1);
 
-/// The room that a log segment grows by, at most.
+/// Maximum preallocation step for a WAL segment.
 const SEGMENT_ROOM: u64 = 8 << 20;
 
-/// What the leader of the writers has.
+/// The state that the group commit leader holds exclusively.
 pub(crate) struct Log {
     pub(crate) writer: Writer,
-    /// Where the log's batches go.
+    /// The active memtable.
     pub(crate) memtable: Arc<Memtable>,
-    /// The delay that is due.
+    /// Accumulated write delay that has not been slept yet.
     owed: Duration,
 }
 
-/// How long the parts of writing one group took, see
-/// [`Builder::on_group`](super::Builder::on_group).
+/// Timings of one group commit. See [`Builder::on_group`](super::Builder::on_group).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GroupTimes {
-    /// How many operations it had.
+    /// Number of operations in the group.
     pub operations: u64,
-    /// How long the batch that came first has waited for its turn.
+    /// Time that the group's first batch spent in the queue.
     pub waited: Duration,
-    /// To write it to the log.
+    /// Time taken to write the group to the WAL.
     pub written: Duration,
-    /// To sync the log; none if nobody asked for it.
+    /// Time taken to sync the WAL, or `None` if no batch requested a sync.
     pub synced: Option<Duration>,
 }
 
@@ -62,7 +61,7 @@ impl Commit for Engine {
 
     fn told(&self) {
         if let Some(on_group) = &self.on_group {
-            // None if the group has failed.
+            // `None` if the commit failed.
             let times = lock(&self.group_times).take();
             times.into_iter().for_each(on_group);
         }
@@ -81,7 +80,7 @@ impl Commit for Engine {
         }
         *due = None;
         drop(due);
-        // A failure is remembered, and told to the next writer.
+        // A failure poisons the database, so the next writer sees it.
         let _ = self.sync_log();
         Some(interval)
     }
@@ -120,7 +119,7 @@ impl Engine {
                 memtable.insert(key, sequence, kind, value);
             }
         }
-        assert_eq!(sequence, last, "the log and the memtable count alike");
+        assert_eq!(sequence, last, "the WAL and the memtable must agree on sequence numbers");
         self.snapshots.publish(last);
         self.counters.batches.add(group.len() as u64);
         self.counters.operations.add(operations);
@@ -130,7 +129,7 @@ impl Engine {
         Ok(before)
     }
 
-    /// Seals the memtable if it is full, and waits as long as the background is too far behind.
+    /// Seals the memtable if it is full, and stalls while background work is too far behind.
     fn make_room(&self, log: &mut Log, bytes: usize) -> Result<()> {
         let mut stopped = false;
         loop {
@@ -156,7 +155,7 @@ impl Engine {
         }
     }
 
-    /// Makes all that was written durable.
+    /// Syncs the WAL.
     pub(crate) fn sync_log(&self) -> Result<()> {
         let mut log = self.lock_log();
         self.health.check()?;
@@ -165,7 +164,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Lets the log thread sync when it is time.
+    /// Schedules a sync on the WAL thread after the sync interval.
     fn sync_later(&self) {
         if self.runner == Runner::Manual {
             self.unsynced.store(true, Ordering::Relaxed);
@@ -179,7 +178,7 @@ impl Engine {
         }
     }
 
-    /// Lets a short time pass, or remembers to.
+    /// Adds to the accumulated write delay, and sleeps once that is long enough.
     fn delay(&self, log: &mut Log, delay: Duration) {
         log.owed += delay;
         if self.runner == Runner::Threads && log.owed >= LEAST_SLEEP {
@@ -190,7 +189,7 @@ impl Engine {
         }
     }
 
-    /// Waits until something was flushed or compacted. Gives whether that can have helped.
+    /// Waits for a flush or compaction. Returns `false` if no progress is possible.
     fn wait_for_background(&self, memtable_bytes: usize, bytes: usize) -> Result<bool> {
         let helped = match self.runner {
             Runner::Manual => self.run_background(),
@@ -198,7 +197,7 @@ impl Engine {
                 let sealed = self.views.load().sealed.len();
                 let now = || self.views.load().sealed.len();
                 let goes_on = || self.pace(memtable_bytes, bytes) != Pace::Wait;
-                // Whatever the pace says: a full memtable waits until there is room beside it.
+                // Regardless of pacing, a full memtable must wait until it can be sealed.
                 let full = memtable_bytes >= self.options.memtable_bytes;
                 let is_over = || match full {
                     true => now() + 1 < self.options.memtables,
@@ -212,8 +211,8 @@ impl Engine {
         Ok(helped)
     }
 
-    /// Begins a new log segment and a new memtable; the old one is to be written to a table. Does
-    /// nothing if it is empty.
+    /// Seals the active memtable for flushing, and starts a new memtable and WAL segment. Does
+    /// nothing if the memtable is empty.
     pub(crate) fn seal(&self, log: &mut Log) -> Result<()> {
         if log.memtable.is_empty() {
             return Ok(());
@@ -222,7 +221,7 @@ impl Engine {
         let memtable = Arc::new(Memtable::with_room(self.options.memtable_bytes));
         let full = std::mem::replace(&mut log.memtable, memtable.clone());
         let (last, next_log) = (log.writer.last_sequence(), log.writer.number());
-        assert_eq!(full.largest_sequence(), Some(last), "what is in the log is in the memtable");
+        assert_eq!(full.largest_sequence(), Some(last), "the memtable must contain the last write in the WAL");
         let sealed = Sealed { memtable: full, last, next_log };
         self.publish(|view| {
             let sealed = std::iter::once(sealed).chain(view.sealed.iter().cloned()).collect();
@@ -232,14 +231,14 @@ impl Engine {
         Ok(())
     }
 
-    /// Seals the log: what is in it is durable, and nothing will be appended.
+    /// Seals the WAL: makes it durable and ends appends.
     pub(crate) fn seal_log(&self) -> Result<()> {
         let mut log = self.lock_log();
         self.health.check()?;
         log.writer.seal().inspect_err(|error| self.poison(error))
     }
 
-    /// Goes on in a new log segment.
+    /// Rotates to a new WAL segment.
     fn begin_segment(&self, log: &mut Log) -> Result<()> {
         let number = self.new_number();
         let (path, spare) = (names::log(&self.dir, number), lock(&self.spare).take());
@@ -254,13 +253,13 @@ impl Engine {
         Ok(())
     }
 
-    /// How much room a log segment has from the beginning, and gets whenever it needs more. It is
-    /// read to its end when the database is opened, so it should not have much more than is needed.
+    /// Returns the initial size and growth step of a WAL segment. Recovery reads each segment to
+    /// its end, so segments should not be much larger than necessary.
     pub(crate) fn segment_room(options: &Options) -> u64 {
         (options.memtable_bytes as u64).min(SEGMENT_ROOM)
     }
 
-    /// Exchanges the view for the next.
+    /// Replaces the current view.
     pub(crate) fn publish(&self, next: impl FnOnce(&View) -> View) {
         self.views.update(|view| {
             let next = next(view);

@@ -1,4 +1,4 @@
-//! How a range is compacted because somebody asks for it, in that caller's thread.
+//! Manual compaction of a key range, on the caller's thread.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,12 +12,12 @@ use crate::options::LEVELS;
 use crate::version::{File, Version, hides};
 
 impl Engine {
-    /// Compacts what overlaps a range, level by level, and then rewrites what could still become
-    /// smaller.
+    /// Compacts the tables that overlap a range, level by level, then rewrites those that could
+    /// still shrink.
     pub(crate) fn compact_range(&self, edges: &Edges) -> Result<()> {
         self.flush_all()?;
         let (first, last) = bounds(edges);
-        // Tables from here on are results of this.
+        // Skip tables from this number on: they are outputs of this compaction.
         let newest = self.next_file.load(Ordering::Relaxed);
         for level in 0..LEVELS - 1 {
             self.compact_when_free(|version, busy| {
@@ -42,7 +42,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Does a compaction, waiting for those that are in the way. Gives whether there was one to do.
+    /// Runs one compaction, first waiting for conflicting ones. Returns whether there was one to
+    /// run.
     fn compact_when_free(
         &self,
         choose: impl Fn(&Version, &Busy) -> Option<Result<Pick, Meets>>,
@@ -75,8 +76,8 @@ impl Engine {
     }
 }
 
-/// The first key of a range, and the last; or one before and one behind, which compacts a little
-/// more than asked.
+/// Returns the bounds of a range as inclusive keys. Treating exclusive bounds as inclusive compacts
+/// slightly more than requested.
 pub(super) fn bounds(edges: &Edges) -> (&[u8], Option<&[u8]>) {
     let last = (edges.upper.kind != EdgeKind::Open).then_some(edges.upper.key.as_slice());
     (&edges.lower.key, last)

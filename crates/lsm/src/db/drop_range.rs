@@ -1,6 +1,5 @@
-//! How a range of keys is dropped at once: what is in memory goes into tables first, then one edit
-//! of the manifest hides all that the tables have of the range. Tables that have nothing else leave
-//! with the same edit.
+//! Range deletion. The memtables are flushed first, and then one manifest edit hides the range in
+//! all tables. The same edit removes tables that lie entirely within the range.
 
 use super::engine::Engine;
 use crate::compaction::pick::rewrite;
@@ -9,10 +8,10 @@ use crate::iter::{EdgeKind, Edges};
 use crate::version::Dropped;
 
 impl Engine {
-    /// Drops all keys of a range, as of now.
+    /// Deletes all keys that are currently in the range.
     pub(crate) fn drop_range(&self, edges: &Edges) -> Result<()> {
-        // No write comes in between, so all that is dropped is in tables, and nothing else has
-        // those sequence numbers.
+        // Holding the WAL lock blocks writes, so all dropped entries are in tables and later writes
+        // get higher sequence numbers.
         let mut log = self.lock_log();
         self.check()?;
         self.seal(&mut log).inspect_err(|error| self.poison(error))?;
@@ -20,7 +19,7 @@ impl Engine {
         self.flush_upto(upto)?;
         let Some(range) = dropped(edges, self.new_number(), upto) else { return Ok(()) };
 
-        // Tables that are being compacted stay; what becomes of them is compacted again.
+        // Skip tables under compaction. Their outputs will be compacted again.
         let mut state = self.jobs.state();
         let mut picks = Vec::new();
         for (level, file) in self.views.load().version.files() {
@@ -32,7 +31,7 @@ impl Engine {
                 picks.push(rewrite(level, file.clone()));
             }
         }
-        // They may be neighbours on one level, so they are reserved together.
+        // The picks may overlap within a level, so reserve them together.
         let reservations: Vec<u64> =
             picks.iter().map(|pick| state.busy.reserve_together(pick)).collect();
         drop(state);
@@ -41,7 +40,7 @@ impl Engine {
                 edit.removed
                     .extend(picks.iter().map(|pick| (pick.level, pick.inputs[0].meta.number)));
                 let mut dropped = version.dropped.to_vec();
-                // A range inside the new one has nothing more to say.
+                // Ranges contained in the new one are redundant.
                 dropped.retain(|old| !range.includes(old));
                 dropped.push(range);
                 edit.dropped = Some(dropped);
@@ -55,8 +54,7 @@ impl Engine {
     }
 }
 
-/// The range as it is remembered: from its first key to before its end. None if there can be no key
-/// in it.
+/// Converts `edges` to the stored, half-open form. Returns `None` if the range is empty.
 fn dropped(edges: &Edges, id: u64, upto: u64) -> Option<Dropped> {
     let mut start = edges.lower.key.clone();
     if edges.lower.kind == EdgeKind::Excluded {

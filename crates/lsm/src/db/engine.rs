@@ -1,5 +1,6 @@
-//! Owns the parts of an open database and what several of its tasks need. Locks are taken in this
-//! order, and none of them by readers: the log, the manifest, the state of the jobs, the next view.
+//! The shared state of an open database.
+//!
+//! Lock order: WAL, manifest, job state, next view. Readers take none of these locks.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,23 +24,23 @@ use crate::version::manifest::Manifest;
 use crate::version::{Home, Version};
 use crate::write::Queue;
 
-/// Called with the times of each group of batches.
+/// Callback that receives the timings of each group commit.
 pub(crate) type OnGroup = Box<dyn Fn(GroupTimes) + Send + Sync>;
 
-/// Everything an open database has.
+/// The state of an open database.
 pub(crate) struct Engine {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) options: Options,
     pub(crate) runner: Runner,
     pub(crate) filter: Option<Arc<dyn CompactionFilter>>,
-    /// When it was opened; none if no clock is to be read.
+    /// When the database was opened, or `None` if the clock must not be read.
     pub(crate) started: Option<Instant>,
     pub(crate) home: Arc<Home>,
     pub(crate) queue: Queue,
     pub(crate) log: Mutex<Log>,
     pub(crate) on_group: Option<OnGroup>,
-    /// How long the last group took, until that is told.
+    /// Timings of the last group commit, until they are passed to `on_group`.
     pub(crate) group_times: Mutex<Option<GroupTimes>>,
     pub(crate) manifest: Mutex<Manifest>,
     pub(crate) views: Views,
@@ -49,34 +50,32 @@ pub(crate) struct Engine {
     pub(crate) pressures: Pressures,
     pub(crate) bucket: Mutex<TokenBucket>,
     pub(crate) counters: Counters,
-    /// When users have written so many bytes, compactions are tried again that only give back room.
+    /// Compactions that only reclaim space are suspended until `user_bytes` reaches this value.
     pub(crate) shrink_after: AtomicU64,
-    /// When what was written with [`Durability::Interval`](crate::Durability::Interval) is to be
-    /// synced.
+    /// Deadline for syncing writes made with [`Durability::Interval`](crate::Durability::Interval).
     pub(crate) sync_due: Mutex<Option<Instant>>,
-    /// Whether anything is to be synced, where there is no clock.
+    /// Whether a sync is pending. Replaces `sync_due` when there is no clock.
     pub(crate) unsynced: AtomicBool,
-    /// Log segments that have not been retired, oldest first.
+    /// Live WAL segments, oldest first.
     pub(crate) logs: Mutex<Vec<u64>>,
-    /// Those of them, before the newest, that are not synced.
+    /// The unsynced live segments, excluding the active one.
     pub(crate) older: Arc<Older>,
-    /// A log segment that nobody needs any more, and that is synced, for the next one to be made
-    /// of.
+    /// An obsolete, synced WAL segment that is kept for recycling.
     pub(crate) spare: Mutex<Option<PathBuf>>,
-    /// The number of the next file.
+    /// The next file number.
     pub(crate) next_file: AtomicU64,
     pub(crate) closed: AtomicBool,
-    /// Keeps other processes out.
+    /// The directory lock, which excludes other processes.
     pub(crate) guard: Mutex<Option<Box<dyn Send + Sync>>>,
 }
 
 impl Engine {
-    /// A number that no file has had.
+    /// Allocates an unused file number.
     pub(crate) fn new_number(&self) -> u64 {
         self.next_file.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// How many bytes of edits a manifest has room for before it is rewritten.
+    /// Returns how many bytes of edits a manifest can hold before it is rewritten.
     pub(crate) fn manifest_room(options: &Options) -> u64 {
         (options.memtable_bytes as u64).min(1 << 20)
     }
@@ -95,7 +94,7 @@ impl Engine {
         lock(&self.manifest)
     }
 
-    /// Fails if the database was closed, or takes no writes any more.
+    /// Fails if the database is closed or poisoned.
     pub(crate) fn check(&self) -> Result<()> {
         if self.closed.load(Ordering::Acquire) {
             return Err(Error::Invalid("the database is closed"));
@@ -103,15 +102,14 @@ impl Engine {
         self.health.check()
     }
 
-    /// Remembers a failure, so that nothing more is acknowledged, and lets nobody wait for what
-    /// will not come.
+    /// Records a failure so that no further write is acknowledged, and wakes all waiting threads.
     pub(crate) fn poison(&self, error: &Error) {
         self.health.poison(error);
         self.jobs.finish(|_| {});
     }
 }
 
-/// What a panicking thread held is not believed to be broken: it poisons the database besides.
+/// Locks `mutex`, ignoring mutex poisoning: a panicking thread poisons the database instead.
 pub(crate) fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

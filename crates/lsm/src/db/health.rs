@@ -1,6 +1,6 @@
-//! Owns whether the database still takes writes. The first failure decides, for ever: after a write
-//! or a sync has failed nobody knows what is on the disk, and going on could acknowledge what is
-//! lost.
+//! Tracks whether the database still accepts writes. The first failure poisons it until it is
+//! reopened: after a failed write or sync the on-disk state is unknown, and continuing could
+//! acknowledge lost writes.
 
 use std::sync::{Arc, OnceLock};
 
@@ -19,7 +19,7 @@ impl Health {
         Self { poison: OnceLock::new(), on_failure }
     }
 
-    /// Fails if something failed before.
+    /// Fails if the database is poisoned.
     pub(crate) fn check(&self) -> Result<()> {
         self.poison.get().map_or(Ok(()), |why| Err(Error::Poisoned(why.clone())))
     }
@@ -28,7 +28,7 @@ impl Health {
         self.poison.get().is_some()
     }
 
-    /// Remembers the first failure.
+    /// Records the first failure.
     pub(crate) fn poison(&self, error: &Error) {
         let why = match error {
             Error::Poisoned(why) => why.clone(),

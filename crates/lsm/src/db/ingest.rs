@@ -1,5 +1,5 @@
-//! How many entries come in at once, past log and memtable: they are written to tables, which
-//! become part of the database by one edit.
+//! Bulk ingestion. Entries bypass the WAL and the memtable: they are written to tables, which a
+//! single manifest edit installs.
 
 use core::fmt;
 use std::sync::Arc;
@@ -16,11 +16,11 @@ use crate::options::{LAST_LEVEL, LEVELS};
 use crate::table::TableBuilder;
 use crate::version::{File, FileMeta};
 
-/// Entries that are written to be ingested. Dropped without [`finish`](Self::finish), it was in
-/// vain.
+/// Stages entries for bulk ingestion. Dropping it without calling [`finish`](Self::finish) discards
+/// them.
 pub struct IngestWriter {
     engine: Arc<Engine>,
-    /// A table of what was added, without the sequence number that it will have.
+    /// A staging table of the added entries, which have no sequence number yet.
     staged: Option<(u64, TableBuilder)>,
     last: Vec<u8>,
     internal: Vec<u8>,
@@ -31,19 +31,20 @@ impl IngestWriter {
         Self { engine: engine.clone(), staged: None, last: Vec::new(), internal: Vec::new() }
     }
 
-    /// Adds an entry. Keys come in ascending order, each once.
+    /// Adds an entry. Keys must be strictly ascending.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the key is not behind the one before, or too long, or the value is.
+    /// Returns [`Error::Invalid`] if the key is not greater than the previous one, or if the key or
+    /// value is too long.
     pub fn put(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<()> {
         let (key, value) = (key.as_ref(), value.as_ref());
         if key <= self.last.as_slice() {
             return Err(Error::Invalid(
-                "keys to be ingested come in ascending order, and are not empty",
+                "ingested keys must be non-empty and strictly ascending",
             ));
         }
         if key.len() > crate::MAX_KEY || value.len() > crate::MAX_VALUE {
-            return Err(Error::Invalid("a key is at most 64 KiB long, a value 1 GiB"));
+            return Err(Error::Invalid("a key must be at most 64 KiB long, and a value at most 1 GiB"));
         }
         let (_, table) = match &mut self.staged {
             Some(staged) => staged,
@@ -62,11 +63,11 @@ impl IngestWriter {
         Ok(())
     }
 
-    /// Makes all entries part of the database, at once and durably. They replace what the keys had.
-    /// Other writers wait meanwhile. Gives the sequence number that they have.
+    /// Commits all entries atomically and durably, overwriting existing values, and returns their
+    /// sequence number. Other writers are blocked in the meantime.
     ///
     /// # Errors
-    /// As of [`Db::write`](crate::Db::write).
+    /// Same as [`Db::write`](crate::Db::write).
     pub fn finish(mut self) -> Result<Sequence> {
         let engine = &self.engine;
         engine.check()?;
@@ -75,7 +76,7 @@ impl IngestWriter {
         };
         let finished = table.finish().inspect_err(|_| engine.remove_begun(&[number]))?;
         let staged = File::new(file_meta(number, finished, 0), &engine.home);
-        // It is deleted once its entries are in tables of the database.
+        // The staging table is deleted once its entries have been copied to the final tables.
         staged.remove();
         engine.take_in(&staged)
     }
@@ -130,8 +131,9 @@ impl Engine {
         });
         taken?;
 
-        // The log goes on behind the number that was used; with a new segment, since within one
-        // numbers have no gaps. That all before is durable, the edit has said.
+        // The WAL resumes after the ingested sequence number. That needs a new segment, because
+        // sequence numbers within a segment are contiguous. The edit has recorded that all earlier
+        // writes are durable.
         let number = self.new_number();
         let path = names::log(&self.dir, number);
         let segment =
@@ -145,8 +147,8 @@ impl Engine {
         Ok(sequence)
     }
 
-    /// Writes staged entries anew, with their sequence number, and gives the numbers of the files
-    /// that it has begun.
+    /// Rewrites the staged entries with their sequence number, recording the numbers of the files
+    /// it creates in `created`.
     fn write_staged(
         &self,
         staged: &Arc<File>,

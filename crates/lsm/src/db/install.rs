@@ -1,6 +1,6 @@
-//! How the set of tables changes. The order is always the same: the new tables are durable, then
-//! the names of their files, then the edit in the manifest, then readers see the change, and only
-//! then what was replaced is deleted.
+//! Installs changes to the set of tables, always in this order: sync the new tables, sync the
+//! directory, append the edit to the manifest, publish the version to readers, and only then delete
+//! the replaced tables.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,8 +13,8 @@ use crate::version::manifest::Manifest;
 use crate::version::{Edit, File, FileMeta, Version};
 
 impl Engine {
-    /// Makes a change durable and then visible; `flushed` is the memtable that is in a table from
-    /// then on. If that fails the database is poisoned.
+    /// Makes a change durable and then visible. `flushed` is the memtable that the change replaces
+    /// with a table. A failure poisons the database.
     pub(crate) fn install(
         &self,
         change: impl FnOnce(&Version, &mut Edit),
@@ -31,7 +31,7 @@ impl Engine {
         flushed: Option<&Sealed>,
     ) -> Result<()> {
         self.health.check()?;
-        // Only the holder of the manifest changes the version, so this one stays the newest.
+        // The version only changes under the manifest lock, so this one stays current.
         let version = self.views.load().version.clone();
         let mut edit = version.edit(0);
         change(&version, &mut edit);
@@ -63,7 +63,7 @@ impl Engine {
             version: next.clone(),
         });
         for (_, number) in &edit.removed {
-            // One that was moved is still there, on another level.
+            // A moved table is still live in another level.
             if !edit.added.iter().any(|(_, meta)| meta.number == *number)
                 && let Some((_, file)) =
                     version.files().find(|(_, file)| file.meta.number == *number)
@@ -80,10 +80,10 @@ impl Engine {
             let same = version.files().find(|(_, file)| moved && file.meta.number == meta.number);
             same.map_or_else(|| File::new(meta.clone(), &self.home), |(_, file)| file.clone())
         };
-        version.apply(edit, file).expect("our own edits fit the version they are made for")
+        version.apply(edit, file).expect("an edit applies to the version it was built for")
     }
 
-    /// Begins a new manifest with the whole of a version.
+    /// Starts a new manifest with a full snapshot of `version`.
     fn rewrite(&self, manifest: &mut Manifest, version: &Version) -> Result<()> {
         let number = self.new_number();
         let whole = version.whole(self.next_file.load(Ordering::Relaxed));
@@ -98,13 +98,12 @@ impl Engine {
         self.delete(&names::manifest(&self.dir, old.number()))
     }
 
-    /// Deletes a file that nobody needs any more. If the machine crashes before that is durable, it
-    /// is deleted when the database is opened.
+    /// Deletes an obsolete file. If a crash undoes the deletion, the next open repeats it.
     pub(crate) fn delete(&self, path: &std::path::Path) -> Result<()> {
         self.disk.remove(path).map_err(|error| Error::io("remove", path, error))
     }
 
-    /// Deletes the tables that nobody uses any more. Gives whether there were any.
+    /// Deletes obsolete tables, and returns whether there were any.
     pub(crate) fn clean(&self) -> Result<bool> {
         let garbage = self.home.take_garbage();
         for number in &garbage {
@@ -113,8 +112,8 @@ impl Engine {
         Ok(!garbage.is_empty())
     }
 
-    /// Keeps one of the logs below a number to be used again, and deletes the others. One that is
-    /// not synced is deleted, so that the system need not write it.
+    /// Retires the WAL segments numbered less than `below`: keeps one for recycling and deletes the
+    /// rest. Unsynced segments are always deleted, which spares the OS from writing them back.
     pub(crate) fn retire_logs(&self, below: u64) -> Result<()> {
         let mut logs = lock(&self.logs);
         while logs.first().is_some_and(|number| *number < below) {

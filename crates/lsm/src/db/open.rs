@@ -1,7 +1,6 @@
-//! How a database is opened: the manifest says which tables there are, the logs what else was
-//! written (see [`recovery`]). Nothing old is ever written to, so a crash on the
-//! way changes nothing; and what is left over from before is deleted only when a new manifest does
-//! without it in a durable way.
+//! Opens a database. The manifest lists the tables, and the WAL holds the remaining writes (see
+//! [`recovery`]). Existing files are never modified, so a crash during open is harmless. Obsolete
+//! files are only deleted once a new manifest that omits them is durable.
 
 mod recovery;
 
@@ -32,29 +31,29 @@ use crate::options::{Options, TokenBucket};
 use crate::version::manifest::{self, Manifest};
 use crate::version::{Edit, File, Home, Version};
 
-/// What is needed to open a database.
+/// Parameters for opening a database.
 pub(crate) struct Opening {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) options: Options,
     pub(crate) runner: Runner,
     pub(crate) filter: Option<Arc<dyn CompactionFilter>>,
-    /// Tables to go on without, if they are damaged.
+    /// Tables to quarantine if they are corrupt.
     pub(crate) aside: Vec<PathBuf>,
     pub(crate) on_failure: Option<OnFailure>,
     pub(crate) on_group: Option<OnGroup>,
 }
 
-/// What was found.
+/// The state found in the directory.
 struct Found {
     version: Version,
-    /// No file has this number or a higher one.
+    /// Greater than every file number in use.
     next_file: u64,
     names: Vec<(String, FileName)>,
 }
 
 impl Engine {
-    /// Opens a database, or makes a new one.
+    /// Opens a database, creating it if it does not exist.
     pub(crate) fn open(opening: Opening) -> Result<Arc<Self>> {
         let Opening { disk, dir, options, runner, filter, aside, on_failure, on_group } = opening;
         options.validate()?;
@@ -108,7 +107,7 @@ impl Engine {
     }
 }
 
-/// What an opening has made of what it found.
+/// The state after recovery.
 struct Renewed {
     version: Version,
     next_file: u64,
@@ -121,7 +120,7 @@ struct Renewed {
     torn: u64,
 }
 
-/// Gets back what the logs hold, and begins a new log and a new manifest.
+/// Replays the WAL, then starts a new WAL segment and a new manifest.
 fn renew(
     home: &Arc<Home>,
     options: &Options,
@@ -132,9 +131,9 @@ fn renew(
     let version = aside::set_aside(home, options, version, aside, &mut next_file)?;
     let recovered = Recovery::new(home, options, &version, &mut next_file).run(&names)?;
 
-    // The tables are durable, and what is only in logs is too; the new log's directory sync makes
-    // the tables' names so, and the log is there before the manifest names it. Until then it is not
-    // used.
+    // The tables are durable, as are the writes that exist only in the WAL. Creating the new
+    // segment syncs the directory, which also makes the tables' names durable. The segment must
+    // exist before the manifest refers to it, and is not used until then.
     let (log_number, manifest_number) = (next_file, next_file + 1);
     next_file += 2;
     let (path, room) = (names::log(dir, log_number), Engine::segment_room(options));
@@ -154,8 +153,8 @@ fn renew(
     Ok(Renewed { version, next_file, memtable, sealed, writer, manifest, logs, last, torn })
 }
 
-/// Deletes what an opening has made in vain, from this number on, unless it came so far that it is
-/// in force: on a full disk, each further attempt would need more room.
+/// Deletes the files that a failed open created, numbered `first` or higher, unless its manifest
+/// has already become current. Otherwise each retry on a full disk would need more space.
 fn remove_begun(home: &Home, first: u64) {
     let (disk, dir) = (&*home.disk, &*home.dir);
     let is_new = |name: FileName| name.number().is_some_and(|number| number >= first);
@@ -170,7 +169,7 @@ fn remove_begun(home: &Home, first: u64) {
     }
 }
 
-/// Makes the directory if need be, and keeps others out of it.
+/// Creates the directory if necessary, and locks it.
 pub(super) fn lock_dir(disk: &dyn Disk, dir: &Path) -> Result<Box<dyn Send + Sync>> {
     disk.create_dir(dir).map_err(|error| Error::io("create", dir, error))?;
     if let Some(parent) = dir.parent() {
@@ -182,7 +181,7 @@ pub(super) fn lock_dir(disk: &dyn Disk, dir: &Path) -> Result<Box<dyn Send + Syn
     })
 }
 
-/// The names in a directory that are ours.
+/// Lists the database files in a directory.
 pub(super) fn our_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<(String, FileName)>> {
     let names = disk.list(dir).map_err(|error| Error::io("list", dir, error))?;
     Ok(names
@@ -191,20 +190,21 @@ pub(super) fn our_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<(String, File
         .collect())
 }
 
-/// Reads the manifest, and looks whether all files it names are there, but for these tables.
+/// Reads the manifest and checks that all the files it lists exist, except for the tables in
+/// `quarantine`.
 fn find(home: &Arc<Home>, aside: &BTreeSet<u64>) -> Result<Found> {
     let (disk, dir) = (&*home.disk, &*home.dir);
     let names = our_files(disk, dir)?;
     let mut next_file =
         names.iter().filter_map(|(_, name)| name.number()).max().map_or(1, |number| number + 1);
     let Some(edits) = manifest::read(disk, dir)? else {
-        // A new database gets its first table, and its first batch, only after its manifest.
+        // A new database writes its manifest before its first table or batch.
         let data = |name: FileName| matches!(name, FileName::Table(_));
         if names.iter().any(|(_, name)| data(*name)) || has_batches(home, &names)? {
             return Err(Error::corruption(
                 &names::current(dir),
                 0,
-                "it is missing, although there are data",
+                "the file is missing, but the directory contains data",
             ));
         }
         return Ok(Found { version: Version::empty(), next_file, names });
@@ -226,13 +226,13 @@ fn find(home: &Arc<Home>, aside: &BTreeSet<u64>) -> Result<Found> {
         return Err(Error::corruption(
             &names::log(dir, version.log_number),
             0,
-            "the log is missing",
+            "the WAL segment is missing",
         ));
     }
     Ok(Found { version, next_file, names })
 }
 
-/// Whether a log has a batch.
+/// Returns whether any WAL segment contains a batch.
 fn has_batches(home: &Home, names: &[(String, FileName)]) -> Result<bool> {
     for (_, name) in names {
         if let FileName::Log(number) = name {
@@ -251,7 +251,8 @@ fn has_batches(home: &Home, names: &[(String, FileName)]) -> Result<bool> {
     Ok(false)
 }
 
-/// Deletes what the version has no use for, but for the logs whose batches are in memory.
+/// Deletes the files that `version` does not reference, except for the WAL segments in `logs`,
+/// whose writes are not flushed yet.
 fn delete_leftovers(
     disk: &dyn Disk,
     dir: &Path,
@@ -263,11 +264,11 @@ fn delete_leftovers(
     for (name, parsed) in names {
         let obsolete = match parsed {
             FileName::Current | FileName::Lock => false,
-            // These are as they were found before the new ones were made.
+            // `names` was listed before the new manifest was created.
             FileName::Manifest(_) => true,
             FileName::Log(number) => !logs.contains(number),
             FileName::Table(number) => !used.contains(number),
-            // The one that could be there has become CURRENT meanwhile.
+            // Any `CURRENT.new` has been renamed to `CURRENT` by now.
             FileName::Unfinished => name != "CURRENT.new",
         };
         if obsolete {

@@ -1,5 +1,5 @@
-//! Owns how far the background is behind, in numbers that a writer can look at without a lock, and
-//! how fast it has been lately.
+//! Tracks the flush and compaction backlog and the recent background throughput, in atomics that
+//! writers read without a lock.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -9,12 +9,12 @@ use super::read::views::View;
 use crate::compaction::pick::debt;
 use crate::options::{Pace, Pressure};
 
-/// What the background absorbs before anything has been measured.
+/// Assumed background throughput in bytes per second, before the first measurement.
 const FIRST_GUESS: u64 = 64 << 20;
-/// Slower than that it is not believed to be: a short measurement may have met a pause.
+/// Lower bound for the throughput estimate, since a short sample may include a pause.
 const SLOWEST: u64 = 1 << 20;
 
-/// Numbers for the pace of writers.
+/// The inputs to write throttling.
 pub(crate) struct Pressures {
     flushed_tables: AtomicUsize,
     sealed_bytes: AtomicUsize,
@@ -38,7 +38,7 @@ impl Pressures {
         self.debt.load(Ordering::Relaxed)
     }
 
-    /// So many bytes of users' writes went on, in that time.
+    /// Records that background work processed `bytes` of user writes in `time`.
     pub(crate) fn drained(&self, bytes: u64, time: Duration) {
         let rate = (bytes as f64 / time.as_secs_f64().max(1e-3)) as u64;
         let before = self.drained_per_second.load(Ordering::Relaxed);
@@ -47,7 +47,7 @@ impl Pressures {
 }
 
 impl Engine {
-    /// Remembers what a new view says.
+    /// Updates the backlog from a new view.
     pub(crate) fn note_pressure(&self, view: &View) {
         let debt = debt(&view.version, &self.limits(&view.version));
         let sealed = view.sealed.iter().map(|sealed| sealed.memtable.bytes()).sum();
@@ -56,7 +56,7 @@ impl Engine {
         self.pressures.debt.store(debt, Ordering::Relaxed);
     }
 
-    /// How a write of so many bytes is slowed down, with so many in the memtable that takes it.
+    /// Returns the throttling for a write of `bytes`, given the size of the active memtable.
     pub(crate) fn pace(&self, memtable_bytes: usize, bytes: usize) -> Pace {
         let Pressures { flushed_tables, sealed_bytes, debt, drained_per_second } = &self.pressures;
         let pressure = Pressure {

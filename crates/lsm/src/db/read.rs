@@ -1,5 +1,5 @@
-//! How a key is found, and a range: in the memtables, then level by level downward, until the first
-//! version that the reader may see.
+//! Point and range reads. A lookup searches the memtables, then each level from the top, and stops
+//! at the first version visible to the reader.
 
 pub(super) mod cursors;
 pub(super) mod snapshots;
@@ -17,8 +17,7 @@ use crate::key::{Kind, Sequence};
 use crate::table::{self, Lookup, Reach};
 use crate::version::dropped::covered;
 
-/// The value of a key. It keeps in memory what it was found in: keep it no longer than needed, or
-/// copy it.
+/// The value of a key. It may pin the block it was read from, so drop it promptly or copy it.
 #[derive(Clone)]
 pub struct Value(Found);
 
@@ -68,32 +67,32 @@ impl From<Value> for Vec<u8> {
     }
 }
 
-/// What [`Db::try_get`](crate::Db::try_get) found without waiting for the disk.
+/// The result of [`Db::try_get`](crate::Db::try_get), which does not block on the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TryGet {
     /// The key's value.
     Found(Value),
-    /// The key has no value.
+    /// The key does not exist.
     Absent,
-    /// A file must be read to know: [`Db::get`](crate::Db::get) does so.
+    /// The lookup needs a disk read. Use [`Db::get`](crate::Db::get).
     WouldRead,
 }
 
 impl Engine {
-    /// What a key has at a moment, or now.
+    /// Returns the value of a key at `snapshot`, or its latest value.
     pub(crate) fn get(&self, key: &[u8], snapshot: Option<Sequence>) -> Result<Option<Value>> {
         let view = self.views.load();
-        // After the view: it has everything up to some moment, and of that the reader sees what is
-        // visible.
+        // Load this after the view. The view holds a prefix of the write history, and the reader
+        // sees the published part of it.
         let at = snapshot.unwrap_or_else(|| self.snapshots.visible());
         match find(&view, key, at, Reach::Disk)? {
             Lookup::Found(value) => Ok(Some(value)),
             Lookup::Absent => Ok(None),
-            Lookup::OnDisk => unreachable!("the disk may be read"),
+            Lookup::OnDisk => unreachable!("disk reads are allowed"),
         }
     }
 
-    /// What a key has now, as far as that can be told within this reach.
+    /// Returns the latest value of a key, if it can be determined within `reach`.
     pub(crate) fn try_get(&self, key: &[u8], reach: Reach) -> Result<TryGet> {
         let view = self.views.load();
         Ok(match find(&view, key, self.snapshots.visible(), reach)? {
@@ -113,12 +112,12 @@ impl Engine {
         let get = |key: &K| match find(&view, key.as_ref(), at, Reach::Disk)? {
             Lookup::Found(value) => Ok(Some(value)),
             Lookup::Absent => Ok(None),
-            Lookup::OnDisk => unreachable!("the disk may be read"),
+            Lookup::OnDisk => unreachable!("disk reads are allowed"),
         };
         keys.iter().map(get).collect()
     }
 
-    /// The entries of a range at a moment, or now.
+    /// Returns the entries of a range at `snapshot`, or the latest ones.
     pub(crate) fn range(&self, edges: Edges, snapshot: Option<Sequence>) -> Range {
         let view = self.views.load();
         let at = snapshot.unwrap_or_else(|| self.snapshots.visible());
@@ -134,11 +133,11 @@ impl Engine {
     }
 }
 
-/// Tables that are searched side by side: those of level 0, if compaction keeps up, and one of each
-/// of some levels.
+/// Number of table lookups that are started together: enough for L0, if compaction keeps up, and
+/// one table from each of a few levels.
 const BEGUN_TOGETHER: usize = 8;
 
-/// Goes from what is newest to what is oldest; the first version found is the one.
+/// Searches from the newest source to the oldest, and returns the first version found.
 fn find(view: &View, key: &[u8], at: Sequence, reach: Reach) -> Result<Lookup<Value>> {
     let memtables =
         std::iter::once(&view.memtable).chain(view.sealed.iter().map(|sealed| &sealed.memtable));
@@ -159,8 +158,8 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach) -> Result<Lookup<Va
         version.levels[0].iter().filter(|file| file.meta.overlaps(key, key)).map(|file| &**file);
     let mut files =
         flushed.chain((1..version.levels.len()).filter_map(|level| version.holding(level, key)));
-    // An absent key is looked for in all of them: the searches begin together, so that memory is
-    // waited for once.
+    // An absent key is looked up in every table. Start the lookups together so that their cache
+    // misses overlap.
     let begun: [_; BEGUN_TOGETHER] = std::array::from_fn(|_| {
         let file = files.next()?;
         Some((file, file.opened().map(|table| table.search(key, hash, at))))
@@ -185,9 +184,11 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach) -> Result<Lookup<Va
     Ok(Lookup::Absent)
 }
 
-/// The database as it was at one moment, for as long as this lives. Cheap to make. Compactions keep
-/// what it sees, so one that is kept for long costs room on the disk. What
-/// [`Db::drop_range`](crate::Db::drop_range) drops, snapshots no longer see either.
+/// A point-in-time view of the database.
+///
+/// Snapshots are cheap to create. Compaction keeps every version that a snapshot can see, so a
+/// long-lived one costs disk space. [`Db::drop_range`](crate::Db::drop_range) also removes keys
+/// from existing snapshots.
 pub struct Snapshot {
     engine: Arc<Engine>,
     sequence: Sequence,
@@ -198,34 +199,34 @@ impl Snapshot {
         Self { engine: engine.clone(), sequence: engine.snapshots.hold() }
     }
 
-    /// The number of the last write that it sees.
+    /// Returns the sequence number of the last write that the snapshot sees.
     #[must_use]
     pub fn sequence(&self) -> Sequence {
         self.sequence
     }
 
-    /// The value that a key had.
+    /// Returns the value of a key in the snapshot.
     ///
     /// # Errors
-    /// When a file cannot be read, or is damaged.
+    /// Fails if a file is unreadable or corrupt.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Value>> {
         self.engine.get(key.as_ref(), Some(self.sequence))
     }
 
-    /// The values that several keys had.
+    /// Returns the values of several keys in the snapshot.
     ///
     /// # Errors
-    /// When a file cannot be read, or is damaged.
+    /// Fails if a file is unreadable or corrupt.
     pub fn multi_get<K: AsRef<[u8]>>(&self, keys: &[K]) -> Result<Vec<Option<Value>>> {
         self.engine.multi_get(keys, Some(self.sequence))
     }
 
-    /// The entries that a range of keys had.
+    /// Iterates over a key range in the snapshot.
     pub fn range<K: AsRef<[u8]> + ?Sized>(&self, range: impl core::ops::RangeBounds<K>) -> Range {
         self.engine.range(Edges::new(&range), Some(self.sequence))
     }
 
-    /// The entries that there were of all keys that begin with this.
+    /// Iterates over all keys with this prefix in the snapshot.
     pub fn prefix(&self, prefix: impl AsRef<[u8]>) -> Range {
         self.engine.range(Edges::prefix(prefix.as_ref()), Some(self.sequence))
     }

@@ -1,6 +1,6 @@
-//! How what can still be read of a damaged database becomes a database again. All tables and logs
-//! are read as far as they can be, and what they have is written to new tables under a new
-//! manifest; then the old files are moved aside. Until that, nothing is changed.
+//! Rebuilds a corrupt database from its readable data. All tables and WAL segments are read as far
+//! as possible and rewritten to new tables under a new manifest. The old files are not touched
+//! until that is done; then they are quarantined or deleted.
 
 pub(super) mod aside;
 mod salvage;
@@ -26,37 +26,38 @@ use crate::table::{Table, TableBuilder};
 use crate::version::manifest::{self, Manifest};
 use crate::version::{Edit, File, Home, Version};
 
-/// What a repair found.
+/// The result of a repair.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Repaired {
-    /// Tables that were whole.
+    /// Number of intact tables.
     pub tables: u64,
-    /// Batches that were read from logs.
+    /// Number of batches read from the WAL.
     pub batches: u64,
-    /// Keys that the database has now.
+    /// Number of keys in the repaired database.
     pub keys: u64,
-    /// What was wrong, each with its file and place.
+    /// The errors found, each with its file and offset.
     pub problems: Vec<Error>,
-    /// Damaged files, where they are now.
+    /// The new paths of the corrupt files.
     pub quarantined: Vec<PathBuf>,
 }
 
-/// Makes a database of what can be read of a damaged one; it must not be open. Takes as long as
-/// reading and writing everything, and as much room again. Of a damaged file what lies before and
-/// behind the damage is used. A key whose newest version is lost may have an older value, or be
-/// there although it was deleted.
+/// Rebuilds a corrupt database from its readable data. The database must not be open.
+///
+/// Repair rewrites all data, and needs free space equal to the database size. From a corrupt table
+/// it salvages the entries before and after the corruption. A key whose newest version is lost may
+/// revert to an older value, or reappear after a delete.
 ///
 /// # Errors
-/// If the database is open, or what was found cannot be written.
+/// Fails if the database is open, or if the salvaged data cannot be written.
 pub fn repair(dir: impl AsRef<Path>, options: &Options) -> Result<Repaired> {
     repair_on(Arc::new(RealDisk), dir, options)
 }
 
-/// As [`repair`], on any disk.
+/// Like [`repair`], with a custom disk.
 ///
 /// # Errors
-/// As of [`repair`].
+/// Same as [`repair`].
 pub fn repair_on(
     disk: Arc<dyn Disk>,
     dir: impl AsRef<Path>,
@@ -87,7 +88,7 @@ struct Salvage<'a> {
     next_file: u64,
     sources: Vec<Box<dyn Cursor + Send>>,
     damaged: Vec<PathBuf>,
-    /// The highest sequence number that was found.
+    /// The highest sequence number found.
     last: Sequence,
     done: Repaired,
 }
@@ -102,8 +103,8 @@ impl Salvage<'_> {
         };
         let (first_log, flushed) =
             version.as_ref().map_or((0, 0), |version| (version.log_number, version.flushed));
-        // A version that names no log needs none: a repair made it, and a crash kept the logs from
-        // being removed.
+        // A version without a WAL number does not need the WAL: an earlier repair wrote it, and
+        // crashed before deleting the segments.
         let needed_from = if first_log == 0 { flushed + 1 } else { 0 };
         let mut logs: Vec<u64> = Vec::new();
         for (_, name) in names {
@@ -140,7 +141,7 @@ impl Salvage<'_> {
         Ok(self.done)
     }
 
-    /// What the manifest says, as far as it can be read; none if that is not known to be all.
+    /// Returns the version from the manifest, or `None` if it cannot be read completely.
     fn version(&mut self) -> Option<Version> {
         let disk = &*self.home.disk;
         let edits = match manifest::read(disk, &self.home.dir) {
@@ -164,8 +165,8 @@ impl Salvage<'_> {
         Some(version)
     }
 
-    /// Takes what a table has; of a damaged one what lies before the first damage and behind the
-    /// last.
+    /// Adds a table as a source. A corrupt table contributes the entries before its first
+    /// corruption and after its last.
     fn read_table(&mut self, number: u64) {
         let path = names::table(&self.home.dir, number);
         let table = match Table::open(&*self.home.disk, &path, number, self.home.cache.clone()) {
@@ -182,13 +183,13 @@ impl Salvage<'_> {
         self.sources.push(Box::new(UntilDamage::of(&table)));
     }
 
-    /// Takes what a log has from a sequence number on, up to its end or the first damage. Gives
-    /// whether there is none.
+    /// Replays a WAL segment from sequence number `from`, up to its end or its first corruption.
+    /// Returns whether it is intact.
     fn read_log(&mut self, number: u64, from: Sequence, memtable: &Memtable) -> bool {
         let path = names::log(&self.home.dir, number);
         let read = log::recover(&*self.home.disk, &path, number, 0, |first, batch| {
             for (sequence, (kind, key, value)) in (first..).zip(batch.ops()) {
-                // A log that was recovered before may overlap with the next.
+                // A previously recovered segment may overlap the next one.
                 if sequence >= from
                     && memtable.get(key, sequence).is_none_or(|(found, _, _)| found != sequence)
                 {
@@ -206,8 +207,9 @@ impl Salvage<'_> {
         whole
     }
 
-    /// Whether a log begins behind a gap because a crash took the end of one before that was never
-    /// durable, as opening the database sees it. Behind a log that is damaged everything is wanted.
+    /// Returns whether `logs` start after a gap that a crash left by losing an unsynced tail, by
+    /// the same rule as recovery. This does not apply after a corrupt segment, where all remaining
+    /// writes are salvaged.
     fn is_behind_lost_end(&self, logs: &[u64]) -> bool {
         let (disk, path) = (&*self.home.disk, |number| names::log(&self.home.dir, number));
         let Ok(Some(begins)) = log::beginning(disk, &path(logs[0]), logs[0]) else { return false };
@@ -228,7 +230,7 @@ impl Salvage<'_> {
         self.next_file - 1
     }
 
-    /// Writes everything to tables of the last level, and puts a manifest of them in force.
+    /// Writes all salvaged entries to the last level, and installs a new manifest.
     fn write(&mut self, version: Option<Version>) -> Result<()> {
         let version = version.unwrap_or_else(Version::empty);
         let options = table_options(self.options, &version, LAST_LEVEL);
@@ -274,8 +276,7 @@ impl Salvage<'_> {
         Manifest::create(disk, dir, number, &whole, self.options.memtable_bytes as u64).map(|_| ())
     }
 
-    /// Moves damaged files into a directory of their own, and deletes the others, which nobody
-    /// needs any more.
+    /// Moves corrupt files to the quarantine directory, and deletes the other old files.
     fn move_aside(&mut self, names: &[(String, FileName)]) -> Result<()> {
         let (disk, dir) = (&*self.home.disk, &*self.home.dir);
         let aside = names::damaged(dir);

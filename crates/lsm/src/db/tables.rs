@@ -1,11 +1,11 @@
-//! How tables of each level are written.
+//! Per-level table options.
 
 use super::engine::Engine;
 use crate::options::{LAST_LEVEL, Options};
 use crate::table::TableOptions;
 use crate::version::Version;
 
-/// How a table for a level is written.
+/// Returns the options for writing a table to `level`.
 pub(super) fn table_options(options: &Options, version: &Version, level: usize) -> TableOptions {
     let targets = options.level_targets(version.bytes(LAST_LEVEL));
     TableOptions {

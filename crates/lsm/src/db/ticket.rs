@@ -1,4 +1,4 @@
-//! Owns what a writer gets that does not want to wait: the outcome, later.
+//! Tickets, which deliver the result of an asynchronous write.
 
 use core::fmt;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::key::Sequence;
 use crate::options::Durability;
 use crate::write::{Callback, Completion};
 
-/// A batch that was handed over. It is written whether or not the ticket is kept.
+/// A handle to a submitted batch. Dropping it does not cancel the write.
 pub struct Ticket {
     engine: Arc<Engine>,
     done: Arc<Completion>,
@@ -27,17 +27,17 @@ impl Ticket {
         Ok(Self { engine: engine.clone(), done })
     }
 
-    /// The number of the batch's last operation once it is written, or why that failed; none as
-    /// long as that is open.
+    /// Returns the sequence number of the batch's last operation or the error, or `None` while the
+    /// write is pending.
     #[must_use]
     pub fn poll(&self) -> Option<Result<Sequence>> {
         self.done.result()
     }
 
-    /// Waits for the outcome.
+    /// Blocks until the write completes.
     ///
     /// # Errors
-    /// As of [`Db::write`](crate::Db::write).
+    /// Same as [`Db::write`](crate::Db::write).
     pub fn wait(self) -> Result<Sequence> {
         self.engine.queue.wait(&*self.engine, &self.done, false)
     }

@@ -1,4 +1,4 @@
-//! How the files of a database are checked, and counted.
+//! Table verification and metrics collection.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -8,48 +8,49 @@ use crate::error::{Error, Result};
 use crate::metrics::Metrics;
 use crate::version::File;
 
-/// What was checked, and is as it was written.
+/// Totals for the tables that passed verification.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Verified {
-    /// Tables.
+    /// Number of tables.
     pub tables: u64,
-    /// Their bytes.
+    /// Total size in bytes.
     pub bytes: u64,
-    /// Their entries.
+    /// Total number of entries.
     pub entries: u64,
 }
 
-/// What has come of [`Db::check_tables`](crate::Db::check_tables), up to its end.
+/// The result of [`Db::check_tables`](crate::Db::check_tables), up to the point where it finished
+/// or was stopped.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Checked {
-    /// What is as it was written.
+    /// Totals for the intact tables.
     pub sound: Verified,
-    /// The first damage of each table that is not.
+    /// The first corruption found in each corrupt table.
     pub damage: Vec<Error>,
 }
 
 impl Engine {
-    /// Reads every table.
+    /// Verifies every table.
     pub(crate) fn verify(&self) -> Result<Verified> {
         let Checked { sound, damage } = self.check_tables(|_| true)?;
         damage.into_iter().next().map_or(Ok(sound), Err)
     }
 
-    /// Reads every table, also behind a damaged one.
+    /// Verifies every table, continuing past corrupt ones.
     pub(crate) fn check_tables(&self, mut pace: impl FnMut(u64) -> bool) -> Result<Checked> {
         let is_ended = Cell::new(false);
         let mut pace = |bytes| {
             is_ended.set(!pace(bytes));
-            if is_ended.get() { Err(Error::Invalid("the check was ended")) } else { Ok(()) }
+            if is_ended.get() { Err(Error::Invalid("the check was cancelled")) } else { Ok(()) }
         };
         let version = self.views.load().version.clone();
         let numbers: Vec<u64> = version.files().map(|(_, file)| file.meta.number).collect();
         drop(version);
         let mut checked = Checked::default();
         for number in numbers {
-            // Held one by one: a version would keep all its files on the disk.
+            // Reference one file at a time: holding the version would keep all its files on disk.
             let find = |(_, file): &(usize, &Arc<File>)| file.meta.number == number;
             let file = self.views.load().version.files().find(find).map(|(_, file)| file.clone());
             let Some(file) = file else { continue };
@@ -67,7 +68,7 @@ impl Engine {
         Ok(checked)
     }
 
-    /// Figures of this moment, and those that were counted.
+    /// Collects the counters and the current gauges.
     pub(crate) fn metrics(&self) -> Metrics {
         let view = self.views.load();
         let mut metrics = self.counters.metrics();

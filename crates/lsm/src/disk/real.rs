@@ -1,6 +1,5 @@
-//! The operating system's file system. It turns each call of the seam into one system call or a
-//! few, and knows what to do when one is interrupted, stops half way, or is not supported; it
-//! retries nothing that failed.
+//! The operating system's file system. Each method maps to one or a few system calls. Interrupted
+//! calls, short writes and unsupported calls are handled, but failed calls are never retried.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, IoSlice};
@@ -10,7 +9,7 @@ use std::sync::Arc;
 
 use super::{Disk, DiskFile};
 
-/// How many parts go to the system in one call; what it may refuse lies at 1024 everywhere.
+/// Number of buffers per vectored write, well below the `IOV_MAX` of 1024 on all platforms.
 const PARTS_PER_CALL: usize = 64;
 
 /// The file system of the operating system.
@@ -47,7 +46,7 @@ impl Disk for RealDisk {
         }
     }
 
-    /// Names that are not UTF-8 are left out: no engine gave them.
+    /// Skips names that are not UTF-8, since the engine never creates those.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(here_if_empty(dir))? {
@@ -65,7 +64,7 @@ impl Disk for RealDisk {
         let file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
-            // The lock belongs to the open file and goes with it, also when the process is killed.
+            // The lock is released when the file is closed, even if the process is killed.
             Ok(()) => Ok(Box::new(file)),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
             Err(TryLockError::Error(error)) => Err(error),
@@ -73,7 +72,7 @@ impl Disk for RealDisk {
     }
 }
 
-/// The parent of a plain file name is the empty path, which stands for the current directory.
+/// The parent of a bare file name is the empty path, which means the current directory.
 fn here_if_empty(dir: &Path) -> &Path {
     if dir.as_os_str().is_empty() { Path::new(".") } else { dir }
 }
@@ -97,8 +96,8 @@ impl DiskFile for RealFile {
 
     fn write_all_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
         match parts {
-            // Most calls; for so small a write it matters that the system need not copy and check a
-            // list of parts.
+            // The common case. For small writes, the kernel's cost of copying and checking an iovec
+            // array is significant.
             [part] => self.file.write_all_at(part, offset),
             _ => write_all(parts, offset, |slices, offset| {
                 Ok(rustix::io::pwritev(&self.file, slices, offset)?)
@@ -106,8 +105,8 @@ impl DiskFile for RealFile {
         }
     }
 
-    /// Where the file system cannot set room aside, the file only grows: then the disk can still
-    /// turn out to be full when the room is used, which is an error like any other.
+    /// If the file system cannot preallocate, this only extends the file. A later write may then
+    /// fail on a full disk, which is handled like any other error.
     fn allocate(&self, len: u64) -> io::Result<()> {
         if self.len()? >= len { Ok(()) } else { set_aside(&self.file, len) }
     }
@@ -117,19 +116,18 @@ impl DiskFile for RealFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        // The length is part of what `fdatasync` makes durable, since the data could not be read
-        // without it.
+        // `fdatasync` also persists the length, because it is needed to read the data.
         self.file.sync_data()
     }
 }
 
-/// Writes all parts in as few calls as possible, and goes on where a call stopped half way.
+/// Writes all parts in as few calls as possible, resuming after short writes.
 fn write_all(
     parts: &[&[u8]],
     mut offset: u64,
     mut write: impl FnMut(&[IoSlice<'_>], u64) -> io::Result<usize>,
 ) -> io::Result<()> {
-    // The first part that is not written whole, and how much of it is.
+    // The first incomplete part, and the number of its bytes already written.
     let (mut part, mut written) = (0, 0);
     loop {
         while part < parts.len() && written == parts[part].len() {
@@ -161,7 +159,7 @@ fn write_all(
     }
 }
 
-/// Reads what the system holds in memory.
+/// Reads from the page cache without blocking.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 fn read_at_once(file: &File, buffer: &mut [u8], offset: u64) -> bool {
     let wanted = buffer.len();
@@ -169,13 +167,13 @@ fn read_at_once(file: &File, buffer: &mut [u8], offset: u64) -> bool {
     rustix::io::preadv2(file, parts, offset, rustix::io::ReadWriteFlags::NOWAIT) == Ok(wanted)
 }
 
-/// Nobody can tell what the system holds in memory.
+/// Non-blocking reads are not supported on this platform.
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 fn read_at_once(_file: &File, _buffer: &mut [u8], _offset: u64) -> bool {
     false
 }
 
-/// Makes a file as long as that, with the blocks behind it if the file system can.
+/// Extends a file to `len` bytes, preallocating its blocks if the file system supports that.
 #[cfg(any(target_os = "linux", target_os = "android", target_os = "freebsd"))]
 fn set_aside(file: &File, len: u64) -> io::Result<()> {
     use rustix::fs::FallocateFlags;
@@ -191,7 +189,7 @@ fn set_aside(file: &File, len: u64) -> io::Result<()> {
     }
 }
 
-/// Makes a file as long as that.
+/// Extends a file to `len` bytes.
 #[cfg(not(any(target_os = "linux", target_os = "android", target_os = "freebsd")))]
 fn set_aside(file: &File, len: u64) -> io::Result<()> {
     file.set_len(len)

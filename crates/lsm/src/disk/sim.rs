@@ -1,23 +1,22 @@
-//! A disk in memory that does all that a real one may do: it forgets what was not synced, a sector
-//! or a name at a time, crashes in the middle of a call, fails, fills up, and lies about syncs if
-//! asked to. From one seed, so that every run replays. It holds the calls and their counting;
-//! `content` says what becomes of a file's bytes, `names` what becomes of directories, `faults`
-//! when something goes wrong.
+//! An in-memory disk that simulates the failures of a real one. It loses unsynced sectors and
+//! directory entries, crashes in the middle of a call, returns errors, fills up, and can ignore
+//! syncs. All behaviour derives from one seed, so every run is reproducible. This module implements
+//! the calls; `content` models file data, `names` models directories, and `faults` schedules
+//! failures.
 //!
-//! The rules, each as harsh as a real file system or harsher:
+//! The model is at least as harsh as a real file system:
 //!
-//! - Until a file is synced, a crash leaves of each 512-byte sector any state it had since the last
-//!   sync, and of the length likewise, each for itself.
-//! - Until a directory is synced, a crash leaves any of its changes, but never the later of one
-//!   name without the earlier; a rename is one change. Syncing a file does not make its name
-//!   durable.
-//! - After a failed sync, programs see of each unsynced sector the new state or the old one, and
-//!   later syncs succeed without writing it, until it is written again ("Can Applications Recover
-//!   from fsync Failures?", Rebello et al., 2020).
-//! - A call in which the machine crashes has taken effect in part: like unsynced data, or, if it is
-//!   a sync, perhaps whole.
-//! - Reads are never short. Space is what the files are long together; that of a removed file is
-//!   free once that is durable.
+//! - After a crash, each 512-byte sector of a file independently reverts to any state it had since
+//!   the last sync. So does the file length.
+//! - A crash keeps any subset of a directory's unsynced changes, except that changes to the same
+//!   name persist in order. A rename is one change. Syncing a file does not make its name durable.
+//! - After a failed sync, readers see either the new or the old state of each unsynced sector.
+//!   Later syncs succeed without persisting that sector, until it is written again ("Can
+//!   Applications Recover from fsync Failures?", Rebello et al., 2020).
+//! - A call that is interrupted by a crash takes partial effect, like unsynced data. An interrupted
+//!   sync may have completed.
+//! - Reads are never short. Used space is the sum of the file lengths. The space of a removed file
+//!   is freed once the removal is durable.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -42,7 +41,7 @@ use file::{Inode, SimFile};
 use names::{DirId, Names};
 use random::Random;
 
-/// A simulated disk. Clones are handles to the same one.
+/// A simulated disk. Clones share the same disk.
 ///
 /// ```
 /// use std::path::Path;
@@ -69,9 +68,9 @@ struct Machine {
     faults: Faults,
     locks: BTreeSet<PathBuf>,
     last_inode: u64,
-    /// What files are long together.
+    /// Sum of the file lengths.
     used: Arc<AtomicU64>,
-    /// The sync in which the machine crashed.
+    /// The sync that the crash interrupted, if any.
     interrupted: Option<Interrupted>,
 }
 
@@ -81,7 +80,8 @@ enum Interrupted {
 }
 
 impl SimDisk {
-    /// An empty disk with a root directory. The seed decides what failing calls do.
+    /// Creates an empty disk with a root directory. The seed determines the effects of failing
+    /// calls.
     #[must_use]
     pub fn new(seed: u64) -> Self {
         Self::with(seed, Names::default(), Arc::default(), 0)
@@ -100,33 +100,33 @@ impl SimDisk {
         Self { machine: Arc::new(Mutex::new(machine)) }
     }
 
-    /// How many calls that change something were made; the first has number 1. Others have no
-    /// number, see [`Operation::changes_something`].
+    /// Returns the number of mutating calls so far. These are numbered from 1; other calls have no
+    /// number. See [`Operation::changes_something`].
     #[must_use]
     pub fn calls(&self) -> u64 {
         self.machine().faults.calls
     }
 
-    /// How many bytes programs wrote, those of failed calls included.
+    /// Returns the number of bytes written, including by failed calls.
     #[must_use]
     pub fn bytes_written(&self) -> u64 {
         self.machine().faults.bytes_written
     }
 
-    /// How many syncs there were, of files and directories.
+    /// Returns the number of file and directory syncs.
     #[must_use]
     pub fn syncs(&self) -> u64 {
         self.machine().faults.syncs
     }
 
-    /// What the files are long together, in bytes.
+    /// Returns the sum of the file lengths in bytes.
     #[must_use]
     pub fn used(&self) -> u64 {
         self.machine().used.load(Ordering::Relaxed)
     }
 
-    /// The machine crashes in the midst of the call with this number, or of the next if that is
-    /// past. That call and all later ones fail.
+    /// Schedules a crash during the call with this number, or during the next call if that number
+    /// has passed. That call and all later ones fail.
     pub fn crash_at(&self, number: u64) {
         self.machine().faults.crash_at = Some(number);
     }
@@ -137,15 +137,15 @@ impl SimDisk {
         self.machine().faults.crashed
     }
 
-    /// A disk as it may be found if the machine crashed there, or crashes now. Different seeds find
-    /// different things, the same seed always the same. The new disk has no faults, and everything
-    /// on it is durable; the old one stays as it is.
+    /// Returns a possible state of the disk after the scheduled crash, or after a crash right now.
+    /// The seed determines which state. The new disk has no faults, and all its data is durable.
+    /// The original disk is unchanged.
     #[must_use]
     pub fn crash(&self, seed: u64) -> Self {
         let machine = self.machine();
         let seed = machine.seed ^ seed.rotate_left(32);
         let mut random = Random::new(seed, 0);
-        // A sync may have done all its work, only the answer was lost.
+        // An interrupted sync may have completed without returning.
         let interrupted = machine.interrupted.as_ref().filter(|_| random.coin());
         let mut names = machine.names.clone();
         if let Some(Interrupted::SyncDir(dir)) = interrupted {
@@ -157,55 +157,54 @@ impl SimDisk {
             if matches!(interrupted, Some(Interrupted::Sync(synced)) if synced.id == inode.id) {
                 content.sync();
             }
-            // Each file has its own stream, so that what becomes of one does not depend on the
-            // others. They count from 1.
+            // Each file has its own random stream, so its fate is independent of the others. Inode
+            // IDs start at 1.
             let survivor = content.survivor(&mut Random::new(seed, inode.id));
             Inode::new(inode.id, survivor, inode.body().path.clone(), &used)
         });
         Self::with(seed, names, used, machine.last_inode)
     }
 
-    /// After so many more calls of that kind have succeeded, the next one fails, once. A failing
-    /// write has written a part; a failing sync loses data as described above.
+    /// Makes `operation` fail once, after `after` more successful calls. A failed write is partly
+    /// applied, and a failed sync loses data as described in the module documentation.
     pub fn fail(&self, operation: Operation, after: u64, kind: io::ErrorKind) {
         self.machine().faults.failures.push((operation, after, kind));
     }
 
-    /// Files may grow by so many bytes more, then the disk is full
-    /// ([`io::ErrorKind::StorageFull`]). Writing where a file already is, also where it was only
-    /// allocated, needs no room.
+    /// Makes the disk full ([`io::ErrorKind::StorageFull`]) once files have grown by another
+    /// `bytes`. Writes within a file's current length, including preallocated space, still succeed.
     pub fn fill_after(&self, bytes: u64) {
         let mut machine = self.machine();
         machine.faults.capacity = machine.used.load(Ordering::Relaxed).saturating_add(bytes);
     }
 
-    /// The disk has room again, without end.
+    /// Removes the capacity limit.
     pub fn make_room(&self) {
         self.machine().faults.capacity = u64::MAX;
     }
 
-    /// From now on the syncs that the filter picks say that they succeeded and do nothing. To see
-    /// that a test notices.
+    /// Makes the syncs that match `filter` succeed without effect. Use this to check that a test
+    /// detects a missing sync.
     pub fn ignore_syncs(&self, filter: impl Fn(&SyncCall<'_>) -> bool + Send + Sync + 'static) {
         self.machine().faults.ignored = Some(Box::new(filter));
     }
 
-    /// Turns over one bit of a file, on the medium and for readers.
+    /// Flips one bit of a file, both on the medium and in the page cache.
     ///
     /// # Errors
-    /// If there is no such file.
+    /// Fails if the file does not exist.
     ///
     /// # Panics
-    /// If the bit does not lie in the file.
+    /// Panics if the bit is outside the file.
     pub fn flip_bit(&self, path: &Path, offset: u64, bit: u8) -> io::Result<()> {
         self.machine().names.file(path)?.body().content.flip(offset, bit);
         Ok(())
     }
 
-    /// The whole content of a file, whatever faults are planned.
+    /// Returns the contents of a file, bypassing fault injection.
     ///
     /// # Errors
-    /// If there is no such file.
+    /// Fails if the file does not exist.
     pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         let machine = self.machine();
         let body = machine.names.file(path)?.body();
@@ -215,12 +214,12 @@ impl SimDisk {
         Ok(bytes)
     }
 
-    /// Keeps a list of all calls from now on.
+    /// Starts recording all calls.
     pub fn record_calls(&self) {
         self.machine().faults.log.get_or_insert_default();
     }
 
-    /// The calls since [`Self::record_calls`].
+    /// Returns the calls made since [`Self::record_calls`].
     #[must_use]
     pub fn recorded_calls(&self) -> Vec<Call> {
         self.machine().faults.log.clone().unwrap_or_default()
@@ -234,8 +233,8 @@ impl SimDisk {
         Arc::new(SimFile::new(self.clone(), inode))
     }
 
-    /// A call that changes names: whole, not at all, or torn, which is as unsynced as if it were
-    /// whole.
+    /// Runs a directory operation, which either applies fully or fails. An interrupted one is
+    /// applied but left unsynced.
     fn name_call<T>(
         &self,
         operation: Operation,
@@ -262,7 +261,7 @@ impl Machine {
         Ok(inode)
     }
 
-    /// How far a file may grow towards a length.
+    /// Returns `len`, capped at the length that the free space allows the file to reach.
     fn room_for(&self, content: &Content, len: u64) -> u64 {
         let free = self.faults.capacity.saturating_sub(self.used.load(Ordering::Relaxed));
         len.min(content.len().saturating_add(free))

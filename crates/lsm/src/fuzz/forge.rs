@@ -1,7 +1,7 @@
-//! Files with valid checksums around arbitrary bytes. It encodes by itself what it needs of the
-//! formats, since the engine's own encoders write nothing that is wrong.
+//! Builds files with valid checksums around arbitrary bytes. It has its own encoders, because the
+//! engine's cannot produce invalid data.
 
-/// What a block may be: its stored bytes, its length before compression, its codec.
+/// A stored block: its bytes, uncompressed length and codec.
 type Stored = (Vec<u8>, u32, u8);
 
 fn number(bytes: &mut &[u8], len: usize) -> u64 {
@@ -17,7 +17,7 @@ fn some<'a>(bytes: &mut &'a [u8], len: u64) -> &'a [u8] {
     taken
 }
 
-/// Two segments of a log. The bytes are those of the first, behind their length, and those of the
+/// Builds two WAL segments. The input for the first is length-prefixed, and the rest goes to the
 /// second.
 pub(super) fn logs(logs: [u64; 2], mut bytes: &[u8]) -> [Vec<u8>; 2] {
     let len = number(&mut bytes, 1);
@@ -25,8 +25,8 @@ pub(super) fn logs(logs: [u64; 2], mut bytes: &[u8]) -> [Vec<u8>; 2] {
     [log(logs[0], first), log(logs[1], bytes)]
 }
 
-/// A segment of a log. Its first number and what is durable, and of each frame the first number,
-/// what is durable, the count, the length and the operations come from the bytes.
+/// Builds a WAL segment. The input supplies the header's `first` and `synced_upto`, then each
+/// frame's `first`, `synced_upto`, count, length and operations.
 pub(super) fn log(log: u64, mut bytes: &[u8]) -> Vec<u8> {
     let mut file = b"kvlsmlog\x02\0\0\0\0\0\0\0".to_vec();
     file.extend(log.to_le_bytes());
@@ -42,7 +42,7 @@ pub(super) fn log(log: u64, mut bytes: &[u8]) -> Vec<u8> {
             (number(&mut bytes, 1), number(&mut bytes, 1), number(&mut bytes, 1) as u32);
         let claimed = number(&mut bytes, 1) as u32;
         let operations = some(&mut bytes, u64::from(claimed));
-        // Now and then the length is not that of the operations.
+        // Occasionally use a length that does not match the operations.
         let len = if claimed == 255 { u32::MAX - count } else { operations.len() as u32 };
         let mut padded = operations.to_vec();
         padded.resize(padded.len().next_multiple_of(8), 0);
@@ -61,7 +61,7 @@ pub(super) fn log(log: u64, mut bytes: &[u8]) -> Vec<u8> {
     file
 }
 
-/// A manifest. The bytes are edits, each behind its length.
+/// Builds a manifest from length-prefixed edits.
 pub(super) fn manifest(manifest: u64, mut bytes: &[u8]) -> Vec<u8> {
     let mut file = b"kvlsmMF1".to_vec();
     file.extend(manifest.to_le_bytes());
@@ -87,19 +87,19 @@ pub(super) fn manifest(manifest: u64, mut bytes: &[u8]) -> Vec<u8> {
 pub(super) struct Parts {
     pub(super) block: Stored,
     pub(super) filter: Vec<u8>,
-    /// If there are none, those that fit the block.
+    /// If `None`, the index and the directory are derived from the block.
     pub(super) index: Option<Vec<u8>>,
     pub(super) directory: Option<Vec<u8>>,
     pub(super) properties: Vec<u8>,
 }
 
 impl Parts {
-    /// With one entry.
+    /// Returns the sections of a table with one entry.
     pub(super) fn small() -> Self {
         let mut block = b"value".to_vec();
         block.extend(b"\x00\x03\x05key");
-        // The restart: where key and value begin. The tail: end of the values, entries, smallest
-        // tag, tag width, interval, buckets.
+        // The restart point (key and value offsets), then the tail: end of the values, entry count,
+        // smallest tag, tag width, interval, bucket count.
         block.extend([5, 0, 0, 0, 0, 0, 0, 0]);
         block.extend([5, 0, 0, 0, 1, 0, 0, 0]);
         block.extend((5_u64 << 2 | 1).to_le_bytes());
@@ -128,7 +128,7 @@ impl Parts {
             .unwrap_or_else(|| separators(&[block as u64, filter as u64, index as u64]))
     }
 
-    /// The file.
+    /// Encodes the table file.
     pub(super) fn table(&self, table: u64) -> Vec<u8> {
         let mut file = Vec::new();
         frame(table, &mut file, &self.block);
@@ -153,15 +153,15 @@ impl Parts {
     }
 }
 
-/// One separator, behind most keys, with numbers beside it.
+/// Encodes a single separator, greater than most keys, with its numbers.
 fn separators(numbers: &[u64]) -> Vec<u8> {
     let mut bytes = b"\x01\x00\x02\xff\xff\x00".to_vec();
     numbers.iter().for_each(|number| varint(*number, &mut bytes));
     bytes
 }
 
-/// A file that ends with a footer of these bytes: what it says of the sections, behind what is said
-/// to be there.
+/// Builds a file with a valid footer. The last 32 input bytes become its section offsets, and the
+/// rest become the file body.
 pub(super) fn footer(table: u64, bytes: &[u8]) -> Vec<u8> {
     let (rest, end) = bytes.split_at(bytes.len() - bytes.len().min(32));
     let mut file = rest.to_vec();

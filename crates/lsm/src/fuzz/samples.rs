@@ -1,4 +1,4 @@
-//! Valid bytes for each target, for fuzzers to begin with.
+//! Valid seed inputs for each fuzz target.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ use crate::version::{Dropped, Edit, FileMeta};
 
 const WORKS: &str = "the simulated disk has room";
 
-/// Some valid bytes for each target, by its name.
+/// Returns valid inputs, each with the name of its target.
 #[must_use]
 pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
     let mut samples = vec![
@@ -25,8 +25,8 @@ pub fn samples() -> Vec<(&'static str, Vec<u8>)> {
         ("manifest", manifest()),
     ];
     samples.push(("log_frames", log_frames(0)));
-    // The second goes on behind the first, or begins behind a gap; that this was durable it does
-    // not say.
+    // The second segment either continues the first, or starts after a gap that it does not claim
+    // was durable.
     samples.extend([3, 5].map(|first| {
         let one = log_frames(0);
         ("recovery", [&[one.len() as u8], &one[..], &log_frames(first)].concat())
@@ -84,7 +84,8 @@ fn log() -> Vec<u8> {
     disk.read(&path).expect(WORKS)
 }
 
-/// Frames of a delete, of nothing, and of two puts, behind so many operations.
+/// Encodes three frames that follow `offset` earlier operations: a delete, an empty frame and two
+/// puts.
 fn log_frames(behind: u8) -> Vec<u8> {
     let (first, second) = (behind + 1, behind + 2);
     let puts = [&[1, 1, 1][..], b"ab", &[1, 1, 2], b"bcd"].concat();
@@ -141,7 +142,7 @@ pub(super) fn manifest() -> Vec<u8> {
     disk.read(&names::manifest(dir, NUMBER)).expect(WORKS)
 }
 
-/// A table of some entries, some of them of the same key.
+/// Builds a table in which some keys have several versions.
 fn table(compression: Compression, entries: u64, filter_bits: u8, block_bytes: usize) -> Vec<u8> {
     let (disk, path) = (SimDisk::new(1), names::table(Path::new(""), NUMBER));
     let options = TableOptions { block_bytes, restart_interval: 4, compression, filter_bits };
@@ -160,7 +161,7 @@ fn table(compression: Compression, entries: u64, filter_bits: u8, block_bytes: u
     disk.read(&path).expect(WORKS)
 }
 
-/// The first and only block of a table.
+/// Extracts the only block of a table.
 fn block(table: &[u8]) -> Vec<u8> {
     let footer = &table[table.len() - 48..];
     let data_end =

@@ -1,13 +1,13 @@
-//! What the fuzz targets do, for a moment, in every run of the tests: valid bytes, valid bytes with
-//! a few changes, and bytes of no meaning.
+//! A short run of every fuzz target in the normal test suite, with valid, mutated and random
+//! inputs.
 
 use super::{TARGETS, samples};
 use crate::disk::sim::random::Random;
 
-/// So many changed inputs for each target; and of any bytes, as many again.
+/// Number of mutated inputs per target. The same number of random inputs is added.
 const INPUTS: u64 = 1_500;
 
-/// Bytes that are more interesting than others.
+/// Byte values that are likely to trigger edge cases.
 const SPECIAL: [u8; 8] = [0, 1, 7, 0x7f, 0x80, 0xfe, 0xff, b'k'];
 
 fn change(bytes: &mut Vec<u8>, random: &mut Random) {
@@ -53,8 +53,8 @@ fn no_bytes_are_too_much_for_a_decoder() {
                 u64::from(!decoded.unwrap_or_else(|_| panic!("{name}, seed {seed}: {bytes:02x?}")));
             let any: Vec<u8> = (0..random.below(200)).map(|_| random.next() as u8).collect();
             let decoded = std::panic::catch_unwind(|| target(&any));
-            decoded.unwrap_or_else(|_| panic!("{name}, any bytes of seed {seed}: {any:02x?}"));
+            decoded.unwrap_or_else(|_| panic!("{name}, random input of seed {seed}: {any:02x?}"));
         }
-        assert!(refused > INPUTS / 20, "{name} refuses {refused} of {INPUTS} changed inputs");
+        assert!(refused > INPUTS / 20, "{name} rejects {refused} of {INPUTS} mutated inputs");
     }
 }

@@ -1,27 +1,27 @@
-//! Owns the two ends of what is left of a range of user keys. They move toward each other as it is
-//! read from both sides.
+//! The bounds of the unread part of a user key range. They converge as the range is consumed from
+//! both ends.
 
 use core::ops::{Bound, RangeBounds};
 
-/// One end of a range. Its buffer is reused from one key to the next.
+/// One bound of a range. Its buffer is reused for successive keys.
 #[derive(Clone, Debug)]
 pub(crate) struct Edge {
     pub(crate) key: Vec<u8>,
     pub(crate) kind: EdgeKind,
 }
 
-/// How the key of an end counts.
+/// How a bound treats its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EdgeKind {
-    /// It does not: there is no end.
+    /// Unbounded; the key is ignored.
     Open,
-    /// The key belongs to the range.
+    /// The key is part of the range.
     Included,
-    /// The key does not belong to it.
+    /// The key is not part of the range.
     Excluded,
 }
 
-/// Both ends of a range.
+/// Both bounds of a range.
 #[derive(Clone, Debug)]
 pub(crate) struct Edges {
     pub(crate) lower: Edge,
@@ -29,20 +29,20 @@ pub(crate) struct Edges {
 }
 
 impl Edges {
-    /// The ends of any range: `..`, `a..b`, `(Bound, Bound)`, of whatever can be seen as bytes. One
-    /// that ends before it begins is empty.
+    /// Converts any range of byte-like keys: `..`, `a..b` or `(Bound, Bound)`. An inverted range is
+    /// empty.
     pub(crate) fn new<K: AsRef<[u8]> + ?Sized>(range: &impl RangeBounds<K>) -> Self {
         Self { lower: Edge::new(range.start_bound()), upper: Edge::new(range.end_bound()) }
     }
 
-    /// All keys that begin with this.
+    /// Returns the range of all keys with this prefix.
     pub(crate) fn prefix(prefix: &[u8]) -> Self {
         let end = prefix_end(prefix);
         let upper = end.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         Self { lower: Edge::new(Bound::Included(prefix)), upper: Edge::new(upper) }
     }
 
-    /// Whether a key is not too small.
+    /// Returns whether a key satisfies the lower bound.
     pub(crate) fn is_above_lower(&self, user_key: &[u8]) -> bool {
         match self.lower.kind {
             EdgeKind::Open => true,
@@ -51,7 +51,7 @@ impl Edges {
         }
     }
 
-    /// Whether a key is not too large.
+    /// Returns whether a key satisfies the upper bound.
     pub(crate) fn is_below_upper(&self, user_key: &[u8]) -> bool {
         match self.upper.kind {
             EdgeKind::Open => true,
@@ -70,7 +70,7 @@ impl Edge {
         }
     }
 
-    /// Moves the end.
+    /// Moves the bound.
     pub(crate) fn set(&mut self, key: &[u8], kind: EdgeKind) {
         self.key.clear();
         self.key.extend_from_slice(key);
@@ -78,7 +78,7 @@ impl Edge {
     }
 }
 
-/// The first key behind all that begin with a prefix, if there is any.
+/// Returns the smallest key greater than all keys with this prefix, if there is one.
 pub(super) fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     let kept = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut end = prefix[..=kept].to_vec();

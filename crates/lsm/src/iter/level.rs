@@ -1,16 +1,16 @@
-//! Owns the concatenation of a level's tables, which do not overlap, into one cursor that opens a
-//! table when it gets there. It does not know what a table is.
+//! Concatenates the non-overlapping tables of a level into one cursor, opening each table lazily.
+//! It is generic over the table type.
 
 use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key;
 
-/// What a level cursor needs of a level: tables in order, each not empty.
+/// A sequence of non-empty tables in key order.
 pub(crate) trait Level {
     /// A table's cursor.
     type Cursor: Cursor;
 
-    /// How many tables it has.
+    /// Returns the number of tables.
     fn tables(&self) -> usize;
     /// A table's smallest internal key.
     fn smallest(&self, table: usize) -> &[u8];
@@ -22,10 +22,10 @@ pub(crate) trait Level {
 
 /// All entries of a level in order. One table is open at a time.
 ///
-/// After an error it is at no entry.
+/// After an error, the cursor is unpositioned.
 pub(crate) struct LevelCursor<L: Level> {
     level: L,
-    /// The table it is in, and its number; kept for the next seek when the cursor is at no entry.
+    /// The open table's index and cursor. Kept for the next seek while the cursor is unpositioned.
     open: Option<(usize, L::Cursor)>,
     /// Whether the cursor is at the open table's entry.
     at_entry: bool,
@@ -36,7 +36,7 @@ impl<L: Level> LevelCursor<L> {
         Self { level, open: None, at_entry: false }
     }
 
-    /// Goes to a place in a table, if there is such a table.
+    /// Positions the cursor within `table`, if that table exists.
     fn go(
         &mut self,
         table: Option<usize>,
@@ -54,7 +54,7 @@ impl<L: Level> LevelCursor<L> {
         Ok(())
     }
 
-    /// How many tables lie before the first whose bound is not before the target.
+    /// Returns the number of leading tables whose `bound` is less than `internal`.
     fn tables_before<'a>(
         &'a self,
         bound: impl Fn(&'a L, usize) -> &'a [u8],

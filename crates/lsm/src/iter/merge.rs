@@ -1,6 +1,5 @@
-//! Owns the merge of several cursors into one, by a binary heap of their heads. Two sources never
-//! have the same internal key, since a sequence number is given once; so there is nothing to decide
-//! but the order.
+//! Merges several cursors using a binary heap. Sequence numbers are unique, so two sources never
+//! have the same internal key, and no deduplication is needed.
 
 use core::cmp::Ordering;
 
@@ -8,33 +7,31 @@ use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key;
 
-/// A source that is at an entry.
+/// A source that is positioned at an entry.
 #[derive(Clone, Copy)]
 struct Head {
-    /// The first 8 bytes of the user key there, with zeros behind a shorter one: most comparisons
-    /// need no more.
+    /// The first 8 bytes of its user key, zero-padded. This decides most comparisons.
     prefix: u64,
     source: usize,
 }
 
-/// Which way the sources stand: all at or behind the current entry, or all at or before it.
+/// Whether all sources are at or after the current entry, or at or before it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Direction {
     Forward,
     Backward,
 }
 
-/// All entries of its sources in one order.
+/// A cursor over the merged entries of its sources.
 ///
-/// After an error it is at no entry; [`first`](Cursor::first), [`last`](Cursor::last) and the seeks
-/// make it usable again.
+/// After an error, the cursor is unpositioned until the next [`first`](Cursor::first),
+/// [`last`](Cursor::last) or seek.
 pub(crate) struct MergeCursor<C> {
     sources: Vec<C>,
-    /// A heap: the entry that is next in the direction stands first, and each before its two
-    /// children.
+    /// A binary heap whose root is the next entry in the current direction.
     heap: Vec<Head>,
     direction: Direction,
-    /// Holds the current key while sources are moved around it.
+    /// Holds the current key while the sources are repositioned.
     key: Vec<u8>,
 }
 
@@ -44,7 +41,7 @@ impl<C: Cursor> MergeCursor<C> {
         Self { sources, heap, direction: Direction::Forward, key: Vec::new() }
     }
 
-    /// Moves all sources and makes the heap anew, in O(sources) besides the moves.
+    /// Repositions all sources and rebuilds the heap, in O(sources) plus the cost of the moves.
     fn place(
         &mut self,
         direction: Direction,
@@ -65,7 +62,7 @@ impl<C: Cursor> MergeCursor<C> {
         Ok(())
     }
 
-    /// Lets all sources stand on the other side of the current entry.
+    /// Changes direction by moving all sources to the other side of the current entry.
     fn turn(&mut self, direction: Direction) -> Result<()> {
         let current = self.heap[0].source;
         let mut key = core::mem::take(&mut self.key);
@@ -80,7 +77,7 @@ impl<C: Cursor> MergeCursor<C> {
         turned
     }
 
-    /// Moves the source that is at the current entry, and finds what is current then.
+    /// Moves the source of the current entry, and restores the heap.
     fn step(&mut self, move_: impl FnOnce(&mut C) -> Result<()>) -> Result<()> {
         let source = self.heap[0].source;
         if let Err(error) = move_(&mut self.sources[source]) {
@@ -114,7 +111,7 @@ impl<C: Cursor> MergeCursor<C> {
         let order = a.prefix.cmp(&b.prefix).then_with(|| {
             key::compare(entry_key(&self.sources[a.source]), entry_key(&self.sources[b.source]))
         });
-        debug_assert!(order != Ordering::Equal, "an internal key is in one source");
+        debug_assert!(order != Ordering::Equal, "an internal key must be in only one source");
         (order == Ordering::Less) == (self.direction == Direction::Forward)
     }
 }

@@ -1,4 +1,4 @@
-//! Owns the iterator that users hold. What it shows is [`snapshot`](super::snapshot)'s business.
+//! The public range iterator. Visibility is decided in [`snapshot`](super::snapshot).
 
 use core::fmt;
 use core::iter::FusedIterator;
@@ -11,14 +11,14 @@ use crate::key::Sequence;
 
 type Skip = Box<dyn Fn(&[u8], Sequence) -> bool + Send>;
 
-/// The entries of a range of keys as they were at one moment, in ascending order, from both ends.
+/// A double-ended iterator over a key range at one point in time, in ascending key order.
 ///
-/// As an [`Iterator`] it gives pairs of key and value that are the caller's own,
-/// [`next_entry`](Self::next_entry) and [`next_back_entry`](Self::next_back_entry) lend them
-/// without copying into new memory. Both may be mixed; each entry is given once, wherever the two
-/// ends meet. As long as the range lives, what it may still show is kept on disk and in memory.
+/// As an [`Iterator`] it yields owned keys and values. [`next_entry`](Self::next_entry) and
+/// [`next_back_entry`](Self::next_back_entry) lend them instead, without allocating. The two styles
+/// can be mixed, and each entry is yielded once, wherever the two ends meet. A range keeps its
+/// memtables and tables alive until it is dropped.
 ///
-/// After an error there are no more entries.
+/// After an error, it yields no more entries.
 pub struct Range {
     cursor: SnapshotCursor<Box<dyn Cursor + Send>, Skip>,
 }
@@ -33,32 +33,32 @@ impl Range {
         Self { cursor: SnapshotCursor::new(cursor, snapshot, range, skip) }
     }
 
-    /// The next key and value from the front.
+    /// Returns the next key and value from the front.
     ///
     /// # Errors
-    /// When a file cannot be read, or is damaged.
+    /// Fails if a file is unreadable or corrupt.
     pub fn next_entry(&mut self) -> Result<Option<(&[u8], &[u8])>> {
         self.cursor.next()
     }
 
-    /// The next key and value from the back.
+    /// Returns the next key and value from the back.
     ///
     /// # Errors
-    /// When a file cannot be read, or is damaged.
+    /// Fails if a file is unreadable or corrupt.
     pub fn next_back_entry(&mut self) -> Result<Option<(&[u8], &[u8])>> {
         self.cursor.next_back()
     }
 
-    /// Lets the front go on with the first key of the range at or behind this one, also if that
-    /// means going back. What was given at the back is not given again. Costs nothing; the next
-    /// entry costs a search.
+    /// Moves the front to the first key in the range at or after `key`, backwards if necessary.
+    /// Entries already yielded from the back are not repeated. The seek is lazy: the search happens
+    /// on the next read.
     pub fn seek(&mut self, key: impl AsRef<[u8]>) {
         self.cursor.seek(key.as_ref());
     }
 
-    /// Lets the back go on with the last key of the range at or before this one, also if that means
-    /// going forward. What was given at the front is not given again. Costs nothing; the next entry
-    /// costs a search.
+    /// Moves the back to the last key in the range at or before `key`, forwards if necessary.
+    /// Entries already yielded from the front are not repeated. The seek is lazy: the search
+    /// happens on the next read.
     pub fn seek_back(&mut self, key: impl AsRef<[u8]>) {
         self.cursor.seek_back(key.as_ref());
     }

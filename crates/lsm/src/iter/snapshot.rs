@@ -1,52 +1,52 @@
-//! Owns what a snapshot sees of all versions in a range, from both ends: of each key the newest
-//! version at or below the snapshot's sequence number, unless that is a deletion. It keeps one
-//! cursor for both directions; when the direction changes, it seeks.
+//! Snapshot visibility for range reads. For each key, it yields the newest version at or below the
+//! snapshot's sequence number, unless that is a tombstone. Both ends share one cursor, which seeks
+//! when the direction changes.
 
 use crate::cursor::Cursor;
 use crate::error::{Error, Result};
 use crate::iter::bounds::{Edge, EdgeKind, Edges};
 use crate::key::{self, Kind, LAST_SEQUENCE, Sequence};
 
-/// So many versions of one key are passed step by step before it seeks. A step is some ten times
-/// cheaper, so that no number of versions costs more than about twice what the better choice had.
+/// Number of versions of one key to step over before seeking instead. A step is about ten times
+/// cheaper than a seek, so the cost is always within about twice the optimum.
 const STEPS: usize = 12;
-/// The trailer before those of all versions of a key, and the one behind them.
+/// The trailers that sort before and after all versions of a key.
 const NEWEST: (Sequence, Kind) = (LAST_SEQUENCE, Kind::Put);
 const OLDEST: (Sequence, Kind) = (0, Kind::Delete);
 
-/// Where the cursor stands.
+/// The position of the underlying cursor.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
-    /// It does not matter: it must be placed first.
+    /// Unknown: the cursor must seek before use.
     Anywhere,
-    /// At the entry shown last at the front, or behind it.
+    /// At or after the entry last yielded from the front.
     Front,
-    /// Before the versions shown last at the back, or still among the newer ones of that key.
+    /// Before the key last yielded from the back, or still among its newer versions.
     Back,
-    /// There was an error, so there is nothing more.
+    /// An error occurred, so there are no more entries.
     Failed,
 }
 
-/// The entries of a range at a snapshot, lent one at a time from either end.
+/// Lends the entries of a range at a snapshot, one at a time from either end.
 ///
-/// An error is given once; from then on there are no entries.
+/// An error is returned once, and no entries follow it.
 pub(crate) struct SnapshotCursor<C, S> {
     cursor: C,
     skip: S,
     snapshot: Sequence,
     whole: Edges,
-    /// What has been shown at neither end.
+    /// The part of the range that neither end has yielded yet.
     left: Edges,
     standing: Standing,
-    /// Where it seeks to.
+    /// Buffer for the seek target.
     target: Vec<u8>,
-    /// The value shown at the back; its key is the upper edge.
+    /// The value last yielded from the back. Its key is the upper bound of `remaining`.
     value: Vec<u8>,
 }
 
 impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
-    /// The entries of `range` as of `snapshot`. A key whose version is one that `skip` names is not
-    /// shown, as if that were a deletion; so it must name all older versions too, and none that a
+    /// Iterates over `range` as of `snapshot`. A version that matches `skip` hides its key, like a
+    /// tombstone. So `skip` must also match all older versions, and must not match any that a
     /// snapshot saw before the range was dropped.
     pub(crate) fn new(cursor: C, snapshot: Sequence, range: Edges, skip: S) -> Self {
         let (target, value) = (Vec::new(), Vec::new());
@@ -62,7 +62,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         }
     }
 
-    /// The next entry from the front, until the ends meet.
+    /// Returns the next entry from the front, until the ends meet.
     pub(crate) fn next(&mut self) -> Result<Option<(&[u8], &[u8])>> {
         match self.advance() {
             Ok(true) => {
@@ -73,7 +73,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         }
     }
 
-    /// The next entry from the back, until the ends meet.
+    /// Returns the next entry from the back, until the ends meet.
     pub(crate) fn next_back(&mut self) -> Result<Option<(&[u8], &[u8])>> {
         match self.retreat() {
             Ok(true) => Ok(Some((&self.left.upper.key, &self.value))),
@@ -82,8 +82,8 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         }
     }
 
-    /// Lets the front go on with the first key of the range at or behind this one, wherever it was
-    /// before. What has been shown at the back stays shown.
+    /// Moves the front to the first key in the range at or after `user_key`, in either direction.
+    /// Entries yielded from the back are not repeated.
     pub(crate) fn seek(&mut self, user_key: &[u8]) {
         if self.whole.is_above_lower(user_key) {
             self.left.lower.set(user_key, EdgeKind::Included);
@@ -93,8 +93,8 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         self.forget_place();
     }
 
-    /// Lets the back go on with the last key of the range at or before this one, wherever it was
-    /// before. What has been shown at the front stays shown.
+    /// Moves the back to the last key in the range at or before `user_key`, in either direction.
+    /// Entries yielded from the front are not repeated.
     pub(crate) fn seek_back(&mut self, user_key: &[u8]) {
         if self.whole.is_below_upper(user_key) {
             self.left.upper.set(user_key, EdgeKind::Included);
@@ -115,7 +115,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         Err(error)
     }
 
-    /// Goes to the next entry to be shown at the front.
+    /// Moves to the next visible entry from the front.
     fn advance(&mut self) -> Result<bool> {
         match self.standing {
             Standing::Failed => return Ok(false),
@@ -126,8 +126,8 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         while let Some((internal, _)) = self.cursor.entry() {
             let (user_key, trailer) = key::split(internal);
             let (sequence, kind) = parse(trailer)?;
-            // Where to go on: behind a key that has been decided, or at the newest version that the
-            // snapshot sees.
+            // The seek target if stepping takes too long: past a finished key, or the newest
+            // visible version.
             let behind = if !self.left.is_above_lower(user_key) {
                 OLDEST
             } else if !self.left.is_below_upper(user_key) {
@@ -154,7 +154,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         Ok(false)
     }
 
-    /// Finds the next entry to be shown at the back.
+    /// Finds the next visible entry from the back.
     fn retreat(&mut self) -> Result<bool> {
         match self.standing {
             Standing::Failed => return Ok(false),
@@ -165,7 +165,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         while let Some((internal, _)) = self.cursor.entry() {
             let (user_key, _) = key::split(internal);
             if !self.left.is_below_upper(user_key) {
-                // A newer version of the key that has been decided.
+                // A newer version of a key that is already finished.
                 if steps < STEPS {
                     steps += 1;
                     self.cursor.prev()?;
@@ -188,8 +188,8 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         Ok(false)
     }
 
-    /// From the oldest version of the upper edge's key to the newest that the snapshot sees; keeps
-    /// that one's value.
+    /// Walks from the oldest version of the upper bound's key to the newest visible one, and saves
+    /// its value.
     fn newest_visible(&mut self) -> Result<Option<(Sequence, Kind)>> {
         let Edge { key, .. } = &self.left.upper;
         let mut newest = None;
@@ -249,10 +249,10 @@ fn encode(user_key: &[u8], (sequence, kind): (Sequence, Kind), target: &mut Vec<
     key::encode(user_key, sequence, kind, target);
 }
 
-/// Takes a trailer apart. Its block's checksum was right, so another kind would be one that this
-/// version does not know.
+/// Splits a trailer. The block's checksum was valid, so an unknown kind must come from another
+/// version of the format.
 fn parse(trailer: u64) -> Result<(Sequence, Kind)> {
     let kind = Kind::from_byte(trailer as u8)
-        .ok_or(Error::Invalid("an entry is of a kind that this version does not know"))?;
+        .ok_or(Error::Invalid("an entry has a kind that this version does not support"))?;
     Ok((trailer >> 8, kind))
 }

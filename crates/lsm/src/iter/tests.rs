@@ -28,7 +28,7 @@ impl Random {
 
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// A sorted list as a cursor. It counts moves, and can fail at one of them.
+/// A cursor over a sorted list. It counts its moves, and can fail on one of them.
 #[derive(Default)]
 struct ListCursor {
     entries: Rc<Entries>,
@@ -47,7 +47,7 @@ impl ListCursor {
         self.moves.set(self.moves.get() + 1);
         self.at = at.filter(|at| *at < self.entries.len());
         if self.fail_at == Some(self.moves.get()) {
-            Err(Error::Invalid("as asked"))
+            Err(Error::Invalid("injected failure"))
         } else {
             Ok(())
         }
@@ -90,7 +90,7 @@ impl Cursor for ListCursor {
     }
 }
 
-/// A list cut into tables.
+/// A list split into tables.
 struct ListLevel {
     tables: Vec<Rc<Entries>>,
     opened: Rc<Cell<usize>>,
@@ -143,12 +143,12 @@ fn delete(key: &[u8], sequence: Sequence) -> (Vec<u8>, Vec<u8>) {
     (internal(key, sequence, Kind::Delete), Vec::new())
 }
 
-/// The versions of a key, oldest first; deletions have no value.
+/// The versions of a key, oldest first. Tombstones have no value.
 type History = Vec<(Sequence, Option<Vec<u8>>)>;
 type Versions = BTreeMap<Vec<u8>, History>;
 
-/// Random writes: few keys with many versions, many keys with few, short and prefixes of each
-/// other.
+/// Generates random writes, from a few keys with many versions to many keys with few. Keys include
+/// short ones and prefixes of each other.
 fn random_writes(random: &mut Random) -> (Versions, Entries) {
     let (count, keys) = (random.below(300), random.below(60) + 1);
     let deleted = random.below(4) + 1;
@@ -174,7 +174,7 @@ fn random_key(random: &mut Random, keys: usize) -> Vec<u8> {
     }
 }
 
-/// Deals entries out to sources, levels among them, some of them empty.
+/// Distributes entries over several sources. Some are levels, and some may be empty.
 fn sources(entries: &Entries, random: &mut Random) -> Vec<Box<dyn Cursor>> {
     let mut dealt = vec![Entries::new(); random.below(6) + 1];
     for entry in entries {
@@ -249,7 +249,7 @@ fn random_edges(random: &mut Random) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
     (bound(), bound())
 }
 
-/// What the model says is seen.
+/// Returns the visible entries according to the model.
 fn seen(
     versions: &Versions,
     snapshot: Sequence,
@@ -271,7 +271,7 @@ fn a_snapshot_is_seen_alike_from_both_ends() {
         let (versions, entries) = random_writes(&mut random);
         let snapshot = random.below(entries.len() + 2) as Sequence;
         let edges = random_edges(&mut random);
-        // A dropped range: everything from some key up to a sequence number.
+        // A dropped range: all keys from `from`, up to a sequence number.
         let (from, up_to) =
             (random_key(&mut random, 70), if random.one_in(2) { 0 } else { snapshot / 2 });
         let skipped = |key: &[u8], sequence| key >= from.as_slice() && sequence <= up_to;
@@ -309,7 +309,7 @@ fn a_snapshot_is_seen_alike_from_both_ends() {
     }
 }
 
-/// Moves made by a whole scan from each end.
+/// Counts the cursor moves of a full scan in each direction.
 fn moves(entries: Entries, snapshot: Sequence) -> [usize; 2] {
     [true, false].map(|forward| {
         let list = ListCursor::new(entries.clone());
@@ -401,7 +401,8 @@ fn an_error_is_given_once_and_ends_everything() {
             let mut shown = Vec::new();
             let mut failed = false;
             for turn in 0..70 {
-                // Now and then from the other end, so that the merge fails while it turns, too.
+                // Occasionally read from the other end, so that failures also hit direction
+                // changes.
                 let from_front = forward != (turn % 7 == 6);
                 match if from_front { cursor.next() } else { cursor.next_back() } {
                     Ok(Some((key, _))) => shown.push(key[0]),
@@ -418,7 +419,7 @@ fn an_error_is_given_once_and_ends_everything() {
                 }
             }
             shown.sort_unstable();
-            assert!(shown.windows(2).all(|pair| pair[0] < pair[1]), "an entry was given twice");
+            assert!(shown.windows(2).all(|pair| pair[0] < pair[1]), "an entry was yielded twice");
             assert!(failed || shown.len() == 50, "an entry was lost without an error");
         }
     }
@@ -461,7 +462,7 @@ fn range_of_nothing() -> Range {
 
 /// `cargo test --release -p kvorum-lsm -- --ignored --nocapture iter_speed`
 #[test]
-#[ignore = "measures"]
+#[ignore = "benchmark"]
 fn iter_speed() {
     let cpu_time = || {
         let stat =
@@ -497,7 +498,7 @@ fn iter_speed() {
             let each = (cpu_time() - start) as f64 / seen as f64;
             assert_eq!(seen, count * rounds);
             println!(
-                "{sources} sources, {}: {each:.0} ns an entry",
+                "{sources} sources, {}: {each:.0} ns per entry",
                 if forward { "forward" } else { "backward" }
             );
         }

@@ -1,4 +1,4 @@
-//! Owns the threads of a database: they are joined before it is gone.
+//! The threads of a database, which are joined when it closes.
 
 use std::io;
 use std::sync::{Mutex, PoisonError};
@@ -14,29 +14,30 @@ impl Threads {
         Ok(())
     }
 
-    /// Waits until they have all ended; a thread that calls this does not wait for itself.
+    /// Joins all threads except the calling one.
     pub(crate) fn join(&self) {
         let threads = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
         for thread in threads {
             if thread.thread().id() != std::thread::current().id() {
-                // A panic has been reported by the thread itself, and the database is poisoned.
+                // A thread that panicked has already reported it and poisoned the database.
                 let _ = thread.join();
             }
         }
     }
 }
 
-/// Lets this thread go behind others when there are not processors enough for all. Who compacts for
-/// seconds would otherwise keep readers waiting for whole time slices of the scheduler, again and
-/// again; and who writes faster than is compacted is slowed down all the same.
+/// Lowers the current thread's scheduling priority. When CPUs are scarce, a long compaction would
+/// otherwise repeatedly delay readers by whole time slices. Writers that outpace compaction are
+/// still throttled.
 #[cfg(target_os = "linux")]
 pub(crate) fn stand_back() {
     /// The lowest priority is 19.
     const NICENESS: i32 = 10;
-    // On Linux this is the thread alone. If it is refused the thread works as others do.
+    // On Linux this affects only the calling thread. If it fails, the thread keeps its normal
+    // priority.
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }
 
-/// Elsewhere a thread has no priority of its own that could be lowered in so simple a way.
+/// Other platforms have no equally simple way to lower a thread's priority.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn stand_back() {}

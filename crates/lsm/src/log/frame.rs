@@ -1,36 +1,35 @@
-//! A frame's header: its encoding and when it is believed. Where frames lie and how they follow
-//! each other is not known here.
+//! Encoding and validation of a frame header. The reader and the writer handle the sequence of
+//! frames.
 
 use super::{u32_at, u64_at};
 use crate::batch::MAX_BATCH;
 use crate::key::{LAST_SEQUENCE, Sequence};
 
-/// How long a frame's header is, in bytes.
+/// Length of a frame header in bytes.
 pub(super) const FRAME_HEADER: usize = 40;
-/// Frames begin at multiples of this, and so does the number of the log in them, which is what a
-/// search looks for.
+/// Alignment of frames, and of the segment number within them, which recovery scans for.
 pub(super) const ALIGNMENT: usize = 8;
-/// Where in a frame the number of the log is.
+/// Offset of the segment number in a frame.
 pub(super) const NUMBER_AT: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FrameHeader {
-    /// Of the log.
+    /// The segment number.
     pub(super) number: u64,
-    /// Of the first operation, or of the next one if there is none.
+    /// Sequence number of the first operation, or of the next one if the frame is empty.
     pub(super) first: Sequence,
     pub(super) synced_upto: Sequence,
-    /// How many bytes of operations.
+    /// Length of the operations in bytes.
     pub(super) len: u32,
-    /// How many operations.
+    /// Number of operations.
     pub(super) count: u32,
-    /// Of operations and padding.
+    /// Checksum of the operations and padding.
     pub(super) checksum: u32,
 }
 
 impl FrameHeader {
     pub(super) fn encode(self, offset: u64) -> [u8; FRAME_HEADER] {
-        debug_assert!(self.is_plausible(), "{self:?} is a frame");
+        debug_assert!(self.is_plausible(), "invalid frame header: {self:?}");
         let mut bytes = [0; FRAME_HEADER];
         bytes[4..8].copy_from_slice(&self.checksum.to_le_bytes());
         bytes[8..16].copy_from_slice(&self.number.to_le_bytes());
@@ -43,7 +42,7 @@ impl FrameHeader {
         bytes
     }
 
-    /// The header of a frame of this log at this place, if these bytes are one.
+    /// Decodes a frame header, if it is valid for this segment and offset.
     pub(super) fn decode(bytes: &[u8; FRAME_HEADER], offset: u64, number: u64) -> Option<Self> {
         if u64_at(bytes, NUMBER_AT) != number || u32_at(bytes, 0) != own_checksum(bytes, offset) {
             return None;
@@ -67,18 +66,19 @@ impl FrameHeader {
             && (self.len == 0) == (self.count == 0)
     }
 
-    /// The sequence number behind its last operation.
+    /// Returns the sequence number after the frame's last operation.
     pub(super) fn next(self) -> Sequence {
         self.first + u64::from(self.count)
     }
 
-    /// How many bytes of operations and padding follow the header.
+    /// Returns the length of the operations including padding.
     pub(super) fn padded_len(self) -> usize {
         (self.len as usize).next_multiple_of(ALIGNMENT)
     }
 }
 
-/// The place is part of it, so that a frame which lies elsewhere, say in somebody's value, is none.
+/// The checksum covers the offset, so that a copy of a frame elsewhere, such as inside a value, is
+/// invalid.
 fn own_checksum(bytes: &[u8; FRAME_HEADER], offset: u64) -> u32 {
     crc32fast::hash(&bytes[4..]) ^ offset as u32 ^ (offset >> 32) as u32
 }

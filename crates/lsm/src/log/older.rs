@@ -1,6 +1,5 @@
-//! Owns the segments that were left behind without a sync, until somebody asks for one or their
-//! batches are in tables. When to begin the next segment, and when one is obsolete, is decided by
-//! others.
+//! Tracks segments that were rotated out without a sync, until they are synced or their batches are
+//! flushed. The `db` module decides when to rotate and when a segment is obsolete.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,12 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::disk::DiskFile;
 use crate::error::{Error, Result};
 
-/// Segments that are not synced, oldest first. The writer of the log adds to them and syncs them;
-/// others take out what nobody needs.
+/// Unsynced earlier segments, oldest first. The WAL writer adds and syncs them, and flushes remove
+/// the obsolete ones.
 #[derive(Default)]
 pub(crate) struct Older(Mutex<Vec<Unsynced>>);
 
-/// One of them.
+/// An unsynced segment.
 #[derive(Clone)]
 struct Unsynced {
     number: u64,
@@ -22,16 +21,17 @@ struct Unsynced {
 }
 
 impl Older {
-    /// Adds one that follows all others.
+    /// Adds the newest segment.
     pub(super) fn add(&self, number: u64, path: &Path, file: Arc<dyn DiskFile>) {
         self.list().push(Unsynced { number, path: path.to_owned(), file });
     }
 
-    /// Syncs all of them in their order, so that none is durable without those before.
+    /// Syncs all segments in order, so that each sync completes before that of the next segment
+    /// starts.
     pub(super) fn sync(&self) -> Result<()> {
         loop {
-            // Nobody waits for a sync to take one out: what is in tables by now need not be synced,
-            // but may be.
+            // Release the lock during the sync, so that removals do not block. Syncing a segment
+            // that has just become obsolete is harmless.
             let Some(Unsynced { number, path, file }) = self.list().first().cloned() else {
                 return Ok(());
             };
@@ -40,8 +40,7 @@ impl Older {
         }
     }
 
-    /// Takes one out whose batches are in tables. Gives whether it was there: whether it has not
-    /// been synced.
+    /// Removes a segment. Returns `true` if it was present, that is, still unsynced.
     pub(crate) fn take_out(&self, number: u64) -> bool {
         let mut list = self.list();
         let place = list.iter().position(|unsynced| unsynced.number == number);

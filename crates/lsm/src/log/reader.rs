@@ -1,6 +1,6 @@
-//! Reading the log back after a crash or a stop: every batch that is whole, in order, and then
-//! whether the log ends there or is damaged there. It changes nothing and keeps no more than a
-//! frame in memory.
+//! Reads a WAL segment after a crash or shutdown. It returns every complete batch in order, then
+//! determines whether the rest is a torn tail or corruption. It never modifies the file, and
+//! buffers at most one frame.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,50 +12,52 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{Error, Result};
 use crate::key::Sequence;
 
-/// How much is read at once, in bytes.
+/// Read size in bytes.
 const CHUNK: u64 = 256 << 10;
-/// The least that an operation takes: a delete of one byte.
+/// Minimum encoded size of an operation: a delete with a one-byte key.
 const LEAST_OPERATION: u64 = 3;
 
-/// What was found in a log.
+/// A summary of a recovered segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Recovered {
-    /// The sequence number that its first operation has or would have had; none if the crash came
-    /// before the segment was ready, in which case it is empty.
+    /// The sequence number at which the segment starts. `None` if a crash interrupted its creation,
+    /// in which case it is empty.
     pub(crate) first_sequence: Option<Sequence>,
-    /// That of the last operation; that before `first_sequence` if there is none, and 0 if that is
-    /// not known either.
+    /// The sequence number of the last operation. In an empty segment this is `first_sequence - 1`,
+    /// or 0 if that is unknown.
     pub(crate) last_sequence: Sequence,
-    /// Everything up to this one is durable, as the log itself says; 0 if there is no frame.
+    /// The segment claims that all writes up to this sequence number are durable. 0 if it has no
+    /// frames.
     pub(crate) durable: Sequence,
-    /// Where its last whole frame ends.
+    /// End offset of the last complete frame.
     pub(crate) upto: u64,
-    /// How it ends.
+    /// How the segment ends.
     pub(crate) end: End,
 }
 
-/// How a log ends.
+/// How a segment ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
-    /// Behind its last frame there is nothing of this log.
+    /// No data of this segment follows the last frame.
     Clean,
-    /// Behind its last whole frame there are remains of writes that were never durable.
+    /// The last complete frame is followed by remains of writes that were never durable.
     TornTail {
-        /// Where they begin.
+        /// Offset of the torn tail.
         offset: u64,
-        /// How far they reach, up to the last that is recognised.
+        /// Length of the torn tail, up to the end of the last recognisable frame.
         dropped_bytes: u64,
     },
 }
 
-/// Reads a log and hands each batch on with the sequence number of its first operation.
+/// Reads a segment, calling `each` with every batch and the sequence number of its first operation.
 ///
-/// `synced` is what is known from elsewhere to be durable of this segment, or 0.
+/// `synced` is the sequence number up to which this segment is known from other sources to be
+/// durable, or 0.
 ///
 /// # Errors
-/// [`Error::Corruption`] if anything that was durable is damaged; batches before it have been
-/// handed on. Also whatever `each` says. If the segment is of interest to nobody any more it is
-/// better not read: it may be on its way to another number.
+/// Returns [`Error::Corruption`] if durable data is corrupt; earlier batches have already been
+/// passed to `each`. Errors from `each` are propagated. Do not read obsolete segments: a crash may
+/// have interrupted their recycling.
 pub(crate) fn recover(
     disk: &dyn Disk,
     path: &Path,
@@ -72,11 +74,11 @@ pub(crate) fn recover(
     while let Some(frame) = window.frame(at, number)? {
         if frame.first != next {
             return Err(
-                window.corruption(at, "a frame's sequence number does not follow the one before")
+                window.corruption(at, "a frame's sequence number does not follow the previous frame")
             );
         }
         if frame.synced_upto < claimed {
-            return Err(window.corruption(at, "a frame calls less durable than the one before"));
+            return Err(window.corruption(at, "a frame's durable sequence number is lower than the previous frame's"));
         }
         let Some(operations) = window.operations(at, frame)? else { break };
         let batch = BatchView::decode(&operations[..frame.len as usize], frame.count).map_err(
@@ -95,10 +97,10 @@ pub(crate) fn recover(
     }
     let remains = window.remains(at, next, number)?;
     if remains.durable {
-        return Err(window.corruption(at, "a frame that a later one calls durable is damaged"));
+        return Err(window.corruption(at, "a frame is corrupt although a later frame marks it as durable"));
     }
     if next <= synced {
-        return Err(window.corruption(at, "the log ends before what is known to be durable"));
+        return Err(window.corruption(at, "the WAL ends before the last write known to be durable"));
     }
     let end = match remains.upto {
         Some(upto) => End::TornTail { offset: at, dropped_bytes: upto - at },
@@ -115,37 +117,40 @@ pub(crate) fn recover(
     })
 }
 
-/// How a log begins.
+/// The start of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Beginning {
     /// The sequence number of its first operation.
     pub(crate) first: Sequence,
-    /// Everything up to this one is durable, as its header says, if it is used.
+    /// The header's claim that all writes up to this sequence number are durable. Only valid if
+    /// `is_used`.
     pub(crate) synced_upto: Sequence,
-    /// Whether it has a frame. If not, it may be that a crash interrupted the opening of the
-    /// database, and that what was to be durable by then is not.
+    /// Whether the segment has a frame. If not, a crash may have interrupted the open that created
+    /// it, before the header's claim became true.
     pub(crate) is_used: bool,
 }
 
-/// How a log begins; none if its segment was not ready when the machine crashed.
+/// Reads the start of a segment. Returns `None` if a crash interrupted its creation.
 pub(crate) fn beginning(disk: &dyn Disk, path: &Path, number: u64) -> Result<Option<Beginning>> {
     let mut window = Window::open(disk, path)?;
     let Some(Header { first, synced_upto, .. }) = window.header(number)? else { return Ok(None) };
-    // The first frame may be lost, and a later one not.
+    // The first frame may be lost while a later one survives.
     let is_used = window.search(HEADER as u64, number, |at, frame| can_be_at(at, frame, first))?;
     Ok(Some(Beginning { first, synced_upto, is_used }))
 }
 
-/// What there is of a log.
+/// A summary of the frames that survive in a segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Traces {
-    /// Everything up to this one is durable, as its frames say; 0 if there is none.
+    /// The frames claim that all writes up to this sequence number are durable. 0 if there are no
+    /// frames.
     pub(crate) durable: Sequence,
-    /// How many bytes they reach.
+    /// Number of bytes up to the end of the last frame.
     pub(crate) bytes: u64,
 }
 
-/// What there is of a log that begins behind a gap: frames wherever they lie, and what they claim.
+/// Scans a segment that starts after a gap for frames at any offset, and collects their durability
+/// claims.
 pub(crate) fn traces(disk: &dyn Disk, path: &Path, number: u64) -> Result<Traces> {
     let mut window = Window::open(disk, path)?;
     let Some(header) = window.header(number)? else {
@@ -154,7 +159,7 @@ pub(crate) fn traces(disk: &dyn Disk, path: &Path, number: u64) -> Result<Traces
     let (len, mut traces) = (window.len, Traces::default());
     window.search(HEADER as u64, number, |at, frame| {
         if can_be_at(at, frame, header.first) {
-            // What the header claims, each frame does.
+            // Each frame's claim includes the header's.
             traces.durable = traces.durable.max(frame.synced_upto);
             traces.bytes = traces.bytes.max((at + frame_len(frame)).min(len) - HEADER as u64);
         }
@@ -163,8 +168,9 @@ pub(crate) fn traces(disk: &dyn Disk, path: &Path, number: u64) -> Result<Traces
     Ok(traces)
 }
 
-/// Whether a frame can lie there in a log that begins with a sequence number: those before it have
-/// room for no more operations than that. It keeps out what only looks like a frame.
+/// Returns whether `frame` is plausible at offset `at` in a segment that starts at `first`: the
+/// skipped operations must fit in the preceding bytes. This rejects data that only looks like a
+/// frame.
 fn can_be_at(at: u64, frame: FrameHeader, first: Sequence) -> bool {
     frame.first >= first && frame.first - first <= (at - HEADER as u64) / LEAST_OPERATION
 }
@@ -173,21 +179,21 @@ fn frame_len(frame: FrameHeader) -> u64 {
     (FRAME_HEADER + frame.padded_len()) as u64
 }
 
-/// What lies behind the last whole frame.
+/// The data after the last complete frame.
 struct Remains {
-    /// Whether the next operation was durable, as a later frame says.
+    /// Whether a later frame claims that the next operation was durable.
     durable: bool,
-    /// How far what is recognised reaches.
+    /// End offset of the last recognisable frame.
     upto: Option<u64>,
 }
 
-/// A file, and the piece of it that was read last.
+/// A file with a read buffer.
 struct Window<'a> {
     path: &'a Path,
     file: Arc<dyn DiskFile>,
     len: u64,
     start: u64,
-    /// How much of the buffer is filled.
+    /// Number of valid bytes in `buffer`.
     filled: usize,
     buffer: Vec<u8>,
 }
@@ -203,7 +209,7 @@ impl<'a> Window<'a> {
         Error::corruption(self.path, offset, what)
     }
 
-    /// So many bytes of the file; none if it ends before.
+    /// Returns `len` bytes at offset `at`, or `None` if the file is too short.
     fn get(&mut self, at: u64, len: usize) -> Result<Option<&[u8]>> {
         if at.checked_add(len as u64).is_none_or(|end| end > self.len) {
             return Ok(None);
@@ -223,7 +229,7 @@ impl<'a> Window<'a> {
         Ok(Some(&self.buffer[from..from + len]))
     }
 
-    /// The header of the segment, if it was written for this log.
+    /// Returns the segment header, if it is valid for segment `number`.
     fn header(&mut self, number: u64) -> Result<Option<Header>> {
         let Some(bytes) = self.get(0, HEADER)? else { return Ok(None) };
         match Header::decode(bytes.try_into().expect("it has that length"), number) {
@@ -233,7 +239,7 @@ impl<'a> Window<'a> {
         }
     }
 
-    /// The header of the frame there, if there is one.
+    /// Returns the frame header at offset `at`, if there is a valid one.
     fn frame(&mut self, at: u64, number: u64) -> Result<Option<FrameHeader>> {
         let bytes = self.get(at, FRAME_HEADER)?;
         Ok(bytes.and_then(|bytes| {
@@ -241,17 +247,18 @@ impl<'a> Window<'a> {
         }))
     }
 
-    /// The operations of a frame with their padding, if they are what was written.
+    /// Returns the padded operations of a frame, if their checksum matches.
     fn operations(&mut self, at: u64, frame: FrameHeader) -> Result<Option<&[u8]>> {
         let bytes = self.get(at + FRAME_HEADER as u64, frame.padded_len())?;
         Ok(bytes.filter(|bytes| crc32fast::hash(bytes) == frame.checksum))
     }
 
-    /// A segment without a header is one whose making was interrupted, unless there is more in it.
+    /// Handles a segment without a valid header. Its creation was interrupted, unless it has frames
+    /// or is known to hold durable writes.
     fn unfinished(&mut self, number: u64, synced: Sequence) -> Result<Recovered> {
         let first_frame = self.search(HEADER as u64, number, |_, _| true)?;
         if first_frame || synced > 0 {
-            return Err(self.corruption(0, "the header of the log is damaged"));
+            return Err(self.corruption(0, "the WAL segment header is corrupt"));
         }
         Ok(Recovered {
             first_sequence: None,
@@ -262,13 +269,13 @@ impl<'a> Window<'a> {
         })
     }
 
-    /// Looks at everything from the end of the last whole frame on, `next` being the number of the
-    /// operation that should follow.
+    /// Scans the data after the last complete frame. `next` is the sequence number that should have
+    /// followed.
     fn remains(&mut self, from: u64, next: Sequence, number: u64) -> Result<Remains> {
         let len = self.len;
         let mut remains = Remains { durable: false, upto: None };
         self.search(from, number, |at, frame| {
-            // Frames in between have room for no more operations than that. It keeps out what only
+            // The skipped operations must fit in the bytes in between. This rejects data that only
             // looks like a frame.
             if frame.first >= next && frame.first - next <= (at - from) / LEAST_OPERATION {
                 remains.upto = remains.upto.max(Some((at + frame_len(frame)).min(len)));
@@ -279,8 +286,8 @@ impl<'a> Window<'a> {
         Ok(remains)
     }
 
-    /// Looks for frame headers of this log at every place where one can be, until one is what was
-    /// looked for.
+    /// Scans every aligned offset for frame headers of this segment, until the predicate accepts
+    /// one.
     fn search(
         &mut self,
         from: u64,
@@ -291,7 +298,7 @@ impl<'a> Window<'a> {
         while at.saturating_add(FRAME_HEADER as u64) <= self.len {
             let step = (self.len - at).min(CHUNK) as usize;
             let Some(bytes) = self.get(at, step)? else { break };
-            // Headers that reach into the next chunk are looked at from there.
+            // Headers that cross the end of the chunk are checked with the next chunk.
             let places = (step - FRAME_HEADER) / ALIGNMENT + 1;
             let numbers = bytes[NUMBER_AT..].chunks_exact(ALIGNMENT).take(places);
             for (place, candidate) in numbers.enumerate() {

@@ -1,4 +1,4 @@
-//! What is written is read back, and what is damaged is told from what is torn.
+//! Round-trip tests for the WAL, and tests that it distinguishes corruption from a torn tail.
 
 mod crash;
 mod damage;
@@ -40,7 +40,7 @@ fn random_batch(random: &mut Random, most_bytes: u64) -> Batch {
     batch
 }
 
-/// All batches of a log, with their first sequence numbers.
+/// Reads all batches of a segment, with their first sequence numbers.
 fn read(
     disk: &dyn Disk,
     path: &Path,
@@ -55,7 +55,7 @@ fn read(
     Ok((batches, recovered))
 }
 
-/// Batches with the sequence numbers they get.
+/// Assigns sequence numbers to batches.
 fn numbered(first: Sequence, batches: &[Batch]) -> Vec<(Sequence, Ops)> {
     let mut next = first;
     let numbered = batches.iter().map(|batch| {
@@ -173,7 +173,7 @@ fn a_segment_is_synced_when_the_next_one_is_and_before_it() {
     for seed in 0..50 {
         let disk = disk.crash(seed);
         for (number, path) in (1..).zip(paths) {
-            // The header is durable, the frame may be.
+            // The header is durable, but the frame may not be.
             let begins = beginning(&disk, path, number).unwrap().unwrap();
             assert_eq!((begins.first, begins.synced_upto), (number, 0));
             let last = read(&disk, path, number, 0).unwrap().1.last_sequence;
@@ -182,12 +182,12 @@ fn a_segment_is_synced_when_the_next_one_is_and_before_it() {
         }
     }
     assert!(lost > 10 && held > 10, "{lost} frames are lost, {held} are not");
-    // The third is obsolete already and the second is not.
+    // The first segment is already obsolete, and the second is not.
     let syncs = disk.syncs();
     assert!(writer.older().take_out(1) && !writer.older().take_out(1));
     assert_eq!((writer.sync().unwrap(), writer.synced_upto()), (3, 3));
     assert_eq!(disk.syncs(), syncs + 2);
-    assert!(!writer.older().take_out(2), "it is synced");
+    assert!(!writer.older().take_out(2), "the segment was synced");
     for seed in 0..50 {
         assert_eq!(read(&disk.crash(seed), paths[1], 2, 2).unwrap().1.last_sequence, 2);
         assert_eq!(read(&disk.crash(seed), paths[2], 3, 3).unwrap().1.last_sequence, 3);
@@ -209,7 +209,7 @@ fn what_is_known_to_be_durable_is_missed() {
         error,
         Error::Corruption {
             offset: 40,
-            what: "the log ends before what is known to be durable",
+            what: "the WAL ends before the last write known to be durable",
             ..
         }
     ));
@@ -230,7 +230,7 @@ fn a_lost_first_frame_does_not_hide_those_behind_it() {
     let found = traces(&disk, path, 1).unwrap();
     assert_eq!(found, Traces { durable: 4, bytes: writer.bytes() - HEADER as u64 });
     assert_eq!(read(&disk, path, 1, 0).unwrap().1.durable, 4);
-    // With a damaged header nobody knows what it claims.
+    // The claim of a corrupt header is unknown.
     disk.flip_bit(path, 20, 0).unwrap();
     assert!(traces(&disk, path, 1).is_err());
 }
@@ -260,7 +260,7 @@ fn a_recycled_segment_is_written_without_reading_what_it_held() {
     }
     match before.zip(read_from_disks()) {
         Some((before, after)) => assert!(after - before < BYTES / 2, "{}", after - before),
-        None => eprintln!("skipped: this system does not count what a thread reads"),
+        None => eprintln!("skipped: this system has no per-thread I/O counters"),
     }
     assert!(read(&RealDisk, &new, 2, 0).unwrap().0 == numbered(1, &batches));
 }
@@ -269,8 +269,7 @@ fn a_recycled_segment_is_written_without_reading_what_it_held() {
 fn a_recycled_segment_holds_only_what_was_written_since() {
     let disk = SimDisk::new(1);
     let (old, new) = (Path::new("old"), Path::new("new"));
-    // Both logs write frames of the same lengths, so that the old ones lie exactly behind the new
-    // ones.
+    // Both segments use the same frame lengths, so a stale frame directly follows each new one.
     let batches: Vec<Batch> = (0..20u8).map(|number| put(&[number], &[number; 50])).collect();
     let mut writer = Writer::create(&disk, segment(old, 1), 1).unwrap();
     writer.append(1, &batches).unwrap();
@@ -295,7 +294,7 @@ fn a_recycled_segment_holds_only_what_was_written_since() {
         assert_eq!((recovered.last_sequence, recovered.end), (5 + count, End::Clean));
     }
     assert!(
-        read(&disk, new, 1, 0).unwrap_err().to_string().contains("header of the log is damaged")
+        read(&disk, new, 1, 0).unwrap_err().to_string().contains("segment header is corrupt")
     );
 }
 
@@ -310,7 +309,7 @@ fn a_log_that_was_not_ready_is_empty() {
     disk.open(path).unwrap().allocate(5000).unwrap();
     assert_eq!(read(&disk, path, 1, 0).unwrap().1, empty);
     assert_eq!(beginning(&disk, path, 1).unwrap(), None);
-    assert!(read(&disk, path, 1, 1).is_err(), "unless something is known to have been in it");
+    assert!(read(&disk, path, 1, 1).is_err(), "the segment is known to have held a write");
     assert!(matches!(read(&disk, Path::new("none"), 1, 0), Err(Error::Io { action: "open", .. })));
 }
 
@@ -340,12 +339,12 @@ fn a_frame_in_a_value_is_not_taken_for_one() {
     let (disk, path) = (SimDisk::new(1), Path::new("log"));
     let mut writer = Writer::create(&disk, segment(path, 1), 1).unwrap();
     writer.append(1, [&put(b"k", b"v")]).unwrap();
-    // A frame as it would be at another place, which claims that everything is durable.
+    // A frame that is valid at another offset, and claims that all writes are durable.
     let forged = FrameHeader { number: 1, first: 3, synced_upto: 2, len: 0, count: 0, checksum: 0 }
         .encode(0);
     let at = writer.bytes();
     writer.append(2, [&put(b"12345", &forged)]).unwrap();
-    assert_eq!((at + FRAME_HEADER as u64 + 3 + 5) % 8, 0, "it lies where frames can lie");
+    assert_eq!((at + FRAME_HEADER as u64 + 3 + 5) % 8, 0, "the forged frame is aligned");
     disk.flip_bit(path, at, 0).unwrap();
     assert_eq!(read(&disk, path, 1, 0).unwrap().1.last_sequence, 1);
 }

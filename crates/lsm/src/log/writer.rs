@@ -1,6 +1,6 @@
-//! Writing the log: frames go out a group at a time in one write, and a sync makes all of them
-//! durable, those of earlier segments first. It keeps the promise that frames make about others,
-//! `synced_upto`, and after any failure it writes nothing more.
+//! The WAL writer. It appends each group of frames in one write, and a sync makes all frames
+//! durable, earlier segments first. It maintains the `synced_upto` claims, and rejects all writes
+//! after a failure.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,73 +13,71 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{Error, Result};
 use crate::key::{LAST_SEQUENCE, Sequence};
 
-/// Operations shorter than this are copied next to their headers, since a longer list of parts
-/// costs more than that.
+/// Batches smaller than this are copied next to their headers, which is cheaper than an extra
+/// iovec.
 const COPY_BELOW: usize = 4 << 10;
-/// So much behind the last frame has been written, if only with zeros: a sync need not tell the
-/// file system then that more of the file is in use, which takes about as long as the data.
+/// Number of zero bytes written ahead of the last frame. This spares most syncs a file system
+/// metadata update for newly used blocks, which takes about as long as writing the data.
 const AHEAD: usize = 64 << 10;
 static ZEROS: [u8; AHEAD] = [0; AHEAD];
-/// What file systems read and write as a whole, most of them.
+/// The page size of most file systems.
 const PAGE: u64 = 4 << 10;
 
-/// More room than this is given back after a group.
+/// The staging buffer is shrunk to this capacity after each group.
 const KEPT_ROOM: usize = 1 << 20;
 
-/// Where a log segment lies and what it is made of.
+/// Parameters for creating a WAL segment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Segment<'a> {
-    /// The file; its directory is synced.
+    /// The path of the file. Its parent directory is synced on creation.
     pub(crate) path: &'a Path,
-    /// The number of the log: not zero, and never that of another log, past or present, of the same
-    /// directory.
+    /// The segment number. It must be non-zero and never reused within a directory.
     pub(crate) number: u64,
-    /// An old segment that becomes this one. Nothing in it may be needed any more, even after a
-    /// crash: that it is obsolete must itself be durable. It should be synced, or else the header
-    /// of the new one has to wait for that.
+    /// An old segment to recycle. It must be durably obsolete, so that it is not needed even after
+    /// a crash. It should also be synced, or syncing the new header has to write back its old data.
     pub(crate) recycle: Option<&'a Path>,
-    /// How many bytes are set aside at once, at the beginning and whenever more are needed.
+    /// Number of bytes to preallocate, initially and each time the segment grows.
     pub(crate) room: u64,
 }
 
-/// A log segment that is being written.
+/// Writes the active WAL segment.
 pub(crate) struct Writer {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
     number: u64,
-    /// Where the next frame goes.
+    /// Offset of the next frame.
     offset: u64,
-    /// How long the file is, and in what steps it grows.
+    /// The file length. It grows in steps of `preallocate`.
     allocated: u64,
     room: u64,
-    /// Up to where it has been written, if only with zeros.
+    /// End of the region that has been written, with frames or zeros.
     used: u64,
-    /// Up to where it holds an earlier log.
+    /// End of the stale data of a recycled segment.
     recycled: u64,
-    /// Whether anybody wants syncs: then room is used ahead.
+    /// Whether a sync has ever been requested. Zeros are only written ahead if so.
     is_synced: bool,
     /// The sequence number of the next operation.
     next: Sequence,
-    /// Everything up to this one is durable, in this log or before it.
+    /// All writes up to this sequence number are durable, in this segment or earlier.
     synced: Sequence,
     /// Whether anything was written to this segment since the last sync.
     dirty: bool,
-    /// Segments before this one that were not synced.
+    /// Earlier segments that are not synced.
     older: Arc<Older>,
     failed: Option<Arc<str>>,
-    /// Headers and small frames of a group; empty between groups.
+    /// Staging buffer for the headers and small frames of a group. Empty between groups.
     staged: Vec<u8>,
 }
 
 impl Writer {
-    /// Begins the first log; its first operation will have the sequence number `first`. Everything
-    /// before that must be durable. When this returns, the segment is durable, name and all.
+    /// Creates the first segment, starting at sequence number `first`. All earlier writes must be
+    /// durable. On return, the segment and its directory entry are durable.
     pub(crate) fn create(disk: &dyn Disk, segment: Segment<'_>, first: Sequence) -> Result<Self> {
         Self::begin(disk, segment, first, first.saturating_sub(1), Arc::default())
     }
 
-    /// Begins a segment. Everything up to `synced` is durable; what comes behind that is in the
-    /// older ones.
+    /// Creates a segment. All writes up to `synced` are durable, and later ones are in the `older`
+    /// segments.
     fn begin(
         disk: &dyn Disk,
         segment: Segment<'_>,
@@ -88,10 +86,10 @@ impl Writer {
         older: Arc<Older>,
     ) -> Result<Self> {
         let Segment { path, number, recycle, room } = segment;
-        assert!(number > 0, "the number of a log differs from zeros");
+        assert!(number > 0, "a segment number must not be zero");
         assert!(
             (1..=LAST_SEQUENCE).contains(&first),
-            "sequence numbers begin at 1 and have 56 bits"
+            "sequence numbers start at 1 and have 56 bits"
         );
         let file = match recycle {
             Some(old) => {
@@ -129,8 +127,8 @@ impl Writer {
         Ok(writer)
     }
 
-    /// Goes on in another segment. The old one stays where it is, and if it was not synced, it is
-    /// among the older ones from now on.
+    /// Switches to a new segment. The old one is kept, and added to `older` if it has unsynced
+    /// writes.
     pub(crate) fn rotate(&mut self, disk: &dyn Disk, segment: Segment<'_>) -> Result<()> {
         self.check()?;
         if self.dirty {
@@ -139,8 +137,8 @@ impl Writer {
         self.go_on(disk, segment, self.next, self.synced)
     }
 
-    /// Goes on in another segment, with a sequence number that may be higher than that of the next
-    /// operation. Everything before that must be durable, in tables.
+    /// Switches to a new segment that starts at `first`, which may skip sequence numbers. All
+    /// earlier writes must be durable in tables.
     pub(crate) fn restart(
         &mut self,
         disk: &dyn Disk,
@@ -148,7 +146,7 @@ impl Writer {
         first: Sequence,
     ) -> Result<()> {
         self.check()?;
-        assert!(first >= self.next, "a sequence number is not given twice");
+        assert!(first >= self.next, "sequence numbers must not be reused");
         self.go_on(disk, segment, first, first - 1)
     }
 
@@ -166,22 +164,21 @@ impl Writer {
                 *self = next;
                 Ok(())
             }
-            // The new segment may be there, and it says that this one ends here.
+            // The new segment may exist, which implies that this one ends here.
             Err(error) => Err(self.fail(error)),
         }
     }
 
-    /// Writes one frame for each batch that is not empty, all in one write, and gives the sequence
-    /// number of the last operation. They are not durable yet, but in their order: none is without
-    /// those before. `first` is the number of the first operation, one more than was returned last
-    /// time.
+    /// Appends one frame per non-empty batch in a single write, and returns the sequence number of
+    /// the last operation. The frames are not durable yet, but recovery only ever restores a prefix
+    /// of them. `first` must be one more than the previous return value.
     pub(crate) fn append<'a>(
         &mut self,
         first: Sequence,
         batches: impl IntoIterator<Item = &'a Batch>,
     ) -> Result<Sequence> {
         self.check()?;
-        assert_eq!(first, self.next, "sequence numbers follow each other");
+        assert_eq!(first, self.next, "sequence numbers must be contiguous");
         let mut group =
             Group { staged: core::mem::take(&mut self.staged), large: Vec::new(), large_bytes: 0 };
         let mut next = first;
@@ -193,8 +190,7 @@ impl Writer {
         Ok(next - 1)
     }
 
-    /// Makes everything that was appended durable, the oldest first, and gives the sequence number
-    /// of the last of it.
+    /// Makes all appended frames durable, oldest first, and returns the last sequence number.
     pub(crate) fn sync(&mut self) -> Result<Sequence> {
         self.check()?;
         self.is_synced = true;
@@ -207,8 +203,8 @@ impl Writer {
         Ok(self.synced)
     }
 
-    /// Makes everything durable, and then that it was: damage to any batch is noticed from now on.
-    /// For a log that nothing will be appended to.
+    /// Syncs the WAL, then appends and syncs an empty frame that records this, so that corruption
+    /// of any batch is detected. No appends may follow.
     pub(crate) fn seal(&mut self) -> Result<()> {
         self.sync()?;
         let mut group =
@@ -219,41 +215,41 @@ impl Writer {
         Ok(())
     }
 
-    /// The segments before this one that were not synced.
+    /// Returns the earlier segments that are not synced.
     pub(crate) fn older(&self) -> Arc<Older> {
         self.older.clone()
     }
 
-    /// The number of this log.
+    /// Returns the segment number.
     pub(crate) fn number(&self) -> u64 {
         self.number
     }
 
-    /// The file.
+    /// Returns the path of the segment.
     #[cfg(test)]
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// How many bytes the log has, without what is only set aside.
+    /// Returns the length of the segment, excluding preallocated space.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> u64 {
         self.offset
     }
 
-    /// The sequence number of the last operation that was appended; that before the log if there is
-    /// none.
+    /// Returns the sequence number of the last appended operation, or the one before this segment
+    /// if it is empty.
     pub(crate) fn last_sequence(&self) -> Sequence {
         self.next - 1
     }
 
-    /// Everything up to this sequence number is durable.
+    /// Returns the sequence number up to which all writes are durable.
     #[cfg(test)]
     pub(crate) fn synced_upto(&self) -> Sequence {
         self.synced
     }
 
-    /// Adds a frame to a group; gives the sequence number behind it.
+    /// Adds a frame to a group, and returns the next sequence number.
     fn stage<'a>(&self, group: &mut Group<'a>, first: Sequence, batch: BatchView<'a>) -> Sequence {
         let (ops, count) = (batch.bytes(), batch.len() as u32);
         assert!(
@@ -293,7 +289,8 @@ impl Writer {
             let end = self.offset + bytes;
             self.allocate_for(end)
                 .map_err(|error| self.fail(Error::io("allocate", &self.path, error)))?;
-            // First, so that of a group that could not be written nothing is found later.
+            // Write the zeros first, so that a failure there leaves no recoverable frames of this
+            // group.
             let ahead = self.write_ahead(end).and_then(|()| self.clear_page(end));
             let written = ahead.and_then(|()| match &group.large[..] {
                 [] => self.file.write_all_at(&[&group.staged], self.offset),
@@ -308,7 +305,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Uses room behind a group that is to end there, if that is worth it.
+    /// Writes zeros after a group that ends at `end`, if that will speed up later syncs.
     fn write_ahead(&mut self, end: u64) -> io::Result<()> {
         let room = usize::try_from(self.allocated - end).unwrap_or(usize::MAX);
         if self.is_synced && end > self.used && room > 0 {
@@ -319,8 +316,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Overwrites all of the earlier log's page in which a group is to end, unless frames lie there
-    /// already. Before a part of it is written, the system would read the rest from the disk.
+    /// Zeroes the whole recycled page in which a group will end, unless it already holds frames. A
+    /// partial write to an uncached page would make the OS read it from disk first.
     fn clear_page(&self, end: u64) -> io::Result<()> {
         let page = end / PAGE * PAGE;
         if (self.offset..end).contains(&page) && page + PAGE <= self.recycled {
@@ -329,8 +326,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Has room for a log of this length. Growing the file with every write would make every sync
-    /// write the length too.
+    /// Preallocates space for a segment of `len` bytes. If every write grew the file, every sync
+    /// would have to persist its length too.
     fn allocate_for(&mut self, len: u64) -> io::Result<()> {
         if len > self.allocated {
             let len = len.next_multiple_of(self.room);
@@ -344,17 +341,17 @@ impl Writer {
         self.failed.as_ref().map_or(Ok(()), |why| Err(Error::Poisoned(why.clone())))
     }
 
-    /// Nobody knows what the file holds now, so nothing more is written to it.
+    /// Rejects all further writes, because the state of the file is now unknown.
     fn fail(&mut self, error: Error) -> Error {
         self.failed = Some(error.to_string().into());
         error
     }
 }
 
-/// Frames on their way to the file.
+/// A group of frames that is about to be written.
 struct Group<'a> {
     staged: Vec<u8>,
-    /// Operations that are not copied, and how much of `staged` comes before.
+    /// Large batches that are not copied, each with its insertion offset in `staged`.
     large: Vec<(usize, &'a [u8])>,
     large_bytes: u64,
 }

@@ -1,42 +1,40 @@
-//! Owns memory that is handed out piece by piece and given back all at once. It knows nothing of
-//! what lies in it.
+//! An untyped arena: memory is allocated piece by piece and freed all at once.
 
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 use std::ptr::NonNull;
 
-/// Chunks begin, and end, at a multiple of this: a cache line.
+/// Chunks start and end on a cache line boundary.
 const LINE: usize = 64;
-/// The first chunk; each further one is twice as large, up to the largest, so that a small memtable
-/// stays small.
+/// Size of the first chunk. Sizes double up to the maximum, so that a small memtable stays small.
 const SMALLEST_CHUNK: usize = 4 << 10;
-/// A page of the larger kind, where the system has them.
+/// The size of a huge page, where the system has them.
 const LARGEST_CHUNK: usize = 2 << 20;
-/// A chunk counts as a whole, though it may just have been begun: at most one part in so many of an
-/// arena is lost that way.
+/// A chunk counts in full even if it is barely used. Chunks are limited to this fraction (1/n) of
+/// the expected arena size to bound the waste.
 const LOST_PART: usize = 8;
 
 /// A bump allocator.
 pub(super) struct Arena {
-    /// What the system gave, to be given back when the arena goes.
+    /// The allocated chunks, which are freed on drop.
     chunks: Vec<(NonNull<u8>, Layout)>,
-    /// The rest of the chunk that pieces are cut from: `left` bytes from `free`.
+    /// The unused part of the current chunk: `left` bytes starting at `free`.
     free: NonNull<u8>,
     left: usize,
-    /// How large the next chunk will be.
+    /// Size of the next chunk.
     next_chunk: usize,
-    /// And how large one becomes at most.
+    /// Maximum size of a regular chunk.
     largest_chunk: usize,
-    /// The sum of all chunks.
+    /// Total size of all chunks.
     bytes: usize,
 }
 
-// SAFETY: the chunks belong to the arena alone; it never looks into them, and what was cut from
-// them says itself whether it may be shared.
+// SAFETY: the arena owns its chunks exclusively and never reads them. The types allocated in it
+// determine their own thread safety.
 #[expect(unsafe_code, reason = "owns raw memory")]
 unsafe impl Send for Arena {}
 
 impl Arena {
-    /// An arena that is expected to hand out so many bytes.
+    /// Creates an arena with an expected total size of `capacity` bytes.
     pub(super) fn new(room: usize) -> Self {
         let most = (room / LOST_PART).clamp(SMALLEST_CHUNK, LARGEST_CHUNK);
         Self {
@@ -49,27 +47,28 @@ impl Arena {
         }
     }
 
-    /// What it holds of the system's memory, in bytes.
+    /// Returns the allocated memory in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes + self.chunks.capacity() * size_of::<(NonNull<u8>, Layout)>()
     }
 
-    /// What it would hold with so many bytes more in it, in whole pages.
+    /// Estimates the memory usage after allocating `more` bytes, rounded to whole pages.
     pub(super) fn bytes_with(&self, more: usize) -> usize {
         self.bytes() + more.saturating_sub(self.left).next_multiple_of(SMALLEST_CHUNK)
     }
 
-    /// An uninitialised piece with this layout, aligned to a cache line at most. It overlaps no
-    /// other and is valid for reads and writes as long as the arena lives, wherever that is moved.
+    /// Allocates uninitialised memory for `layout`, whose alignment must be at most a cache line.
+    /// The allocation overlaps no other, and is valid for reads and writes until the arena is
+    /// dropped, even if the arena is moved.
     pub(super) fn allocate(&mut self, layout: Layout) -> NonNull<u8> {
         let (bytes, align) = (layout.size(), layout.align());
-        assert!(align <= LINE, "a piece is aligned to a cache line at most");
-        // Chunks end at a multiple of every alignment, so what is left tells how far the start is
-        // off.
+        assert!(align <= LINE, "alignment must not exceed a cache line");
+        // Chunks end on a multiple of every supported alignment, so the remaining size gives the
+        // padding.
         let skip = self.left % align;
         if bytes + skip > self.left {
-            // A large piece has a chunk of its own, so that the rest of the current one is not lost
-            // for it.
+            // A large allocation gets its own chunk, so that the rest of the current one is not
+            // wasted.
             if bytes > self.largest_chunk / 4 {
                 return self.chunk(bytes);
             }
@@ -81,8 +80,9 @@ impl Arena {
             self.next_chunk = (self.next_chunk * 2).min(self.largest_chunk);
             return self.allocate(layout);
         }
-        // SAFETY: `skip + bytes <= left`, so both addresses lie in the chunk or just behind it.
-        #[expect(unsafe_code, reason = "cuts a piece off the chunk")]
+        // SAFETY: `skip + bytes <= left`, so both pointers are within the chunk or one past its
+        // end.
+        #[expect(unsafe_code, reason = "pointer arithmetic within the chunk")]
         unsafe {
             let piece = self.free.add(skip);
             self.free = piece.add(bytes);
@@ -92,7 +92,7 @@ impl Arena {
     }
 
     fn chunk(&mut self, bytes: usize) -> NonNull<u8> {
-        assert!(bytes > 0, "a chunk has room for something");
+        assert!(bytes > 0, "a chunk must not be empty");
         let align = if bytes == LARGEST_CHUNK { LARGEST_CHUNK } else { LINE };
         let layout = Layout::from_size_align(bytes, align)
             .expect("a chunk is smaller than the address space");
@@ -112,15 +112,14 @@ impl Arena {
     }
 }
 
-/// Asks for one page of the larger kind for a whole chunk: with small ones a search in a large
-/// memtable waits for the page table at every step. A system that has none says no, which changes
-/// nothing.
+/// Requests a huge page for a chunk. With normal pages, each step of a search in a large memtable
+/// is a TLB miss. Failure is harmless on systems without huge pages.
 fn want_large_page(chunk: NonNull<u8>) {
     #[cfg(target_os = "linux")]
     {
         use rustix::mm::{Advice, madvise};
 
-        // SAFETY: the chunk is ours, and this changes only how it is mapped.
+        // SAFETY: the arena owns the chunk, and this advice only changes how it is mapped.
         #[expect(unsafe_code, reason = "advice about raw memory")]
         let _ = unsafe { madvise(chunk.as_ptr().cast(), LARGEST_CHUNK, Advice::LinuxHugepage) };
     }
@@ -131,8 +130,9 @@ fn want_large_page(chunk: NonNull<u8>) {
 impl Drop for Arena {
     fn drop(&mut self) {
         for (chunk, layout) in &self.chunks {
-            // SAFETY: `chunk` got it from `alloc` with this very layout, and it is given back once.
-            #[expect(unsafe_code, reason = "gives back what `chunk` took")]
+            // SAFETY: `Self::chunk` obtained the pointer from `alloc` with this layout, and it is
+            // freed only once.
+            #[expect(unsafe_code, reason = "frees the memory that `chunk` allocated")]
             unsafe {
                 dealloc(chunk.as_ptr(), *layout);
             }

@@ -1,5 +1,5 @@
-//! Owns a place in a memtable together with the memtable. It shows all that was there when it was
-//! made; what is inserted later it may show or not.
+//! A memtable cursor that shares ownership of its memtable. It sees all entries that existed when
+//! it was created, and may or may not see later ones.
 
 use std::sync::Arc;
 
@@ -13,12 +13,13 @@ use crate::key;
 /// A cursor that keeps its memtable alive.
 pub(crate) struct MemtableCursor {
     memtable: Arc<Memtable>,
-    /// In `memtable`, which is never exchanged.
+    /// Points into `memtable`, which is never replaced.
     place: Option<Place<'static>>,
 }
 
 impl Memtable {
-    /// A cursor at no entry yet. It first sorts what was inserted since the last one was made.
+    /// Returns an unpositioned cursor. It first sorts the entries inserted since the previous
+    /// cursor was created.
     pub(crate) fn cursor(self: &Arc<Self>) -> MemtableCursor {
         self.tree.catch_up(&self.last);
         MemtableCursor { memtable: Arc::clone(self), place: None }
@@ -31,9 +32,9 @@ impl MemtableCursor {
         place: impl for<'a> FnOnce(&'a Tree, Option<Place<'a>>) -> Option<Place<'a>>,
     ) -> Result<()> {
         let place = place(&self.memtable.tree, self.place);
-        // SAFETY: the tree lives as long as the memtable, which `self` keeps alive; `entry` lends
-        // nothing for longer than `self` is borrowed.
-        #[expect(unsafe_code, reason = "the cursor owns its place together with the tree")]
+        // SAFETY: the tree lives as long as the memtable, which `self` keeps alive, and the
+        // references that `entry` returns do not outlive the borrow of `self`.
+        #[expect(unsafe_code, reason = "the cursor owns both the tree and a position in it")]
         let place = place.map(|place| unsafe { place.detached() });
         self.place = place;
         Ok(())

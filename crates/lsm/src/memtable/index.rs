@@ -1,28 +1,28 @@
-//! Owns the way to a key's versions: a hash table over the keys of a memtable, for one writer and
-//! any number of readers, who take no lock.
+//! A hash index from user keys to their versions, for one writer and any number of lock-free
+//! readers.
 //!
-//! It has as many buckets as the memtable is expected to need, for good. A bucket is a list of the
-//! newest versions of its keys, and each of these begins a list of the older ones. A record gets
-//! its links before anything links to it, and keeps them when a newer one takes its place. So a
-//! reader meets every version that was there when it began.
+//! The number of buckets is fixed, based on the expected memtable size. A bucket is a linked list
+//! of the newest version of each key, and each of those heads a list of older versions. A record's
+//! links are set before it is published, and remain intact when a newer version replaces it. So a
+//! reader finds every version that existed when it started.
 
 use std::hash::{BuildHasher, RandomState};
 
 use super::record::{Link, Record};
 
-/// There is a bucket for so many bytes of a memtable.
+/// The index has one bucket for this many bytes of memtable.
 const BYTES_PER_BUCKET: usize = 256;
 const FEWEST: usize = 16;
 
-/// See the module's documentation.
+/// A hash index over the keys of a memtable.
 pub(super) struct Index {
     buckets: Box<[Link]>,
-    /// Seeded, so that nobody can choose keys that share a bucket.
+    /// Randomly seeded, to prevent hash flooding.
     hasher: RandomState,
 }
 
 impl Index {
-    /// An index for a memtable of so many bytes.
+    /// Creates an index for a memtable of `capacity` bytes.
     pub(super) fn new(room: usize) -> Self {
         let buckets = (room / BYTES_PER_BUCKET).max(FEWEST).next_power_of_two();
         Self {
@@ -31,17 +31,18 @@ impl Index {
         }
     }
 
-    /// What it holds of the system's memory, in bytes.
+    /// Returns the allocated memory in bytes.
     pub(super) fn bytes(&self) -> usize {
         size_of_val(&*self.buckets)
     }
 
-    /// The versions of a key, visible or not, the newest first.
+    /// Returns all versions of a key, visible or not, newest first.
     pub(super) fn versions(&self, key: &[u8]) -> impl Iterator<Item = Record<'_>> + use<'_> {
         std::iter::successors(self.find(key).1, |record: &Record<'_>| record.older().get())
     }
 
-    /// Takes a new record in. Only the writer does. It takes a step for each newer version.
+    /// Adds a record. Only the writer may call this. Linear in the number of newer versions of the
+    /// key.
     pub(super) fn add(&self, record: Record<'static>) {
         let (key, trailer) = record.key();
         let (mut link, newest) = self.find(key);
@@ -53,7 +54,8 @@ impl Index {
         link.set(Some(record));
     }
 
-    /// The newest version of a key and the link to it, or the link at the end of its bucket.
+    /// Returns the newest version of a key and the link to it, or the link at the end of the key's
+    /// bucket.
     fn find(&self, key: &[u8]) -> (&Link, Option<Record<'static>>) {
         let mut link = &self.buckets[self.hasher.hash_one(key) as usize & (self.buckets.len() - 1)];
         loop {

@@ -1,34 +1,32 @@
-//! Owns one node of a memtable's tree: a few sorted slots, to which one writer adds while others
-//! read. Its place in the tree, and what happens when it is full, is [`tree`](super::tree)'s
-//! business.
+//! A node of the memtable's B+ tree: a few sorted slots that one writer fills while other threads
+//! read. The tree structure and node splits are in [`tree`](super::tree).
 //!
-//! A node is 256 bytes. Two cache lines hold all that a search in it needs, the two others where
-//! the slots point to:
+//! A node is 256 bytes. Two cache lines hold the search data, and the other two hold the pointers:
 //!
 //! ```text
 //! order | common, level | 14 prefixes      14 slots | low | high
 //! ```
 //!
-//! Slots are filled from the first to the last, and then never change, except that an inner node's
-//! child may be replaced by its own left part. They are not sorted: `order` says in which order
-//! they are to be read, 4 bits for each, and how many there are. It is one word, so an insertion
-//! becomes visible by one store, and a reader that has loaded it once sees a consistent node (Mao,
-//! Kohler, Morris: Cache Craftiness for Fast Multicore Key-Value Storage, 2012, section 4.6).
+//! Slots are filled in order and never change afterwards, except that a child of an inner node may
+//! be replaced by its left half. The slots are not sorted: `order` holds their count and their
+//! sorted permutation, at 4 bits each. It is a single word, so one store publishes an insertion,
+//! and a reader that loads it once sees a consistent node (Mao, Kohler and Morris, "Cache
+//! Craftiness for Fast Multicore Key-Value Storage", 2012, section 4.6).
 //!
-//! All keys of a node lie between its bounds, so they begin with whatever these two have in common.
-//! That part is skipped, and the 8 bytes behind it stand in the node as a number. Keys themselves
-//! are looked at only where these are equal.
+//! All keys in a node lie between its bounds, so they share the bounds' common prefix. The node
+//! skips that prefix and stores the next 8 bytes of each key as an integer. Full keys are only
+//! compared when those integers are equal.
 
 use std::cmp::Ordering::{Greater, Less};
 use std::sync::atomic::{AtomicPtr, AtomicU64, Ordering};
 
 use super::record::Record;
 
-/// Slots of a node. Their numbers and their count fit into 60 bits.
+/// Number of slots in a node. Their indexes and their count fit in 60 bits.
 pub(super) const SLOTS: usize = 14;
 const COUNT_AT: u32 = 4 * SLOTS as u32;
 
-/// An internal key, taken apart.
+/// A decoded internal key.
 #[derive(Clone, Copy)]
 pub(super) struct Target<'k> {
     pub(super) key: &'k [u8],
@@ -36,17 +34,18 @@ pub(super) struct Target<'k> {
 }
 
 impl Target<'_> {
-    /// The place right behind this key: "before that" means "at or before this".
+    /// Returns the position immediately after this key, so that "before" it means "at or before"
+    /// this key.
     pub(super) fn after(self) -> Self {
         Self { trailer: self.trailer.saturating_sub(1), ..self }
     }
 
-    /// Whether an entry is before this place, in the order of internal keys.
+    /// Returns whether the target sorts after `record`.
     pub(super) fn is_behind(self, record: Record<'_>) -> bool {
         self.compare(record) == Greater
     }
 
-    /// Whether an entry is behind this place.
+    /// Returns whether the target sorts before `record`.
     pub(super) fn is_before(self, record: Record<'_>) -> bool {
         self.compare(record) == Less
     }
@@ -57,7 +56,7 @@ impl Target<'_> {
     }
 }
 
-/// The slots of a node in the order of their keys, as of some moment.
+/// A snapshot of the sorted permutation of a node's slots.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Order(u64);
 
@@ -71,10 +70,10 @@ impl Order {
         (self.0 >> (4 * position)) as usize & 15
     }
 
-    /// The order with the next free slot put in at a position.
+    /// Returns the order with the next free slot inserted at `position`.
     fn inserted(self, position: usize) -> Self {
         let count = self.count();
-        assert!(position <= count && count < SLOTS, "a slot is put into a node that has room");
+        assert!(position <= count && count < SLOTS, "the node must have a free slot");
         let slots = self.0 & ((1 << COUNT_AT) - 1);
         let (before, behind) =
             (slots & ((1 << (4 * position)) - 1), slots >> (4 * position) << (4 * position));
@@ -87,7 +86,7 @@ impl Order {
     }
 }
 
-/// What a slot holds.
+/// The contents of a slot.
 #[derive(Clone, Copy)]
 pub(super) enum Item<'a> {
     Record(Record<'a>),
@@ -95,7 +94,7 @@ pub(super) enum Item<'a> {
 }
 
 impl<'a> Item<'a> {
-    /// The least key in it; none for a child that may hold any smaller key.
+    /// Returns the item's smallest key, or `None` for a child without a lower bound.
     pub(super) fn low(self) -> Option<Record<'a>> {
         match self {
             Self::Record(record) => Some(record),
@@ -115,21 +114,22 @@ impl<'a> Item<'a> {
 #[repr(C, align(64))]
 pub(super) struct Node<'a> {
     order: AtomicU64,
-    /// How many bytes all its keys have in common at least.
+    /// Length of a prefix that all keys in the node share.
     common: u32,
-    /// 0 for a leaf, whose slots are records; the slots of others are children of one level less.
+    /// 0 for a leaf, whose slots hold records. The slots of an inner node hold children one level
+    /// lower.
     level: u32,
     prefixes: [AtomicU64; SLOTS],
     slots: [AtomicPtr<u8>; SLOTS],
-    /// Its keys are at or behind `low` and before `high`; where one is missing, there is no such
-    /// bound. Both are entries of the tree, since nothing is ever removed: `low` the first below
-    /// this node, `high` the first behind it.
+    /// The node's keys are in `low..high`, where `None` is unbounded. Entries are never removed, so
+    /// both bounds are entries of the tree: `low` is the first one under this node, and `high` is
+    /// the first one after it.
     low: Option<Record<'a>>,
     high: Option<Record<'a>>,
 }
 
 impl<'a> Node<'a> {
-    /// A node of these items, which are in order.
+    /// Creates a node from sorted items.
     pub(super) fn new(
         level: u32,
         items: &[Item<'a>],
@@ -160,8 +160,8 @@ impl<'a> Node<'a> {
         Order(self.order.load(Ordering::Acquire))
     }
 
-    /// Loads a word of each cache line that a search in this node will need last, so that all its
-    /// lines are fetched at once. (It makes reads of a large tree 8 % faster.)
+    /// Prefetches the cache lines that a search in this node needs last, so that all its lines load
+    /// in parallel. This makes reads of a large tree 8% faster.
     pub(super) fn touch(&self) {
         for slot in [0, SLOTS - 1] {
             std::hint::black_box(self.slots[slot].load(Ordering::Relaxed));
@@ -184,12 +184,12 @@ impl<'a> Node<'a> {
         self.high
     }
 
-    /// How many of its items begin before the target, which lies between the node's bounds.
+    /// Returns the number of items that start before `target`, which must be within the node's
+    /// bounds.
     pub(super) fn before(&self, order: Order, target: Target<'_>) -> usize {
         let prefix = prefix(&target.key[self.common as usize..]);
         let count = order.count();
-        // All slots are compared, in the order they lie there: no jump depends on the outcome, and
-        // no load on another.
+        // Compare all slots in physical order: this is branch-free, and the loads are independent.
         let (mut less, mut equal) = (0, 0);
         for (slot, its) in self.prefixes.iter().enumerate() {
             let its = its.load(Ordering::Relaxed);
@@ -208,14 +208,15 @@ impl<'a> Node<'a> {
         less
     }
 
-    /// The item at a position of an order of this node.
+    /// Returns the item at `position` in `order`, which must come from this node.
     pub(super) fn item(&self, order: Order, position: usize) -> Item<'a> {
         let slot = self.slots[order.slot(position)].load(Ordering::Acquire);
-        // SAFETY: slots are filled by `new` and `insert` with what `Item::as_ptr` gives of records
-        // in a leaf and nodes of the level below in others, both living for `'a`; those below the
-        // order's count are filled, and what they point to was complete before: the order that
-        // names them, or the new child, was stored with `Release`.
-        #[expect(unsafe_code, reason = "readers see the slot of a shared node")]
+        // SAFETY: `new` and `insert` fill slots with pointers from `Item::as_ptr`: records in a
+        // leaf, and nodes of the level below in an inner node, all of which live for `'a`. Every
+        // slot below the order's count is filled. The pointee was fully initialised before it was
+        // published, because the order that includes the slot, or the replacement child, was stored
+        // with `Release`.
+        #[expect(unsafe_code, reason = "dereferences a slot of a shared node")]
         unsafe {
             match self.level {
                 0 => Item::Record(Record::from_ptr(slot.cast()).expect("a slot in use is filled")),
@@ -229,16 +230,16 @@ impl<'a> Node<'a> {
     fn prefix_of(&self, item: Item<'a>) -> u64 {
         assert!(
             matches!(item, Item::Record(_)) == self.is_leaf(),
-            "leaves hold records, and only they"
+            "leaves hold records, and inner nodes hold children"
         );
         item.low().map_or(0, |low| prefix(&low.key().0[self.common as usize..]))
     }
 }
 
-/// Only the writer changes nodes. It knows them as living as long as their arena.
+/// Only the writer modifies nodes. Here `'static` stands for the lifetime of their arena.
 impl Node<'static> {
-    /// Puts an item into the next free slot, for readers to find from now on. Only the writer does,
-    /// and only while there is room.
+    /// Inserts an item into the next free slot and publishes it. Only the writer may call this, and
+    /// the node must not be full.
     pub(super) fn insert(&self, position: usize, item: Item<'static>) {
         let order = self.order();
         let inserted = order.inserted(position);
@@ -247,7 +248,7 @@ impl Node<'static> {
         self.order.store(inserted.0, Ordering::Release);
     }
 
-    /// Puts a child's left part in its place, when the rest of it has been inserted behind.
+    /// Replaces a child with its left half, after the right half has been inserted.
     pub(super) fn replace(&self, position: usize, child: &'static Node<'static>) {
         assert!(self.level == child.level + 1, "children are one level below");
         let slot = &self.slots[self.order().slot(position)];
@@ -255,8 +256,8 @@ impl Node<'static> {
     }
 }
 
-/// The first 8 bytes as a number, with zeros behind a shorter rest: where two prefixes differ, the
-/// keys differ alike.
+/// Returns the first 8 bytes as a zero-padded big-endian integer. If two prefixes differ, they
+/// compare like their keys.
 pub(super) fn prefix(rest: &[u8]) -> u64 {
     match rest.first_chunk() {
         Some(first) => u64::from_be_bytes(*first),

@@ -1,5 +1,5 @@
-//! Owns how an entry lies in the arena: one piece of memory, complete before anybody else can reach
-//! it. Only its links to other entries change.
+//! The layout of an entry in the arena: a single allocation that is fully initialised before it is
+//! published. Only its links to other entries change afterwards.
 
 use std::alloc::Layout;
 use std::marker::PhantomData;
@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 use super::arena::Arena;
 use crate::key::{self, TRAILER};
 
-/// What stands in front of the bytes: user key, trailer, value.
+/// The header that precedes the user key, trailer and value.
 #[repr(C)]
 pub(super) struct Header {
-    /// The entry that was inserted before it.
+    /// The previously inserted entry.
     previous: Link,
     /// The next older version of its key.
     older: Link,
@@ -22,13 +22,14 @@ pub(super) struct Header {
     value_len: u32,
 }
 
-/// A pointer to an entry or to none, which one thread sets while others follow it.
+/// An optional pointer to an entry, which one thread sets while others read it.
 #[derive(Default)]
 pub(super) struct Link(AtomicPtr<Header>);
 
 impl Link {
     pub(super) fn get(&self) -> Option<Record<'static>> {
-        // SAFETY: `set` has stored it, with `Release`, of a complete record that lives as long.
+        // SAFETY: the pointer is null, or `set` stored it with `Release` from a fully initialised
+        // record with the same lifetime.
         #[expect(unsafe_code, reason = "records are reached through atomic pointers")]
         unsafe {
             Record::from_ptr(self.0.load(Ordering::Acquire))
@@ -40,14 +41,14 @@ impl Link {
     }
 }
 
-/// An entry whose arena lives at least as long as `'a`. Two are equal if they are the same one.
+/// An entry whose arena lives at least as long as `'a`. Equality is pointer identity.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Record<'a> {
     header: NonNull<Header>,
     arena: PhantomData<&'a Arena>,
 }
 
-// SAFETY: it points to memory that never changes, but for atomics.
+// SAFETY: it points to memory that is immutable except for atomics.
 #[expect(unsafe_code, reason = "a shared reference, in essence")]
 unsafe impl Send for Record<'_> {}
 // SAFETY: as above.
@@ -58,18 +59,18 @@ impl<'a> Record<'a> {
     /// Copies an entry into the arena.
     ///
     /// # Safety
-    /// The arena must outlive what is returned, and everything read through it.
+    /// The arena must outlive the returned record and all references obtained through it.
     #[expect(unsafe_code, reason = "the arena's owner cannot borrow it for its own lifetime")]
     pub(super) unsafe fn new(arena: &mut Arena, key: &[u8], trailer: u64, value: &[u8]) -> Self {
         let key_len = u32::try_from(key.len()).expect("a key is at most 64 KiB long");
         let value_len = u32::try_from(value.len()).expect("a value is at most 1 GiB long");
         let bytes = size_of::<Header>() + key.len() + TRAILER + value.len();
         let layout = Layout::from_size_align(bytes, align_of::<Header>())
-            .expect("both are far from the largest size");
+            .expect("key and value lengths are far below the size limit");
         let header = arena.allocate(layout).cast::<Header>();
         let (previous, older, next_key) = Default::default();
-        // SAFETY: the piece is ours alone, aligned for the header, and as long as what is written
-        // one behind the other: header, key, trailer, value.
+        // SAFETY: the allocation is exclusively ours, aligned for the header, and exactly large
+        // enough for the header, key, trailer and value, which are written consecutively.
         unsafe {
             header.write(Header { previous, older, next_key, key_len, value_len });
             let bytes = header.add(1).cast::<u8>().as_ptr();
@@ -81,8 +82,8 @@ impl<'a> Record<'a> {
     }
 
     /// # Safety
-    /// It must come from [`as_ptr`](Self::as_ptr) of a record whose arena outlives `'a`, and `new`
-    /// must have happened before.
+    /// `header` must be null, or come from [`as_ptr`](Self::as_ptr) on a record whose arena
+    /// outlives `'a`. That record's `new` must happen-before this call.
     #[expect(unsafe_code, reason = "records are reached through atomic pointers")]
     pub(super) unsafe fn from_ptr(header: *mut Header) -> Option<Self> {
         NonNull::new(header).map(|header| Self { header, arena: PhantomData })
@@ -93,7 +94,8 @@ impl<'a> Record<'a> {
     }
 
     fn header(self) -> &'a Header {
-        // SAFETY: `new` wrote it, and it is only shared since; the arena lives for `'a`.
+        // SAFETY: `new` initialised the header, only shared references to it exist since, and the
+        // arena lives for `'a`.
         #[expect(unsafe_code, reason = "a shared reference, in essence")]
         unsafe {
             self.header.as_ref()
@@ -114,9 +116,9 @@ impl<'a> Record<'a> {
 
     /// The encoded internal key and the value.
     pub(super) fn parts(self) -> (&'a [u8], &'a [u8]) {
-        // SAFETY: `new` made it, so behind the header lie as many initialised bytes as it says, and
-        // they never change; the arena lives for `'a`.
-        #[expect(unsafe_code, reason = "key and value lie behind their lengths")]
+        // SAFETY: `new` initialised as many bytes after the header as its lengths specify. They
+        // never change, and the arena lives for `'a`.
+        #[expect(unsafe_code, reason = "the key and value follow the header")]
         unsafe {
             let Header { key_len, value_len, .. } = *self.header();
             let key_len = key_len as usize + TRAILER;

@@ -1,4 +1,4 @@
-//! Owns the sorting of many entries at once, and a cursor over the result.
+//! Bulk sorting of memtable entries, and a cursor over the result.
 
 use super::node::prefix;
 use super::record::Record;
@@ -6,21 +6,21 @@ use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key;
 
-/// So many first bytes of keys are sorted as numbers, eight at a time. That takes one look at an
-/// entry for each number, and not one for each comparison.
+/// This many leading key bytes are sorted as integers, eight bytes at a time. That dereferences
+/// each entry once per integer instead of once per comparison.
 const BYTES_AS_NUMBERS: usize = 64;
-/// So few entries are simply compared.
+/// Up to this many entries are sorted by comparing full keys.
 const FEW: usize = 8;
 
-/// Entries in the order of their internal keys, and a position among them.
+/// A cursor over entries sorted by internal key.
 pub(crate) struct Sorted<'a> {
-    /// Each with the number that it was last sorted by.
+    /// Each entry with the integer that it was last sorted by.
     entries: Vec<(u64, Record<'a>)>,
     at: Option<usize>,
 }
 
 impl<'a> Sorted<'a> {
-    /// All that were inserted after one entry, up to and with another one.
+    /// Sorts the entries inserted after `after`, up to and including `last`.
     pub(super) fn between(after: Option<Record<'a>>, last: Option<Record<'a>>) -> Self {
         let mut entries: Vec<_> = std::iter::successors(last, |record| record.previous().get())
             .take_while(|record| Some(*record) != after)
@@ -34,7 +34,7 @@ impl<'a> Sorted<'a> {
         self.entries.iter().map(|(_, record)| *record)
     }
 
-    /// How many entries are before an internal key.
+    /// Returns the number of entries before an internal key.
     fn before(&self, internal: &[u8]) -> usize {
         self.entries.partition_point(|(_, record)| key::compare(record.parts().0, internal).is_lt())
     }
@@ -45,7 +45,7 @@ impl<'a> Sorted<'a> {
     }
 }
 
-/// Sorts entries whose keys agree in so many first bytes, if shorter ones are filled up with zeros.
+/// Sorts entries whose zero-padded keys share their first `shared` bytes.
 fn sort(entries: &mut [(u64, Record<'_>)], alike: usize) {
     if entries.len() <= FEW || alike >= BYTES_AS_NUMBERS {
         return entries.sort_unstable_by(|(_, a), (_, b)| key::compare(a.parts().0, b.parts().0));

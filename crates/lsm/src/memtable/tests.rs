@@ -6,7 +6,7 @@ use super::*;
 use crate::cursor::Cursor;
 use crate::key::{LAST_SEQUENCE, encode, trailer};
 
-/// Under miri everything is some hundred times slower.
+/// Miri is a few hundred times slower.
 const SCALE: u64 = if cfg!(miri) { 100 } else { 1 };
 
 /// splitmix64 (Steele, Lea, Flood 2014).
@@ -24,8 +24,8 @@ fn internal(key: &[u8], sequence: Sequence, kind: Kind) -> Vec<u8> {
     internal
 }
 
-/// Keys that are hard to tell apart: long shared beginnings, zeros, prefixes of each other, very
-/// short ones; or easy ones.
+/// Generates a key in one of several styles: random, long shared prefixes, zeros, prefixes of each
+/// other, or very short.
 fn key(style: u64, random: &mut u64) -> Vec<u8> {
     let draw = mix(random);
     match style {
@@ -240,8 +240,7 @@ fn a_second_writer_is_a_bug() {
     memtable.insert(b"key", 1, Kind::Put, b"value");
 }
 
-/// Whatever was inserted before a reader looks is there, whole and in order, while others
-/// split nodes under it.
+/// A reader sees all published entries, complete and in order, while other threads split nodes.
 #[test]
 fn readers_see_all_that_was_published_while_the_writer_writes() {
     let total = 200_000 / (SCALE * 4).max(1);
@@ -288,9 +287,8 @@ fn readers_see_all_that_was_published_while_the_writer_writes() {
     }
 }
 
-/// Many small trees, so that readers often pass a node while it splits. Without the second look at
-/// the order in `Tree::leaf`, or with the left part put in place before the right one is in, this
-/// fails.
+/// Uses many small trees, so that readers often traverse a node during its split. Fails if
+/// `Tree::leaf` does not recheck the order, or if the left half is installed before the right half.
 #[test]
 fn a_read_finds_what_was_published_while_nodes_split() {
     for round in 0..300 / SCALE {
@@ -334,7 +332,7 @@ fn a_read_finds_what_was_published_while_nodes_split() {
     }
 }
 
-/// Keys share buckets, so readers pass records whose place a newer one is taking.
+/// Keys share buckets, so readers traverse records that are being replaced by newer versions.
 #[test]
 fn a_read_finds_its_version_while_the_keys_of_its_bucket_are_overwritten() {
     const KEYS: u64 = 100;
@@ -373,7 +371,8 @@ fn writes_flushes_and_reads_of_recent_versions_leave_the_tree_alone() {
     assert!(memtable.tree.bytes() > empty);
 }
 
-/// Walks some way in one direction: keys in order, values whole, and none published missing.
+/// Scans part of the memtable in one direction, checking that keys are ordered, values are complete
+/// and no published entry is missing.
 fn scan(
     memtable: &Arc<Memtable>,
     key_of: &impl Fn(u64) -> Vec<u8>,
@@ -411,7 +410,8 @@ fn scan(
     }
 }
 
-/// Nanoseconds this thread has run, so that what else the machine does matters less.
+/// Returns this thread's CPU time in nanoseconds, which is less affected by other load than wall
+/// time.
 fn cpu_time() -> u64 {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("measured on Linux");
     stat.split(' ')
@@ -422,7 +422,7 @@ fn cpu_time() -> u64 {
 
 /// `cargo test --release -p kvorum-lsm -- --ignored --nocapture memtable_speed`
 #[test]
-#[ignore = "measures"]
+#[ignore = "benchmark"]
 fn memtable_speed() {
     let value = [7; 128];
     let key_of = |at: u64| {

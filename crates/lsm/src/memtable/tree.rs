@@ -1,21 +1,25 @@
-//! Owns the order of a memtable's entries: a B+ tree in an arena. Whoever needs newer entries than
-//! it has puts them in, one such writer at a time; readers take no lock. Nothing is ever removed or
-//! overwritten; everything goes at once with the tree. It knows order, not visibility.
+//! An arena-allocated B+ tree that orders the entries of a memtable. A thread that needs newer
+//! entries inserts them, one such writer at a time, and readers are lock-free. Entries are never
+//! removed or overwritten; all nodes are freed with the tree. The tree does not handle visibility.
 //!
-//! A cache miss is what costs time here, and a search in a skip list has one per step, some 18 of
-//! them. A tree of small nodes that hold short prefixes has one for the leaf and one for the entry;
-//! the upper nodes stay in the cache.
+//! Cache misses dominate the cost of a search. A skip list has one per step, about 18 in total. A
+//! tree of small nodes with inline key prefixes has one for the leaf and one for the entry, since
+//! the upper nodes stay cached.
 //!
 //! # Why readers see a consistent tree
 //!
-//! A node with room takes a new slot by one store (see [`node`](super::node)). A full one is never
-//! changed: two new nodes are made of its slots. The right one is then inserted into the parent,
-//! and only then is the left one put in the place of the old. Before the first store readers find
-//! the full node; between the two, keys of the left half are still found in it and those of the
-//! right half in the new node; a reader that has chosen by the parent's old order and then meets
-//! the new left child notices that the order has changed, and chooses again. Whoever is in the old
-//! node already goes on there: it holds all that was there when the reader came. Nodes left behind
-//! in this way stay in the arena. A random load leaves as many behind as it goes on to use.
+//! An insertion into a node with a free slot is a single store (see [`node`](super::node)). A full
+//! node is never modified: it is split into two new nodes. The right half is inserted into the
+//! parent first, and then the left half replaces the old node.
+//!
+//! Before the first store, readers find the full node. Between the two stores, they find the keys
+//! of the left half in the full node, and those of the right half in the new one. A reader that
+//! chose a child by the parent's old order and then loads the new left half sees that the order has
+//! changed, and retries. A reader that is already in the old node continues there, since it holds
+//! every entry that existed when the reader arrived.
+//!
+//! Replaced nodes stay in the arena. Under a random load, there are about as many of them as live
+//! nodes.
 
 use std::alloc::Layout;
 use std::sync::Mutex;
@@ -26,14 +30,14 @@ use super::node::{Item, Node, Order, SLOTS, Target};
 use super::record::{Link, Record};
 use super::sorted::Sorted;
 
-/// More levels than there is memory for: a node is split after it has taken in 7 at least, so each
-/// level takes 7 times as many entries as the one below.
+/// More levels than could fit in memory: a node takes at least 7 insertions before it splits, so
+/// each level multiplies the number of entries by at least 7.
 const LEVELS: usize = 16;
 
-/// What nodes take for each entry of a random load, those left behind among them.
+/// Node memory per entry under a random load, including replaced nodes.
 pub(super) const BYTES_PER_ENTRY: usize = 56;
 
-/// An entry's place.
+/// The position of an entry in the tree.
 #[derive(Clone, Copy)]
 pub(super) struct Place<'a> {
     leaf: &'a Node<'a>,
@@ -42,51 +46,51 @@ pub(super) struct Place<'a> {
 }
 
 impl<'a> Place<'a> {
-    /// The entry here.
+    /// Returns the entry at this position.
     pub(super) fn record(self) -> Record<'a> {
         match self.leaf.item(self.order, self.position) {
             Item::Record(record) => record,
-            Item::Child(_) => unreachable!("a place is in a leaf"),
+            Item::Child(_) => unreachable!("a position is always in a leaf"),
         }
     }
 
-    /// A copy of the place without the tree's lifetime.
+    /// Erases the lifetime that ties the position to the tree.
     ///
     /// # Safety
-    /// The tree must outlive what is returned, and everything read through it.
-    #[expect(unsafe_code, reason = "lets a cursor own its place together with the tree")]
+    /// The tree must outlive the returned position and all references obtained through it.
+    #[expect(unsafe_code, reason = "lets a cursor own both the tree and a position in it")]
     pub(super) unsafe fn detached(self) -> Place<'static> {
-        // SAFETY: only the lifetime differs, and for that the caller vouches.
+        // SAFETY: the types differ only in their lifetime, which the caller guarantees.
         unsafe { std::mem::transmute::<Place<'a>, Place<'static>>(self) }
     }
 }
 
-/// The tree. Keys are internal keys (`key::compare`), each there once.
+/// A B+ tree of unique internal keys, ordered by `key::compare`.
 pub(super) struct Tree {
-    /// `'static` stands for the life of the arena, which is the tree's: nothing is handed out for
-    /// longer than a borrow of it.
+    /// `'static` stands for the lifetime of the tree's own arena: no reference is handed out for
+    /// longer than the tree is borrowed.
     root: AtomicPtr<Node<'static>>,
-    /// It has all entries that were inserted up to this one.
+    /// The tree contains all memtable entries inserted up to and including this one.
     complete_to: Link,
     grown: AtomicUsize,
     writer: Mutex<Writer>,
 }
 
-/// What only the writer needs.
+/// State that only the writer uses.
 struct Writer {
     arena: Arena,
     last: Option<Last>,
 }
 
-/// The last insertion. The next one often belongs into the same leaf.
+/// The last insertion. The next one often goes into the same leaf.
 #[derive(Clone, Copy)]
 struct Last {
     record: Record<'static>,
-    /// Where it is, unless it has split nodes.
+    /// Its position, or `None` if it split a node.
     spot: Option<Spot>,
 }
 
-/// The place of an insertion.
+/// The position of an insertion, with the path to its leaf.
 #[derive(Clone, Copy)]
 struct Spot {
     path: Path,
@@ -94,12 +98,11 @@ struct Spot {
     position: usize,
 }
 
-/// For each level above the leaves the node that was passed, and the position of the child that was
-/// chosen.
+/// For each inner level, the node that was traversed and the position of the chosen child.
 type Path = [Option<(&'static Node<'static>, usize)>; LEVELS];
 
 impl Tree {
-    /// A tree that is expected to take so many bytes.
+    /// Creates a tree with an expected size of `capacity` bytes.
     pub(super) fn new(room: usize) -> Self {
         let mut arena = Arena::new(room);
         let root = allocate(&mut arena, Node::new(0, &[], None, None));
@@ -112,15 +115,15 @@ impl Tree {
         }
     }
 
-    /// Puts in what it lacks of the entries up to the one that was inserted last. They are sorted
-    /// first: going through a tree from one end to the other costs a few cache misses for each
-    /// leaf, going through it at random for each entry.
+    /// Inserts the missing entries, up to the memtable's latest. They are sorted first, because
+    /// inserting in order costs a few cache misses per leaf instead of per entry.
     pub(super) fn catch_up(&self, last: &Link) {
         if last.get() == self.complete_to.get() {
             return;
         }
-        let mut writer = self.writer.lock().expect("nobody has left a tree half changed");
-        // Under the lock, so that it is not before what another has put in meanwhile.
+        let mut writer = self.writer.lock().expect("no writer panicked while changing the tree");
+        // Reload under the lock, so that `last` is not older than the entries another thread has
+        // inserted meanwhile.
         let last = last.get();
         let before = writer.arena.bytes();
         for record in Sorted::between(self.complete_to.get(), last).records() {
@@ -130,7 +133,7 @@ impl Tree {
         self.complete_to.set(last);
     }
 
-    /// How many bytes of the system's memory it holds more than an empty one.
+    /// Returns the memory allocated since the tree was empty, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.grown.load(Ordering::Relaxed)
     }
@@ -147,7 +150,7 @@ impl Tree {
         Some(Place { leaf, order, position: order.count().checked_sub(1)? })
     }
 
-    /// The first entry at or behind an internal key.
+    /// Returns the first entry at or after an internal key.
     pub(super) fn seek(&self, target: Target<'_>) -> Option<Place<'_>> {
         let leaf = self.leaf(|node, order| child_before(node, order, target.after()));
         let order = leaf.order();
@@ -158,7 +161,7 @@ impl Tree {
         self.at_high(leaf)
     }
 
-    /// As [`seek`](Self::seek), where only the entry matters.
+    /// Like [`seek`](Self::seek), but returns only the entry.
     pub(super) fn find(&self, target: Target<'_>) -> Option<Record<'_>> {
         let leaf = self.leaf(|node, order| child_before(node, order, target.after()));
         let order = leaf.order();
@@ -169,14 +172,14 @@ impl Tree {
         leaf.high()
     }
 
-    /// The last entry before an internal key.
+    /// Returns the last entry before an internal key.
     pub(super) fn seek_before(&self, target: Target<'_>) -> Option<Place<'_>> {
         let leaf = self.leaf(|node, order| child_before(node, order, target));
         let order = leaf.order();
         Some(Place { leaf, order, position: leaf.before(order, target).checked_sub(1)? })
     }
 
-    /// The place behind this one.
+    /// Returns the next position.
     pub(super) fn next<'a>(&'a self, place: Place<'a>) -> Option<Place<'a>> {
         if place.position + 1 < place.order.count() {
             return Some(Place { position: place.position + 1, ..place });
@@ -184,7 +187,7 @@ impl Tree {
         self.at_high(place.leaf)
     }
 
-    /// The place before this one.
+    /// Returns the previous position.
     pub(super) fn prev<'a>(&'a self, place: Place<'a>) -> Option<Place<'a>> {
         if place.position > 0 {
             return Some(Place { position: place.position - 1, ..place });
@@ -193,13 +196,13 @@ impl Tree {
         self.seek_before(Target { key, trailer })
     }
 
-    /// The first entry behind a leaf.
+    /// Returns the first entry after a leaf.
     fn at_high<'a>(&'a self, leaf: &Node<'a>) -> Option<Place<'a>> {
         let (key, trailer) = leaf.high()?.key();
         self.seek(Target { key, trailer })
     }
 
-    /// Goes down to a leaf, at each node to the child at a position.
+    /// Descends to a leaf, calling a closure to choose the child in each node.
     fn leaf<'a>(&'a self, position: impl Fn(&Node<'a>, Order) -> usize) -> &'a Node<'a> {
         // SAFETY: the tree is borrowed for `'a`.
         #[expect(unsafe_code, reason = "nothing found in the tree outlives this borrow of it")]
@@ -210,8 +213,8 @@ impl Tree {
                 unreachable!("not a leaf")
             };
             child.touch();
-            // The child may be the left part of what the order meant; then the order has changed
-            // first.
+            // The child may be only the left half of the node that `order` referred to. In that
+            // case the order has already changed, so retry.
             if node.order() == order {
                 node = child;
             }
@@ -221,7 +224,7 @@ impl Tree {
 }
 
 impl Writer {
-    /// Puts an entry in, in O(log n), and in O(1) if it is not far behind the last one.
+    /// Inserts an entry in O(log n), or in O(1) if it closely follows the previous insertion.
     fn insert(&mut self, root: &AtomicPtr<Node<'static>>, record: Record<'static>) {
         let Self { arena, last } = self;
         let (key, trailer) = record.key();
@@ -256,9 +259,9 @@ impl Writer {
 }
 
 impl Spot {
-    /// Where a new entry belongs.
+    /// Finds the insertion point for a new entry.
     fn find(root: &AtomicPtr<Node<'static>>, target: Target<'_>) -> Self {
-        // SAFETY: what is found here goes back into the tree, and nowhere else.
+        // SAFETY: the references obtained here are only stored in the tree itself.
         #[expect(unsafe_code, reason = "the tree borrows from its own arena")]
         let mut leaf: &'static Node<'static> = unsafe { load(root) };
         let mut path = [None; LEVELS];
@@ -277,7 +280,7 @@ impl Spot {
         spot
     }
 
-    /// The spot of something behind this one, if that belongs into the same leaf.
+    /// Returns the insertion point of a later key, if it is in the same leaf.
     fn in_leaf(self, target: Target<'_>) -> Option<Self> {
         let Self { path, leaf, .. } = self;
         if leaf.high().is_some_and(|high| !target.is_before(high)) {
@@ -286,7 +289,7 @@ impl Spot {
         Some(Self { path, leaf, position: leaf.before(leaf.order(), target) })
     }
 
-    /// Whether it is behind this very entry.
+    /// Returns whether this point immediately follows `record`.
     fn is_behind(self, record: Record<'_>) -> bool {
         let before = self
             .position
@@ -295,7 +298,7 @@ impl Spot {
         before.flatten() == Some(record)
     }
 
-    /// The entry that is here now.
+    /// Returns the entry that is currently at this point.
     fn entry(self) -> Option<Record<'static>> {
         let (order, position) = (self.leaf.order(), self.position);
         if position < order.count() {
@@ -306,13 +309,13 @@ impl Spot {
     }
 }
 
-/// The position of the child in which an entry right before the target lies, or would lie.
+/// Returns the position of the child that holds, or would hold, the entry just before `target`.
 fn child_before(node: &Node<'_>, order: Order, target: Target<'_>) -> usize {
     node.before(order, target).saturating_sub(1)
 }
 
-/// Makes two nodes of a full one and an item to be put in at a position, where the child before it
-/// may have shrunk to `left`.
+/// Splits a full node into two while inserting `item` at `position`. If `left` is set, it replaces
+/// the preceding child.
 fn split(
     arena: &mut Arena,
     full: &'static Node<'static>,
@@ -327,7 +330,7 @@ fn split(
         Some(left) if at + 1 == position => Item::Child(left),
         _ => full.item(order, at - usize::from(at > position)),
     });
-    // An ascending load would leave nothing but half-filled nodes behind it.
+    // An even split would leave every node half full under an ascending load.
     let cut = if ascending && position == SLOTS { SLOTS } else { SLOTS.div_ceil(2) };
     let middle = items[cut].low();
     let left = Node::new(full.level(), &items[..cut], full.low(), middle);
@@ -336,19 +339,20 @@ fn split(
 }
 
 /// # Safety
-/// The tree that the root is of must outlive `'a`.
+/// The tree that owns `root` must outlive `'a`.
 #[expect(unsafe_code, reason = "the root is loaded from an atomic pointer")]
 unsafe fn load<'a>(root: &AtomicPtr<Node<'static>>) -> &'a Node<'a> {
-    // SAFETY: it always points to a node in the tree's arena, which was complete before it was
-    // stored with `Release`.
+    // SAFETY: `root` always points to a node in the tree's arena, which was fully initialised
+    // before it was stored with `Release`.
     unsafe { &*root.load(Ordering::Acquire) }
 }
 
-/// Moves a node into the arena. The reference must not outlive the arena, which is the tree's.
+/// Moves a node into the arena. The reference must not outlive the tree's arena.
 fn allocate(arena: &mut Arena, node: Node<'static>) -> &'static Node<'static> {
     const { assert!(size_of::<Node<'_>>() == 256) };
     let piece = arena.allocate(Layout::new::<Node<'static>>()).cast::<Node<'static>>();
-    // SAFETY: the piece has the node's layout and is ours alone; from here on it is only shared.
+    // SAFETY: the allocation has the node's layout and is exclusively ours. After this write, it is
+    // only accessed through shared references.
     #[expect(unsafe_code, reason = "the tree borrows from its own arena")]
     unsafe {
         piece.write(node);

@@ -1,43 +1,42 @@
-//! Owns the shape of the tree: how large each level should be, how many filter bits its keys get,
-//! and how it is compressed. All of it follows from the settings and the size of the last level.
+//! The shape of the tree: the target size, filter bits and compression of each level. All are
+//! derived from the options and the size of the last level.
 
 use std::f64::consts::LN_2;
 
 use super::{Compression, Options};
 
-/// Levels of the tree; level 0 holds the tables that memtables became, which overlap.
+/// Number of levels. L0 holds flushed memtables, whose key ranges overlap.
 pub(crate) const LEVELS: usize = 7;
 /// The level that holds most of the data.
 pub(crate) const LAST_LEVEL: usize = LEVELS - 1;
 
-/// More bits than this do not make a filter of cache lines noticeably better.
+/// More bits than this barely improve a cache-line-blocked Bloom filter.
 pub(super) const MAX_FILTER_BITS: u8 = 20;
 
-/// A first level of up to so many times the base size is merged with new tables directly; beyond
-/// that, one more level goes between.
+/// L0 is compacted directly into a level of up to this many times the base size. Beyond that,
+/// another level is inserted.
 ///
-/// With `s` the size of the last level as a multiple of the base size, which is also that of a
-/// merge from level 0, a byte is rewritten about `s + 1` times without a level between, and `2 +
-/// s + 1` times with one of the base size. So one level less costs less until it is the merge from
-/// level 0 itself that takes too long, since new tables pile up meanwhile.
+/// Let `s` be the size of the last level as a multiple of the base size, which is also the input
+/// size of an L0 compaction. A byte is rewritten about `s + 1` times without an intermediate level,
+/// and `2 + s + 1` times with one of the base size. So fewer levels are cheaper, until the L0
+/// compaction takes so long that new tables pile up.
 const LONGEST_MERGE: u64 = 4;
 
-/// How large levels should be.
+/// The target sizes of the levels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LevelTargets {
-    /// The level that level 0 is merged into. Those between are not used: what may still be in them
-    /// is to go on down.
+    /// The level that L0 is compacted into. Levels between the two are unused, and any tables left
+    /// in them are moved down.
     pub(crate) base: usize,
-    /// The size of each level in bytes; 0 for level 0, which is counted in tables, and for unused
-    /// ones.
+    /// The target size of each level in bytes. 0 for unused levels and for L0, which is measured in
+    /// tables.
     pub(crate) bytes: [u64; LEVELS],
 }
 
 impl Options {
-    /// The sizes of levels that belong to a last level of so many bytes. They grow with it, so that
-    /// all others together never hold more than a small part of the data, and with them what is
-    /// overwritten or deleted but still takes room (Dong et al.: Optimizing Space Amplification in
-    /// RocksDB, 2017, section 3.1).
+    /// Derives the level targets from the size of the last level. The upper levels scale with it
+    /// and only ever hold a small fraction of the data, which bounds space amplification (Dong et
+    /// al., "Optimizing Space Amplification in RocksDB", 2017, section 3.1).
     pub(crate) fn level_targets(&self, last_level_bytes: u64) -> LevelTargets {
         let (mut bytes, mut base) = ([0; LEVELS], LAST_LEVEL);
         bytes[base] = last_level_bytes.max(self.level_base_bytes);
@@ -48,16 +47,16 @@ impl Options {
         LevelTargets { base, bytes }
     }
 
-    /// How many filter bits per key tables of each level get, so that a search for a key that is
-    /// not there reads as few blocks as the memory for filters allows.
+    /// Allocates filter bits per key to each level, to minimise the block reads for an absent key
+    /// within the filter memory budget.
     ///
-    /// The false positives of all filters add up, the bits per key count once per key: the sum is
-    /// least where a filter's rate of false positives is in proportion to its keys (Dayan,
-    /// Athanassoulis, Idreos: Monkey, 2017). With a rate of exp(-bits ln(2)^2) that leaves one
-    /// unknown, which is found by halving.
+    /// The expected number of reads is the sum of the filters' false positive rates. For a fixed
+    /// total of bits, it is lowest when each filter's rate is proportional to its number of keys
+    /// (Dayan, Athanassoulis and Idreos, "Monkey", 2017). With a rate of exp(-bits ln(2)^2), that
+    /// leaves one unknown, which is found by bisection.
     pub(crate) fn level_filter_bits(&self, targets: &LevelTargets) -> [u8; LEVELS] {
-        // Level 0 is as many small filters as it has tables. Sizes stand for numbers of keys; an
-        // unused level is as good as empty.
+        // L0 has one small filter per table. Sizes approximate key counts, and an unused level
+        // counts as almost empty.
         let mut sizes = targets.bytes.map(|bytes| bytes.max(1) as f64);
         sizes[0] = self.memtable_bytes as f64;
         let keys =
@@ -82,7 +81,7 @@ impl Options {
         )
     }
 
-    /// How blocks of a level are compressed.
+    /// Returns the compression for a level.
     pub(crate) fn level_compression(&self, level: usize, targets: &LevelTargets) -> Compression {
         let depth = if level == 0 { 0 } else { 1 + level.saturating_sub(targets.base) };
         match level {

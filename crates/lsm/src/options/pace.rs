@@ -1,44 +1,44 @@
-//! Owns how fast writers and compactions may go, as functions of the state and of a time that is
-//! handed in. Who waits, and how, is decided elsewhere.
+//! Write throttling and compaction rate limiting, as pure functions of the state and a given time.
+//! The caller does the waiting.
 
 use std::time::Duration;
 
 use super::Options;
 
-/// No single delay is longer than this: what it was computed from is old by then.
+/// Maximum for a single delay. After that long, its inputs are out of date.
 const LONGEST_DELAY: Duration = Duration::from_secs(1);
-/// What a token bucket lets pass at once after a pause, as the time in which it is earned.
+/// Burst size of the token bucket, as the time it takes to earn it.
 const BURST: Duration = Duration::from_millis(100);
 
-/// How far the background is behind.
+/// The backlog of background work.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Pressure {
     /// Tables in level 0.
     pub(crate) l0_tables: usize,
     /// Bytes in all memtables.
     pub(crate) memtable_bytes: usize,
-    /// Bytes that compactions have yet to rewrite before all levels have their sizes.
+    /// Bytes that compactions must rewrite before all levels meet their targets.
     pub(crate) debt_bytes: u64,
 }
 
-/// What a writer has to do before its bytes are taken.
+/// The throttling to apply before a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
-    /// Writers go on at full speed.
+    /// Write at full speed.
     Free,
-    /// Let so much time pass.
+    /// Delay the write by this long.
     Delay(Duration),
-    /// Wait until the pressure falls.
+    /// Stall until the pressure falls.
     Wait,
 }
 
 impl Options {
-    /// How a write of so many bytes is slowed down. `drained_per_second` is what the background has
-    /// been measured to absorb, in bytes of users' writes.
+    /// Returns the throttling for a write of `bytes`. `drained_per_second` is the measured
+    /// background throughput, in bytes of user writes.
     ///
-    /// The time per byte is the background's own, times a factor that is 0 where delays begin, 1
-    /// half-way, and grows beyond all bounds toward the stop: so writers settle where they are as
-    /// fast as the background, and meet neither a cliff nor a wall.
+    /// The delay per byte is the background's time per byte, times a factor that is 0 at the
+    /// slowdown threshold, 1 halfway, and unbounded towards the stop threshold. So writers converge
+    /// smoothly on the background throughput instead of hitting a sudden stall.
     pub(crate) fn pace(&self, pressure: &Pressure, drained_per_second: u64, bytes: usize) -> Pace {
         let pressure = self.pressure(pressure);
         if pressure >= 1.0 {
@@ -52,13 +52,14 @@ impl Options {
         }
     }
 
-    /// The largest of three: 0 where delays begin, 1 where writers stop.
+    /// Returns the highest of the L0, debt and memtable pressures: 0 at the slowdown threshold, and
+    /// 1 at the stop threshold.
     fn pressure(&self, now: &Pressure) -> f64 {
         let part = |at: f64, slow: f64, stop: f64| ((at - slow) / (stop - slow)).clamp(0.0, 1.0);
         let tables = part(now.l0_tables as f64, self.l0_slow as f64, self.l0_stop as f64);
         let debt =
             part(now.debt_bytes as f64, self.debt_slow_bytes as f64, self.debt_stop_bytes as f64);
-        // While there is room for a whole memtable, the flushes keep up.
+        // Flushes are keeping up as long as there is space for another full memtable.
         let memtable = self.memtable_bytes as f64;
         let all = memtable * self.memtables as f64;
         let memtables = part(now.memtable_bytes as f64, all - memtable, all);
@@ -66,23 +67,24 @@ impl Options {
     }
 }
 
-/// Keeps what passes below so many bytes per second, apart from a burst after a pause. (The generic
-/// cell rate algorithm: one point in time says how full the bucket is.)
+/// Limits throughput to a number of bytes per second, allowing a burst after an idle period. It
+/// uses the generic cell rate algorithm (GCRA), which represents the bucket level as a single
+/// timestamp.
 #[derive(Clone, Debug)]
 pub(crate) struct TokenBucket {
     bytes_per_second: Option<u64>,
-    /// When all that has been let through will have been earned.
+    /// The time at which all bytes admitted so far will have been earned.
     earned_at: Duration,
 }
 
 impl TokenBucket {
-    /// Without a rate it lets everything pass.
+    /// Creates a bucket. Without a rate, it never delays.
     pub(crate) fn new(bytes_per_second: Option<u64>) -> Self {
         Self { bytes_per_second, earned_at: Duration::ZERO }
     }
 
-    /// Takes bytes out at a time, which never goes back, and says how long to wait before using
-    /// them.
+    /// Takes `bytes` at time `now`, which must be monotonic, and returns how long to wait before
+    /// using them.
     pub(crate) fn take(&mut self, now: Duration, bytes: u64) -> Duration {
         let Some(rate) = self.bytes_per_second else { return Duration::ZERO };
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(rate.max(1));

@@ -5,7 +5,7 @@ use super::*;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 
-/// A default as the documentation writes it.
+/// Formats a default value as the documentation does.
 fn shown(name: &str, value: &dyn Debug) -> String {
     let text = format!("{value:?}");
     match text.parse::<u64>() {
@@ -20,7 +20,7 @@ fn shown(name: &str, value: &dyn Debug) -> String {
 
 macro_rules! fields {
     ($($field:ident,)*) => {{
-        // Names all fields: one that is missing here does not compile.
+        // Exhaustive destructuring: a missing field is a compile error.
         let Options { $($field,)* } = Options::default();
         [$((stringify!($field), shown(stringify!($field), &$field)),)*]
     }};
@@ -208,11 +208,11 @@ fn writers_slow_down_smoothly_and_settle_at_the_speed_of_the_background() {
         assert_eq!((at(0), at(1000)), (0.0, f64::INFINITY));
         assert!(
             (at(500) / 0.01 - 1.0).abs() < 0.01,
-            "half-way a write takes its share of the background's time"
+            "halfway to a stall, the delay matches the background throughput"
         );
         for step in 0..999 {
             assert!(at(step) <= at(step + 1), "more pressure never means less delay");
-            // Tables come in steps; the two others show that there is no jump.
+            // The table count is discrete, so only the other two inputs can show continuity.
             assert!(
                 which == 0 || step > 980 || at(step + 1) < at(step) * 1.1 + 0.0001,
                 "no cliff at {step}"
@@ -230,7 +230,7 @@ fn writers_slow_down_smoothly_and_settle_at_the_speed_of_the_background() {
 fn a_token_bucket_keeps_the_rate_and_lets_a_burst_pass() {
     let mut bucket = TokenBucket::new(Some(1_000_000));
     let mut now = Duration::from_secs(10);
-    assert_eq!(bucket.take(now, 100_000), Duration::ZERO, "what 100 ms earn passes at once");
+    assert_eq!(bucket.take(now, 100_000), Duration::ZERO, "a burst of 100 ms passes immediately");
     let start = now;
     for _ in 0..1000 {
         now += bucket.take(now, 12_345);

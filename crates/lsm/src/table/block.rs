@@ -1,26 +1,26 @@
-//! Data blocks: some entries in order, so encoded that one is found without looking at most others.
+//! Data blocks: sorted entries, encoded so that a lookup skips most of them.
 //!
 //! ```text
-//! values     one behind the other
-//! keys       each: bytes of the user key shared with the one before, bytes of its own, bytes of
-//!            the value (varints); its own bytes
-//! tags       each `tag width` bytes: sequence << 2 | kind, less the smallest of the block
-//! buckets    one byte each: which restart has the user keys of this hash; 255 none, 254 several
-//! restarts   of every `interval`th entry, which shares nothing: where its key begins and where its
-//!            value does (u32 each)
+//! values     concatenated
+//! keys       per entry: length of the prefix shared with the previous user key, suffix length,
+//!            value length (varints); the suffix
+//! tags       `tag width` bytes each: (sequence << 2 | kind) minus the block's smallest tag
+//! buckets    one byte each: the restart point for user keys with this hash; 255 none, 254 several
+//! restarts   for every `interval`th entry, which shares no prefix: key offset and value offset
+//!            (u32 each)
 //! tail       end of the values (u32) | entries (u32) | smallest tag (u64) | tag width (u8) |
 //!            interval (u16) | buckets (u16)
 //! ```
 //!
-//! A search goes through up to `interval` keys. With values between them each would be in another
-//! cache line, or several; so they lie together, and the value is touched when it is found.
+//! A lookup scans up to `interval` keys. Interleaved with values, each key would be in a different
+//! cache line. So the keys are stored together, and a value is only touched on a match.
 //!
-//! Sequences of a block lie close together, so a tag takes some 3 bytes, and none where all
-//! sequences are the same. They stand apart too, since a search looks at the tag of its own key
-//! alone. The buckets are those of RocksDB's data block hash index.
+//! The sequence numbers in a block are close together, so a tag takes about 3 bytes, or none if all
+//! are equal. Tags are stored separately too, because a lookup only reads those of the matching
+//! key. The buckets follow RocksDB's data block hash index.
 //!
-//! The bytes have passed their checksum, but may be anything: what is wrong with them is found when
-//! it is met.
+//! The bytes have passed their checksum, but are still untrusted. Malformed data is detected
+//! lazily, when it is accessed.
 
 use core::cmp::Ordering;
 
@@ -35,29 +35,30 @@ use super::slot::Uses;
 use super::{hash, varint};
 use crate::key::{self, Kind};
 
-/// Bytes of the tail.
+/// Length of the tail in bytes.
 const TAIL: usize = 21;
-/// Bytes of a restart.
+/// Length of a restart point in bytes.
 const RESTART: usize = 8;
-/// A bucket that no key fell into.
+/// Marks a bucket without keys.
 const EMPTY: u8 = 255;
-/// A bucket with keys of several restarts, or a key that goes on behind one.
+/// Marks a bucket with keys from several restart intervals, or with a key whose versions span
+/// intervals.
 const AMBIGUOUS: u8 = 254;
-/// Restarts that buckets can tell apart.
+/// Maximum number of restart points that buckets can address.
 const MAX_INDEXED_RESTARTS: usize = 254;
 
 const MALFORMED: Damage = Damage("an entry of a block is malformed");
 
 /// A data block in memory.
 ///
-/// The bytes are an allocation of their own, so that a slot that still remembers a block which is
-/// gone keeps only a few words.
+/// The bytes are a separate allocation, so that a slot's weak reference to an evicted block retains
+/// only a few words.
 #[derive(Debug)]
 pub(crate) struct Block {
     bytes: Vec<u8>,
     count: u32,
     interval: u32,
-    /// Where keys, tags, buckets and restarts begin. Values begin at 0.
+    /// Offsets of the keys, tags, buckets and restart points. Values start at 0.
     keys: u32,
     tags: u32,
     buckets: u32,
@@ -67,19 +68,19 @@ pub(crate) struct Block {
     uses: Uses,
 }
 
-/// A key as it stands in the block.
+/// A prefix-compressed key as stored in the block.
 struct RawKey {
     shared: usize,
-    /// Where its own bytes begin, and where they end and the next key begins.
+    /// Start and end offsets of the suffix. The next key starts at `end`.
     own: usize,
     end: usize,
     value_len: usize,
 }
 
 impl Block {
-    /// Takes a block apart, as far as finding its sections.
+    /// Locates the sections of a block, without decoding its entries.
     pub(super) fn parse(bytes: Vec<u8>) -> Checked<Self> {
-        let damage = Damage("the sections of a block do not fit");
+        let damage = Damage("the section sizes of a block are inconsistent");
         let tail: &[u8; TAIL] = bytes.last_chunk().ok_or(damage)?;
         let number = |from: usize, to: usize| {
             tail[from..to].iter().rev().fold(0_u64, |number, byte| number << 8 | u64::from(*byte))
@@ -111,7 +112,7 @@ impl Block {
         })
     }
 
-    /// Bytes of memory that it takes.
+    /// Returns the memory footprint in bytes.
     pub(crate) fn weight(&self) -> usize {
         size_of::<Self>() + self.bytes.capacity()
     }
@@ -120,19 +121,19 @@ impl Block {
         &self.bytes
     }
 
-    /// How many entries it has; at least one.
+    /// Returns the number of entries, which is at least one.
     pub(super) fn entries(&self) -> u32 {
         self.count
     }
 
-    /// Counts a use, and says whether the cache should hear of it.
+    /// Counts an access, and returns whether to report it to the cache.
     #[inline]
     pub(super) fn count_use(&self) -> bool {
         self.uses.count()
     }
 
-    /// The newest version of a user key whose trailer is at or below the one given: its trailer,
-    /// and where its value is.
+    /// Finds the newest version of a user key with a trailer of at most `trailer`. Returns its
+    /// trailer and the range of its value.
     pub(super) fn search(
         &self,
         user_key: &[u8],
@@ -146,22 +147,23 @@ impl Block {
         };
         let (mut at, mut value) = self.restart(restart)?;
         let end = self.tags as usize;
-        // What the wanted key and the one before have in common. All keys up to that one are
-        // smaller.
+        // Length of the prefix that the target shares with the previous key. All keys up to that
+        // one are smaller.
         let mut matched = 0;
         let mut index = restart * self.interval;
         while at < end {
             let raw = self.raw(at)?;
             if raw.shared == 0 {
-                // Perhaps a restart, which says nothing of what it has in common with the key
-                // before.
+                // This may be a restart point, which does not record its prefix shared with the
+                // previous key.
                 matched = 0;
             }
             match raw.shared.cmp(&matched) {
-                // It differs from the wanted key where the one before does, which is smaller.
+                // This key differs from the target at the same byte as the previous key, so it is
+                // smaller too.
                 Ordering::Greater => {}
-                // It differs from the one before where that agrees with the wanted key, and is
-                // greater.
+                // This key differs from the previous one within the matched prefix, so it is
+                // greater than the target.
                 Ordering::Less => return Ok(None),
                 Ordering::Equal => {
                     let (wanted, own) = (&user_key[matched..], &self.bytes[raw.own..raw.end]);
@@ -185,7 +187,7 @@ impl Block {
         Ok(None)
     }
 
-    /// The bucket of a hash; none if there are no buckets.
+    /// Returns the bucket for a hash, or `None` if the block has no buckets.
     #[inline]
     fn bucket(&self, hash: u64) -> Option<u8> {
         let count = self.restarts - self.buckets;
@@ -196,17 +198,17 @@ impl Block {
         self.count.div_ceil(self.interval)
     }
 
-    /// Where a restart's key and value begin.
+    /// Returns the key and value offsets of a restart point.
     #[inline]
     fn restart(&self, restart: u32) -> Checked<(usize, usize)> {
         let at = self.restarts as usize + RESTART * restart as usize;
         let bytes: Option<&[u8; RESTART]> =
             if restart < self.restart_count() { self.bytes[at..].first_chunk() } else { None };
-        let both = u64::from_le_bytes(*bytes.ok_or(Damage("a block has no such restart"))?);
+        let both = u64::from_le_bytes(*bytes.ok_or(Damage("a block's restart point is out of range"))?);
         Ok((both as u32 as usize, (both >> 32) as usize))
     }
 
-    /// The last restart before an internal key; the first if none is.
+    /// Returns the last restart point before an internal key, or the first one if there is none.
     fn restart_before(&self, user_key: &[u8], trailer: u64) -> Checked<u32> {
         let (mut from, mut to) = (0, self.restart_count());
         while to - from > 1 {
@@ -229,25 +231,25 @@ impl Block {
         Ok(from)
     }
 
-    /// The trailer of an entry, by its place among all. Its sequence and kind are checked.
+    /// Returns the trailer of the entry at `index`, validating its sequence number and kind.
     #[inline]
     fn trailer(&self, index: u32) -> Checked<u64> {
         if index >= self.count {
             return Err(MALFORMED);
         }
         let at = self.tags as usize + index as usize * self.tag_width as usize;
-        // The tail follows, so 8 bytes are there.
+        // The tail follows the tags, so 8 bytes are always readable.
         let word = self.bytes.get(at..).and_then(<[u8]>::first_chunk).ok_or(MALFORMED)?;
         let mask = if self.tag_width == 8 { u64::MAX } else { (1 << (8 * self.tag_width)) - 1 };
         let tag = self.smallest_tag.wrapping_add(u64::from_le_bytes(*word) & mask);
         let (sequence, kind) = (tag >> 2, Kind::from_byte(tag as u8 & 3));
         match kind {
             Some(kind) if sequence <= key::LAST_SEQUENCE => Ok(key::trailer(sequence, kind)),
-            _ => Err(Damage("an entry has no valid sequence and kind")),
+            _ => Err(Damage("an entry has an invalid sequence number or kind")),
         }
     }
 
-    /// The key at a place.
+    /// Decodes the key at offset `at`.
     #[inline]
     fn raw(&self, at: usize) -> Checked<RawKey> {
         let decode = || {
@@ -260,7 +262,7 @@ impl Block {
         decode().filter(|raw| raw.end <= self.tags as usize).ok_or(MALFORMED)
     }
 
-    /// Where a key's value is, that begins at a place.
+    /// Returns the range of a key's value, which starts at `start`.
     #[inline]
     fn value(&self, start: usize, key: &RawKey) -> Checked<(u32, u32)> {
         let end = start + key.value_len;
@@ -268,12 +270,12 @@ impl Block {
     }
 }
 
-/// How a tag is made of a trailer.
+/// Converts a trailer to a tag.
 fn tag(trailer: u64) -> u64 {
     trailer >> 8 << 2 | trailer & 3
 }
 
-/// How many bytes two keys have in common from the start.
+/// Returns the length of the common prefix of two keys.
 #[inline]
 pub(super) fn common_prefix(a: &[u8], b: &[u8]) -> usize {
     let (mut common, mut a_rest, mut b_rest) = (0, a, b);

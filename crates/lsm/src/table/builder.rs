@@ -1,5 +1,5 @@
-//! Writes a table, from its first entry to its last, in large chunks. It keeps what the end of the
-//! file will need: indexes, filters and the hashes of one partition's keys.
+//! Writes a table sequentially, in large chunks. The indexes, the filters and the key hashes of the
+//! current partition are buffered until the end of the file.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,34 +19,36 @@ use crate::error::{Error, Result};
 use crate::key::{self, Sequence};
 use crate::options::Compression;
 
-/// So many bytes are written at once.
+/// Write buffer size in bytes.
 const CHUNK: usize = 256 << 10;
-/// And so many are synced at once. A sync of the log waits behind all that the disk was given.
+/// The table is synced after every this many bytes, because a WAL sync waits behind all data
+/// already queued to the disk.
 const SYNC_BYTES: u64 = 2 << 20;
-/// An index of so many bytes ends its partition: some 1000 blocks of 4 KiB.
+/// Index size at which a partition ends: about 1,000 blocks of 4 KiB.
 const PARTITION_BYTES: usize = 16 << 10;
 
-/// A cache is asked for room for so many blocks at once.
+/// The cache's free space is checked once for this many blocks.
 const BLOCKS_AT_ONCE: u64 = 16;
 
-/// What is wrong if entries are not added in strictly ascending order.
-pub(crate) const NOT_ASCENDING: &str = "the entries of a table come in strictly ascending order";
+/// The error message for entries that are not in strictly ascending order.
+pub(crate) const NOT_ASCENDING: &str = "table entries must be added in strictly ascending order";
 
-/// A table that is being written. Dropped before it is finished, it leaves part of a file.
+/// Builds a table. Dropping it before `finish` leaves a partial file.
 pub(crate) struct TableBuilder {
     output: Output,
     framer: Framer,
     options: TableOptions,
-    /// Takes the blocks in, as long as it has room.
+    /// Receives the new blocks while it has free space.
     cache: Option<Arc<dyn BlockCache>>,
     cache_has_room: bool,
     partition_bytes: usize,
     block: BlockBuilder,
-    /// The last entry's internal key; empty before the first. And the hash of its user key.
+    /// The internal key of the last entry, or empty before the first. `last_hash` is the hash of
+    /// its user key.
     last: Vec<u8>,
     last_hash: u64,
     index: SeparatorEncoder,
-    /// Of each user key of the partition.
+    /// The hashes of the user keys in the current partition.
     hashes: Vec<u64>,
     partition_start: u64,
     partitions: Vec<Closed>,
@@ -54,7 +56,7 @@ pub(crate) struct TableBuilder {
     properties: Properties,
 }
 
-/// A partition whose blocks are written.
+/// A partition whose data blocks have been written.
 struct Closed {
     separator: Vec<u8>,
     trailer: u64,
@@ -63,13 +65,13 @@ struct Closed {
     index: Vec<u8>,
 }
 
-/// What a finished table is.
+/// Metadata of a finished table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TableMeta {
-    /// Bytes of the file.
+    /// File size in bytes.
     pub(crate) size: u64,
     pub(crate) entries: u64,
-    /// Entries that are deletions.
+    /// Number of tombstones.
     pub(crate) tombstones: u64,
     pub(crate) smallest_sequence: Sequence,
     pub(crate) largest_sequence: Sequence,
@@ -79,11 +81,11 @@ pub(crate) struct TableMeta {
 }
 
 impl TableBuilder {
-    /// Creates the file. Its number must be one that no file of the database ever had: it salts
-    /// checksums, and names blocks in caches.
+    /// Creates the file. Its number must never have been used in this database, because it salts
+    /// the checksums and identifies the blocks in the cache.
     ///
     /// # Errors
-    /// Of the disk; also if the file exists.
+    /// Fails on I/O errors, and if the file exists.
     pub(crate) fn new(
         disk: &dyn Disk,
         path: &Path,
@@ -109,24 +111,23 @@ impl TableBuilder {
         })
     }
 
-    /// What is written is likely to be read soon: a cache with room takes it in, and it need not be
-    /// read from the disk.
+    /// Adds new blocks to `cache` while it has free space, since recent writes are likely to be
+    /// read soon.
     pub(crate) fn cached_by(self, cache: Arc<dyn BlockCache>) -> Self {
         Self { cache: Some(cache), ..self }
     }
 
-    /// Ends partitions at indexes of so many bytes, so that tests need no large table to have
-    /// several.
+    /// Sets the index size at which a partition ends, so that small test tables can have several.
     #[cfg(test)]
     pub(super) fn with_partitions_of(mut self, bytes: usize) -> Self {
         self.partition_bytes = bytes;
         self
     }
 
-    /// Adds an entry; internal keys come in strictly ascending order.
+    /// Appends an entry. Internal keys must be strictly ascending.
     ///
     /// # Errors
-    /// Of the disk; then the table is lost.
+    /// After an I/O error, the table is unusable.
     pub(crate) fn add(&mut self, internal: &[u8], value: &[u8]) -> Result<()> {
         let (user_key, trailer) = key::split(internal);
         let mut same_key = false;
@@ -148,7 +149,7 @@ impl TableBuilder {
         if !same_key {
             self.last_hash = hash(user_key);
         }
-        // A user key may go on in the next partition, whose filter must know it too.
+        // A user key may continue into the next partition, whose filter must include it too.
         if self.options.filter_bits > 0 && (!same_key || self.hashes.is_empty()) {
             self.hashes.push(self.last_hash);
         }
@@ -165,15 +166,15 @@ impl TableBuilder {
         Ok(())
     }
 
-    /// Bytes of the data so far, the open block as if not compressed.
+    /// Returns the data size so far, counting the open block as uncompressed.
     pub(crate) fn size(&self) -> u64 {
         self.output.position() + self.block.size() as u64
     }
 
-    /// Writes the rest and syncs the file. The directory is the caller's to sync.
+    /// Writes the remaining sections and syncs the file. The caller must sync the directory.
     ///
     /// # Errors
-    /// Of the disk; then the table is lost.
+    /// After an I/O error, the table is unusable.
     pub(crate) fn finish(mut self) -> Result<TableMeta> {
         assert!(self.properties.entries > 0, "a table has entries");
         self.end_block(None)?;
@@ -184,7 +185,7 @@ impl TableBuilder {
 
         let data_end = self.output.position();
         let mut directory = SeparatorEncoder::default();
-        // What is probed at random bits does not shrink.
+        // Filters are random bits, which do not compress.
         let mut plain = Framer::new(self.output.number, Compression::None);
         for partition in core::mem::take(&mut self.partitions) {
             let filter = match &partition.filter {
@@ -220,7 +221,7 @@ impl TableBuilder {
         })
     }
 
-    /// Writes the open block, which lies before a user key, or is the last one.
+    /// Writes the open block. `next` is the first user key of the next block, or `None` at the end.
     fn end_block(&mut self, next: Option<&[u8]>) -> Result<()> {
         self.block.finish();
         let handle = self.output.frame(&mut self.framer, self.block.bytes())?;
@@ -231,7 +232,7 @@ impl TableBuilder {
             }
             if self.cache_has_room {
                 let block = Block::parse(self.block.bytes().to_vec());
-                let block = Arc::new(block.expect("it was built just now"));
+                let block = Arc::new(block.expect("a newly built block is valid"));
                 cache.insert(self.output.number, handle.offset, Cached::Block(block));
             }
         }
@@ -270,7 +271,7 @@ impl TableBuilder {
     }
 }
 
-/// The file, and what was not yet written to it.
+/// The output file with its write buffer.
 struct Output {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
@@ -285,7 +286,7 @@ impl Output {
         Ok(Self { file, path: path.to_owned(), number, written: 0, buffer: Vec::new() })
     }
 
-    /// Where the next frame begins.
+    /// Returns the offset of the next frame.
     fn position(&self) -> u64 {
         self.written + self.buffer.len() as u64
     }
@@ -297,7 +298,7 @@ impl Output {
         assert_eq!(
             handle.end(),
             self.position(),
-            "a frame is what was stored and a trailer of {TRAILER} bytes"
+            "a frame is its stored bytes plus a trailer of {TRAILER} bytes"
         );
         if self.buffer.len() >= CHUNK {
             let before = self.written;
@@ -321,7 +322,7 @@ impl Output {
         self.file.sync().map_err(|error| Error::io("sync", &self.path, error))
     }
 
-    /// Writes the footer and all that is left, and syncs. Gives the length of the file.
+    /// Writes the buffer and the footer, syncs, and returns the file length.
     fn finish(&mut self, footer: &Footer) -> Result<u64> {
         let footer = footer.encode(self.number, self.position());
         debug_assert_eq!(footer.len(), FOOTER);

@@ -1,4 +1,4 @@
-//! A position in a table, which moves both ways, and reads ahead when it moves forward.
+//! A bidirectional table cursor, with readahead for forward scans.
 
 use core::ops::Range;
 use std::sync::Arc;
@@ -11,32 +11,33 @@ use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key;
 
-/// The first and the largest read ahead, in bytes.
+/// The initial and maximum readahead size in bytes.
 const LEAST_AHEAD: usize = 16 << 10;
 const MOST_AHEAD: usize = 256 << 10;
-/// So many blocks in a row, read from disk, are taken for a scan.
+/// Number of sequential block reads after which readahead starts.
 const SCAN: u32 = 2;
 
-/// Moves through the entries of a table. After an error it is at no entry.
+/// A cursor over the entries of a table. After an error it is unpositioned.
 pub(crate) struct TableCursor {
     table: Table,
     /// The partition and the block that `entries` is in.
     partition: Option<(usize, Arc<Partition>)>,
     block: usize,
     entries: BlockCursor,
-    /// Whether what is read goes to the cache.
+    /// Whether blocks read from disk are added to the cache.
     caching: bool,
     ahead: Ahead,
 }
 
-/// Bytes of the file that were read ahead.
+/// The readahead buffer and state.
 struct Ahead {
     bytes: Vec<u8>,
     offset: u64,
-    /// Where the block behind the last one ends that was asked for, and how many were in a row.
+    /// The offset at which the next sequential block starts. `run` counts the sequential blocks so
+    /// far.
     expected: u64,
     run: u32,
-    /// How much is read ahead next.
+    /// Size of the next readahead.
     window: usize,
 }
 
@@ -47,7 +48,7 @@ impl TableCursor {
         Self { table, partition: None, block: 0, entries: BlockCursor::default(), caching, ahead }
     }
 
-    /// Enters a partition; gives false if there is none of this number.
+    /// Enters a partition. Returns `false` if it does not exist.
     fn enter_partition(&mut self, number: usize) -> Result<bool> {
         if number >= self.table.0.partition_count() {
             return Ok(false);
@@ -59,7 +60,7 @@ impl TableCursor {
         Ok(true)
     }
 
-    /// Enters a block of the partition, at no entry.
+    /// Enters a block of the current partition, leaving the cursor unpositioned.
     fn enter_block(&mut self, number: usize) -> Result<()> {
         let opened = &*self.table.0;
         let (_, partition) =
@@ -97,7 +98,7 @@ impl TableCursor {
         })
     }
 
-    /// Goes to the first entry of the next block.
+    /// Moves to the first entry of the next block.
     fn next_block(&mut self) -> Result<()> {
         let (number, partition) =
             self.partition.as_ref().expect("a cursor at an entry is in a partition");
@@ -111,7 +112,7 @@ impl TableCursor {
         self.step(BlockCursor::first)
     }
 
-    /// Goes to the last entry of the block before.
+    /// Moves to the last entry of the previous block.
     fn prev_block(&mut self) -> Result<()> {
         let (number, _) = self.partition.as_ref().expect("a cursor at an entry is in a partition");
         if self.block > 0 {
@@ -126,7 +127,7 @@ impl TableCursor {
         self.step(BlockCursor::last)
     }
 
-    /// Enters the block that may hold an internal key, or gives false if all blocks are before it.
+    /// Enters the block that may hold an internal key. Returns `false` if all blocks are before it.
     fn enter_block_of(&mut self, internal: &[u8]) -> Result<bool> {
         let (user_key, trailer) = key::split(internal);
         let number = self.table.0.layout.directory.separators.find(user_key, trailer);
@@ -135,7 +136,7 @@ impl TableCursor {
         }
         let (_, partition) = self.partition.as_ref().expect("entered above");
         let block = partition.separators.find(user_key, trailer);
-        // In a damaged table only, the directory leads to a partition that has no such block.
+        // Only in a corrupt table can the directory point to a partition without such a block.
         if block == partition.blocks() {
             return Ok(false);
         }
@@ -166,7 +167,7 @@ impl Cursor for TableCursor {
         self.entries.leave();
         if self.enter_block_of(internal)? {
             self.step(|entries| entries.seek(internal))?;
-            // A separator may be behind its block's last entry.
+            // A separator may be greater than the last entry of its block.
             if self.entries.entry().is_none() {
                 self.next_block()?;
             }
@@ -188,7 +189,7 @@ impl Cursor for TableCursor {
 
     #[inline]
     fn next(&mut self) -> Result<()> {
-        assert!(self.entries.entry().is_some(), "a cursor is at an entry when it moves on");
+        assert!(self.entries.entry().is_some(), "`next` requires a positioned cursor");
         self.step(BlockCursor::next)?;
         if self.entries.entry().is_none() {
             self.next_block()?;
@@ -197,7 +198,7 @@ impl Cursor for TableCursor {
     }
 
     fn prev(&mut self) -> Result<()> {
-        assert!(self.entries.entry().is_some(), "a cursor is at an entry when it moves back");
+        assert!(self.entries.entry().is_some(), "`prev` requires a positioned cursor");
         self.step(BlockCursor::prev)?;
         if self.entries.entry().is_none() {
             self.prev_block()?;
@@ -212,7 +213,7 @@ impl Cursor for TableCursor {
 }
 
 impl Ahead {
-    /// Takes note of the block that is asked for, and says whether this is a scan.
+    /// Records a block access, and returns whether the access pattern is sequential.
     fn follows(&mut self, handle: Handle) -> bool {
         let scanned = self.run >= SCAN;
         if handle.offset == self.expected {
@@ -224,7 +225,7 @@ impl Ahead {
         scanned && self.run >= SCAN
     }
 
-    /// A frame's content, from what was read ahead, or else by reading ahead.
+    /// Returns a frame's contents from the readahead buffer, refilling it if necessary.
     fn read(&mut self, table: &Table, handle: Handle) -> Result<Vec<u8>> {
         let layout = &table.0.layout;
         let wanted = handle.offset..handle.end();

@@ -1,11 +1,11 @@
-//! What decoders say when bytes are not what the writer writes. They do not know the file; who read
-//! the bytes adds that.
+//! The error type of the table decoders. They do not know the file, so the caller adds the path and
+//! offset.
 
-/// What does not fit.
+/// A description of the corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Damage(pub(super) &'static str);
 
-/// Nothing is damaged: another version of this crate wrote it.
-pub(super) const OTHER_FORMAT: Damage = Damage("the table has a format of another version");
+/// Not corruption: another version of this crate wrote the table.
+pub(super) const OTHER_FORMAT: Damage = Damage("the table has an unsupported format version");
 
 pub(super) type Checked<T> = Result<T, Damage>;

@@ -1,5 +1,5 @@
-//! The directory of a table: its partitions, each with its last key and where its blocks, its
-//! filter and its index are.
+//! The top-level index of a table. For each partition, it holds the last key and the locations of
+//! the data blocks, filter and index.
 
 use core::ops::Range;
 
@@ -7,13 +7,13 @@ use super::damage::{Checked, Damage};
 use super::frame::{Handle, TRAILER};
 use super::separators::{self, SeparatorEncoder, Separators};
 
-/// All partitions; at least one.
+/// The partitions of a table. There is at least one.
 pub(super) struct Directory {
     pub(super) separators: Separators,
     pub(super) places: Box<[Place]>,
 }
 
-/// Where a partition is. The filter stands right before the index.
+/// The location of a partition. The filter immediately precedes the index.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     pub(super) data: Range<u64>,
@@ -22,15 +22,15 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// Filter and index together.
+    /// Returns the byte range of the filter and index together.
     pub(super) fn range(&self) -> Range<u64> {
         self.filter.unwrap_or(self.index).offset..self.index.end()
     }
 }
 
 impl Directory {
-    /// Appends what the file says of a partition: bytes of its data, stored bytes of its filter (0
-    /// for none) and of its index.
+    /// Appends a partition's entry: the size of its data, and the stored sizes of its filter (0 for
+    /// none) and index.
     pub(super) fn push(
         encoder: &mut SeparatorEncoder,
         key: (&[u8], u64),
@@ -41,7 +41,8 @@ impl Directory {
         encoder.push(key.0, key.1, &[data, u64::from(filter), u64::from(index)]);
     }
 
-    /// Decodes a directory. Data begin at 0, filters and indexes at `data_end`, and end at `end`.
+    /// Decodes a directory. The data blocks span `0..data_end`, and the filters and indexes
+    /// `data_end..end`.
     pub(super) fn decode(bytes: &[u8], data_end: u64, end: u64) -> Checked<Self> {
         let (mut data, mut meta) = (0_u64, data_end);
         let mut places = Vec::new();

@@ -1,16 +1,16 @@
-//! Bloom filters whose bits for one key are all in one cache line, so that asking costs one cache
-//! miss at most (Putze, Sanders, Singler: Cache-, Hash- and Space-Efficient Bloom Filters, 2007).
-//! It knows hashes only.
+//! Blocked Bloom filters. All bits of a key are in one cache line, so a lookup costs at most one
+//! cache miss (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters",
+//! 2007). Filters operate on key hashes.
 
 use super::damage::{Checked, Damage};
 use super::hash;
 use super::prefetch::prefetch;
 
-/// Bits of a line.
+/// Number of bits in a cache line.
 const LINE: usize = 512;
-/// More probes than this gain nothing at any size.
+/// More probes than this do not help at any filter size.
 const MAX_PROBES: u32 = 16;
-/// Bytes before the lines: the number of probes.
+/// Length of the header, which holds the number of probes.
 const HEADER: usize = 1;
 
 /// A cache line of bits.
@@ -18,14 +18,14 @@ const HEADER: usize = 1;
 #[repr(align(64))]
 struct Line([u64; LINE / 64]);
 
-/// A set of keys that may say yes for others, seldom.
+/// A Bloom filter: a set of keys with rare false positives.
 pub(super) struct Filter {
     probes: u32,
     lines: Box<[Line]>,
 }
 
 impl Filter {
-    /// The filter of some keys' hashes, with about so many bits for each.
+    /// Builds a filter from key hashes, with about `bits_per_key` bits for each.
     pub(super) fn build(hashes: &[u64], bits_per_key: u8) -> Self {
         let lines = (hashes.len() * usize::from(bits_per_key)).div_ceil(LINE).max(1);
         let mut filter = Self {
@@ -41,26 +41,26 @@ impl Filter {
         filter
     }
 
-    /// Whether a key may be in the set; false is certain.
+    /// Returns whether a key may be in the set. There are no false negatives.
     #[inline]
     pub(super) fn may_contain(&self, hash: u64) -> bool {
         let line = &self.lines[self.line(hash)].0;
-        // Half of all bits are set, so absent keys seldom need a third probe.
+        // About half of the bits are set, so an absent key rarely needs a third probe.
         probes(hash, self.probes).all(|bit| line[bit / 64] >> (bit % 64) & 1 == 1)
     }
 
-    /// Has the line fetched that [`may_contain`](Self::may_contain) will look at.
+    /// Prefetches the line that [`may_contain`](Self::may_contain) will read.
     #[inline]
     pub(super) fn prefetch(&self, hash: u64) {
         prefetch(core::ptr::from_ref(&self.lines[self.line(hash)]).addr());
     }
 
-    /// Bytes of memory that it takes.
+    /// Returns the memory footprint in bytes.
     pub(super) fn weight(&self) -> usize {
         size_of_val::<[Line]>(&self.lines)
     }
 
-    /// The number of probes (u8), then the lines.
+    /// Encodes the number of probes (u8), followed by the lines.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(HEADER + self.weight());
         bytes.push(self.probes as u8);
@@ -91,11 +91,12 @@ impl Filter {
     }
 }
 
-/// The bits of a line that belong to a hash: 9 bits of a product for each, 7 from one.
+/// Returns the bit positions for a hash within its line. Each takes 9 bits of a product, so one
+/// product yields 7.
 #[inline]
 fn probes(hash: u64, count: u32) -> impl Iterator<Item = usize> {
-    // The upper half chose the line, so keys of one line differ in the lower half only; the
-    // multiplication spreads it upward.
+    // The upper half selected the line, so keys in one line only differ in the lower half. The
+    // multiplication spreads it upwards.
     let mut state = (hash ^ hash << 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mut left = 0;
     let mut bits = 0;
@@ -111,18 +112,18 @@ fn probes(hash: u64, count: u32) -> impl Iterator<Item = usize> {
     })
 }
 
-/// How many probes make the fewest false positives.
+/// Returns the number of probes that minimises the false positive rate.
 fn best_probes(bits_per_key: f64) -> u32 {
     let rate = |probes: &u32| false_positive_rate(bits_per_key, *probes);
     (1..=MAX_PROBES).min_by(|a, b| rate(a).total_cmp(&rate(b))).expect("there are candidates")
 }
 
-/// The share of absent keys that a filter says yes for. The keys of a line are Poisson-distributed;
-/// in a line of `n` keys a bit is not set with probability (1 - 1/512)^(n probes).
+/// Returns the expected false positive rate. The number of keys per line is Poisson-distributed,
+/// and in a line of `n` keys a bit is clear with probability (1 - 1/512)^(n probes).
 pub(super) fn false_positive_rate(bits_per_key: f64, probes: u32) -> f64 {
     let mean = LINE as f64 / bits_per_key.max(0.01);
     let (mut rate, mut log_chance) = (0.0, -mean);
-    // Beyond this many keys, a line is next to impossible.
+    // Lines with more keys than this have negligible probability.
     let most = (mean + 12.0 * mean.sqrt() + 12.0) as u32;
     for keys in 0..=most {
         let empty = (1.0 - 1.0 / LINE as f64).powi((keys * probes) as i32);

@@ -1,33 +1,33 @@
-//! The end of a table's file, where reading begins:
+//! The table footer, which is read first:
 //!
 //! ```text
 //! data end (u64) | directory: offset (u64), stored bytes (u32) | properties: the same |
 //! checksum (u32) | version (u32) | magic (u64)
 //! ```
 //!
-//! The checksum is of all before it and of version and magic, salted as a frame's.
+//! The checksum covers all other fields of the footer, and is salted like a frame's.
 
 use super::damage::{Checked, Damage, OTHER_FORMAT};
 use super::frame::{self, Handle};
 
-/// Bytes of the footer.
+/// Length of the footer in bytes.
 pub(super) const FOOTER: usize = 48;
-/// What a table's file ends with.
+/// The magic number at the end of a table file.
 const MAGIC: u64 = u64::from_le_bytes(*b"kvtable\n");
-/// The format that is written. Others are not read.
+/// The format version. No other version can be read.
 const VERSION: u32 = 1;
 
-/// Where the sections are.
+/// The locations of a table's sections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Footer {
-    /// Where data blocks end, and filters and indexes begin.
+    /// Offset at which the data blocks end and the filters and indexes start.
     pub(super) data_end: u64,
     pub(super) directory: Handle,
     pub(super) properties: Handle,
 }
 
 impl Footer {
-    /// The bytes of the footer of a file, where it stands at an offset.
+    /// Encodes the footer for the given file number and offset.
     pub(super) fn encode(&self, file: u64, offset: u64) -> [u8; FOOTER] {
         let mut bytes = [0; FOOTER];
         bytes[..8].copy_from_slice(&self.data_end.to_le_bytes());
@@ -38,16 +38,16 @@ impl Footer {
         bytes[36..40].copy_from_slice(&VERSION.to_le_bytes());
         bytes[40..].copy_from_slice(&MAGIC.to_le_bytes());
         let checksum = checksum(&bytes, file, offset);
-        // Version and magic end the file, so that they are found where they are in each version to
-        // come.
+        // The version and magic come last, so that they are at the same position in all future
+        // versions.
         bytes[32..36].copy_from_slice(&checksum.to_le_bytes());
         bytes
     }
 
-    /// Checks a footer, and that the sections it names fill the file up to it.
+    /// Decodes a footer, checking that its sections are contiguous and end at the footer.
     pub(super) fn decode(bytes: &[u8; FOOTER], file: u64, offset: u64) -> Checked<Self> {
         if number(bytes, 40, 8) != MAGIC {
-            return Err(Damage("the file does not end like a table"));
+            return Err(Damage("the file does not end with the table magic number"));
         }
         let version = number(bytes, 36, 4);
         if checksum(bytes, file, offset) != number(bytes, 32, 4) as u32 {
@@ -66,11 +66,11 @@ impl Footer {
         let fits = footer.data_end <= footer.directory.offset
             && ends(footer.directory) == Some(footer.properties.offset)
             && ends(footer.properties) == Some(offset);
-        if fits { Ok(footer) } else { Err(Damage("the sections of a table do not fit")) }
+        if fits { Ok(footer) } else { Err(Damage("the section offsets of a table are inconsistent")) }
     }
 }
 
-/// Of all but the checksum's own place, which counts as zeros.
+/// Computes the footer checksum, with the checksum field zeroed.
 fn checksum(bytes: &[u8; FOOTER], file: u64, offset: u64) -> u32 {
     let mut covered = *bytes;
     covered[32..36].fill(0);

@@ -1,27 +1,27 @@
-//! Frames: how blocks of any kind stand in the file. A frame is its bytes, compressed if that saves
-//! enough, and a trailer:
+//! Frames are the on-disk form of every kind of block. A frame holds opaque bytes, compressed if
+//! that saves enough, followed by a trailer:
 //!
 //! ```text
 //! length before compression (u32) | codec (u8) | checksum (u32)
 //! ```
 //!
-//! The checksum is the CRC-32 of the stored bytes, the length, the codec, the file's number and the
-//! frame's offset. What the bytes mean is not its business.
+//! The checksum is the CRC-32 of the stored bytes, the length, the codec, the file number and the
+//! frame's offset.
 
 use super::damage::{Checked, Damage};
 use crate::options::Compression;
 
-/// Bytes behind the stored ones.
+/// Length of the trailer in bytes.
 pub(super) const TRAILER: usize = 9;
-/// The format's worst ratio of LZ4, and for other codecs what a writer makes use of. So what a
-/// reader must allocate is bounded by what it has read.
+/// The highest compression ratio that LZ4 can reach. Writers hold other codecs to it too, so a
+/// reader's allocation is bounded by the size of its input.
 const MAX_RATIO: usize = 255;
 
 const NONE: u8 = 0;
 const LZ4: u8 = 1;
 const ZSTD: u8 = 2;
 
-/// Where a frame stands.
+/// The location of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Handle {
     pub(super) offset: u64,
@@ -30,18 +30,18 @@ pub(super) struct Handle {
 }
 
 impl Handle {
-    /// Where the next frame begins.
+    /// Returns the offset of the next frame.
     pub(super) fn end(self) -> u64 {
         self.offset + self.frame_bytes() as u64
     }
 
-    /// Bytes of the whole frame.
+    /// Returns the length of the frame, including its trailer.
     pub(super) fn frame_bytes(self) -> usize {
         self.len as usize + TRAILER
     }
 }
 
-/// Makes frames of one file.
+/// Encodes the frames of one file.
 pub(super) struct Framer {
     file: u64,
     compression: Compression,
@@ -59,11 +59,10 @@ impl Framer {
         }
     }
 
-    /// Appends the frame of some bytes, which will stand at an offset of the file. Gives how many
-    /// bytes are stored.
+    /// Appends a frame for `raw`, to be written at `offset` in the file. Returns the stored length.
     pub(super) fn append(&mut self, raw: &[u8], offset: u64, into: &mut Vec<u8>) -> u32 {
         let raw_len = u32::try_from(raw.len())
-            .expect("keys and values are so limited that a block has less than 4 GiB");
+            .expect("key and value limits keep a block below 4 GiB");
         let start = into.len();
         let codec = self.compress(raw, into).unwrap_or_else(|| {
             into.truncate(start);
@@ -78,8 +77,8 @@ impl Framer {
         stored as u32
     }
 
-    /// Appends the compressed bytes and gives the codec; none if it is not worth it, with anything
-    /// appended.
+    /// Appends the compressed bytes and returns the codec. Returns `None` if compression is not
+    /// worthwhile, in which case the caller must discard any appended bytes.
     fn compress(&mut self, raw: &[u8], into: &mut Vec<u8>) -> Option<u8> {
         let start = into.len();
         let (codec, stored) = match self.compression {
@@ -99,23 +98,23 @@ impl Framer {
             }
         };
         into.truncate(start + stored);
-        // Less than 12 % saved does not pay for decompressing it at every read.
+        // Saving less than 12% does not pay for decompression on every read.
         let worth = stored as u64 * 100 <= raw.len() as u64 * 88 && raw.len() <= stored * MAX_RATIO;
         worth.then_some(codec)
     }
 }
 
-/// The library's default: beyond it, writing slows down more than blocks of some KiB shrink.
+/// The library's default. Higher levels slow down writing more than they shrink blocks of a few
+/// KiB.
 #[cfg(feature = "zstd")]
 const ZSTD_LEVEL: i32 = 3;
 
-/// The length before compression, as a frame that is not checked yet has it.
+/// Returns the uncompressed length that an unverified frame claims.
 pub(super) fn claimed_len(frame: &[u8]) -> Option<usize> {
     Some(u32::from_le_bytes(*frame.last_chunk::<TRAILER>()?.first_chunk()?) as usize)
 }
 
-/// Checks a frame that was read from an offset of a file, trailer included, and gives what was
-/// framed.
+/// Verifies a frame, including its trailer, and returns its uncompressed contents.
 pub(super) fn open(mut frame: Vec<u8>, file: u64, offset: u64) -> Checked<Vec<u8>> {
     let (covered, stored_checksum) =
         frame.split_last_chunk::<4>().ok_or(Damage("a frame is too short"))?;
@@ -142,7 +141,7 @@ pub(super) fn open(mut frame: Vec<u8>, file: u64, offset: u64) -> Checked<Vec<u8
         ZSTD => decompress_zstd(stored, &mut raw),
         #[cfg(not(feature = "zstd"))]
         ZSTD => {
-            return Err(Damage("a block is compressed with zstd, which this build does not have"));
+            return Err(Damage("a block is compressed with zstd, but this build lacks the `zstd` feature"));
         }
         _ => return Err(Damage("the codec of a block is unknown")),
     };
@@ -152,8 +151,8 @@ pub(super) fn open(mut frame: Vec<u8>, file: u64, offset: u64) -> Checked<Vec<u8
     Ok(raw)
 }
 
-/// Decompresses with the tables of this thread; to make them takes longer than to decompress a
-/// block of some KiB.
+/// Decompresses with a thread-local context. Creating one takes longer than decompressing a block
+/// of a few KiB.
 #[cfg(feature = "zstd")]
 fn decompress_zstd(stored: &[u8], raw: &mut [u8]) -> Option<usize> {
     use std::cell::RefCell;
@@ -172,8 +171,8 @@ fn decompress_zstd(stored: &[u8], raw: &mut [u8]) -> Option<usize> {
     })
 }
 
-/// The offset stands for the place, the file's number for the file: the same bytes elsewhere have
-/// another checksum.
+/// Computes a checksum salted with the file number and offset, so that the same bytes are invalid
+/// anywhere else.
 pub(super) fn checksum(covered: &[u8], file: u64, offset: u64) -> u32 {
     let mut salt = [0; 16];
     salt[..8].copy_from_slice(&file.to_le_bytes());

@@ -1,19 +1,19 @@
-//! The hash of user keys that filters and blocks store the results of. It is part of the file
-//! format: the same on each machine and for ever. Multiplying 64 by 64 bits and folding the halves
-//! of the product is the mixer of wyhash (Wang Yi, 2019).
+//! The user key hash for filters and block hash indexes. It is part of the file format, so it must
+//! be the same on every platform and must never change. The mixer is that of wyhash (Wang Yi,
+//! 2019): a 64 by 64-bit multiplication with the halves of the product folded together.
 
 /// Digits of pi, from the third hexadecimal place on, made odd.
 const KEYS: [u64; 4] =
     [0x243f_6a88_85a3_08d3, 0x1319_8a2e_0370_7345, 0xa409_3822_299f_31d1, 0x082e_fa98_ec4e_6c89];
 
-/// The hash of a user key. Takes some 2 ns for a short one.
+/// Hashes a user key. Takes about 2 ns for a short key.
 #[inline]
 pub(crate) fn hash(key: &[u8]) -> u64 {
     let len = key.len();
     let (mut a, mut b, mut seed) = (0, 0, KEYS[0]);
     if let (Some(first), Some(last)) = (key.first_chunk::<8>(), key.last_chunk::<8>()) {
-        // Behind the pairs of words that are taken here, at most 16 bytes are left; the last 16 are
-        // taken even if some of them were.
+        // The loop leaves at most 16 bytes. The last 16 bytes are then hashed, even if they overlap
+        // earlier ones.
         let mut rest = key;
         while let Some((pair, behind)) = rest.split_first_chunk::<16>()
             && !behind.is_empty()
@@ -35,8 +35,8 @@ pub(crate) fn hash(key: &[u8]) -> u64 {
     fold(mixed ^ KEYS[3], len as u64 ^ KEYS[1])
 }
 
-/// Maps a hash to a number below `count`, evenly (Lemire: Fast Random Integer Generation in an
-/// Interval, 2019).
+/// Maps a hash uniformly to `0..count` (Lemire, "Fast Random Integer Generation in an Interval",
+/// 2019).
 #[inline]
 pub(super) fn reduce(hash: u32, count: u32) -> u32 {
     ((u64::from(hash) * u64::from(count)) >> 32) as u32

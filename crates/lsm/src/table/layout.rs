@@ -1,5 +1,5 @@
-//! A table's file and where everything in it is: what is read first, and what every later read goes
-//! through.
+//! A table's file and the locations of its sections. These are loaded on open, and used by every
+//! later read.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,10 +13,11 @@ use super::properties::Properties;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Error, Result};
 
-/// The end of the file that is read at once; directory and properties are mostly in it.
+/// Number of bytes read from the end of the file on open. This usually includes the directory and
+/// properties.
 const TAIL: u64 = 16 << 10;
 
-/// A file that was opened.
+/// An open table file.
 pub(super) struct Source {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
@@ -29,7 +30,7 @@ impl Source {
         Ok(Self { file, path: path.to_owned(), number })
     }
 
-    /// Another handle to the same file.
+    /// Returns another handle to the same file.
     pub(super) fn again(&self) -> Self {
         Self { file: self.file.clone(), path: self.path.clone(), number: self.number }
     }
@@ -38,7 +39,7 @@ impl Source {
         self.number
     }
 
-    /// Bytes of the file. The caller has made sure that it should have them.
+    /// Reads a byte range that the caller has established should exist.
     pub(super) fn read(&self, offset: u64, len: usize) -> Result<Vec<u8>> {
         let mut bytes = vec![0; len];
         self.file.read_exact_at(&mut bytes, offset).map_err(|error| match error.kind() {
@@ -50,17 +51,18 @@ impl Source {
         Ok(bytes)
     }
 
-    /// What a frame holds, which was read before.
+    /// Verifies and decodes a frame that has already been read.
     pub(super) fn unframe(&self, frame: Vec<u8>, offset: u64) -> Result<Vec<u8>> {
         self.check(offset, frame::open(frame, self.number, offset))
     }
 
-    /// Reads what a frame holds.
+    /// Reads, verifies and decodes a frame.
     pub(super) fn read_frame(&self, handle: Handle) -> Result<Vec<u8>> {
         self.unframe(self.read(handle.offset, handle.frame_bytes())?, handle.offset)
     }
 
-    /// The same, if the system has it in memory and it is small enough to take microseconds.
+    /// Like `read_frame`, but only if the frame is in the page cache and small enough to take
+    /// microseconds.
     pub(super) fn read_frame_at_once(&self, handle: Handle) -> Result<Option<Vec<u8>>> {
         const MOST_BYTES: usize = 16 << 10;
         if handle.frame_bytes() > MOST_BYTES {
@@ -72,7 +74,7 @@ impl Source {
         is_small.then(|| self.unframe(bytes, handle.offset)).transpose()
     }
 
-    /// Says in which file something is damaged, and where.
+    /// Converts a decoder error to an [`Error`] with the file and offset.
     pub(super) fn check<T>(&self, offset: u64, checked: Checked<T>) -> Result<T> {
         checked.map_err(|damage| match damage {
             OTHER_FORMAT => Error::Format { file: self.path.clone() },
@@ -81,18 +83,18 @@ impl Source {
     }
 }
 
-/// A table, but for its partitions and data.
+/// The metadata of a table, excluding its partitions and data blocks.
 pub(super) struct Layout {
     pub(super) source: Source,
     pub(super) data_end: u64,
     pub(super) directory: Directory,
     pub(super) properties: Properties,
-    /// Where the properties stand.
+    /// Offset of the properties.
     pub(super) properties_at: u64,
 }
 
 impl Layout {
-    /// Reads and checks footer, directory and properties.
+    /// Reads and validates the footer, directory and properties.
     pub(super) fn read(source: Source) -> Result<Self> {
         let len = source.file.len().map_err(|error| Error::io("measure", &source.path, error))?;
         let Some(footer_at) = len.checked_sub(FOOTER as u64) else {
@@ -123,14 +125,14 @@ impl Layout {
         })
     }
 
-    /// Reads and checks a partition.
+    /// Reads and validates a partition's filter and index.
     pub(super) fn read_partition(&self, place: &Place) -> Result<Partition> {
         let range = place.range();
         let bytes = self.source.read(range.start, (range.end - range.start) as usize)?;
         self.decode_partition(place, &bytes)
     }
 
-    /// Checks a partition whose bytes were read before.
+    /// Validates a partition's filter and index that have already been read.
     pub(super) fn decode_partition(&self, place: &Place, bytes: &[u8]) -> Result<Partition> {
         let (filter, index) = bytes.split_at(place.filter.map_or(0, Handle::frame_bytes));
         let filter = match place.filter {
@@ -144,7 +146,7 @@ impl Layout {
         )
     }
 
-    /// Bytes of filters and indexes as they are in the file.
+    /// Returns the byte range of all filters and indexes in the file.
     pub(super) fn metadata(&self) -> core::ops::Range<u64> {
         let end = self.directory.places.last().expect("a directory has partitions").index.end();
         self.data_end..end

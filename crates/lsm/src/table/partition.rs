@@ -1,4 +1,4 @@
-//! A run of data blocks with their index and their filter: what must be in memory to search them.
+//! A table partition: the index and filter that must be in memory to search a run of data blocks.
 
 use core::ops::Range;
 
@@ -9,10 +9,10 @@ use super::frame::{Handle, TRAILER};
 use super::separators::{self, Separators};
 use super::slot::{Slot, Uses};
 
-/// Index and filter of some blocks, and where these are in memory.
+/// The index and filter of a run of blocks, with slots for the cached ones.
 pub(crate) struct Partition {
     pub(super) separators: Separators,
-    /// Where each block begins; behind the last, where it ends.
+    /// The offset of each block, followed by the end of the last one.
     offsets: Box<[u64]>,
     slots: Box<[Slot<Block>]>,
     filter: Option<Filter>,
@@ -20,7 +20,7 @@ pub(crate) struct Partition {
 }
 
 impl Partition {
-    /// Decodes an index, of blocks that fill a part of the file, and a filter.
+    /// Decodes a filter and an index whose blocks must exactly fill `data`.
     pub(super) fn decode(index: &[u8], filter: Option<&[u8]>, data: Range<u64>) -> Checked<Self> {
         let mut offsets = vec![data.start];
         let mut end = data.start;
@@ -41,7 +41,7 @@ impl Partition {
         })
     }
 
-    /// Whether the filter says that a key may be here; without a filter, any may.
+    /// Returns whether the filter may contain a key. Always `true` without a filter.
     #[inline]
     pub(super) fn may_contain(&self, hash: u64) -> bool {
         self.filter.as_ref().is_none_or(|filter| filter.may_contain(hash))
@@ -58,12 +58,12 @@ impl Partition {
         self.filter.is_some()
     }
 
-    /// How many blocks it has; at least one.
+    /// Returns the number of blocks, which is at least one.
     pub(super) fn blocks(&self) -> usize {
         self.slots.len()
     }
 
-    /// Where a block stands.
+    /// Returns the location of a block.
     #[inline]
     pub(super) fn handle(&self, block: usize) -> Handle {
         let (offset, end) = (self.offsets[block], self.offsets[block + 1]);
@@ -75,7 +75,7 @@ impl Partition {
         &self.slots[block]
     }
 
-    /// The offsets of blocks that are in memory.
+    /// Returns the offsets of the blocks that are in memory.
     pub(super) fn in_memory(&self) -> impl Iterator<Item = u64> {
         self.offsets
             .iter()
@@ -89,7 +89,7 @@ impl Partition {
         self.uses.count()
     }
 
-    /// Bytes of memory that it takes.
+    /// Returns the memory footprint in bytes.
     pub(crate) fn weight(&self) -> usize {
         let slots = self.slots.len() * (size_of::<Slot<Block>>() + size_of::<u64>());
         size_of::<Self>()

@@ -1,15 +1,15 @@
-//! Asks the processor to bring memory near while other things are still to be done.
+//! CPU cache prefetch hints, to overlap memory latency with other work.
 
-/// Bytes of a cache line.
+/// Size of a cache line in bytes.
 const LINE: usize = 64;
 
-/// Has the line of an address fetched.
+/// Prefetches the cache line at an address.
 #[inline]
 pub(super) fn prefetch(address: usize) {
     prefetch_before(address + LINE, 1);
 }
 
-/// Has a list fetched, unless it is longer than a processor can fetch at once.
+/// Prefetches a slice, unless it has more lines than a CPU can fetch concurrently.
 #[inline]
 pub(super) fn prefetch_all<T>(list: &[T]) {
     const MOST_LINES: usize = 24;
@@ -19,8 +19,7 @@ pub(super) fn prefetch_all<T>(list: &[T]) {
     }
 }
 
-/// Has some lines fetched that end at an address. What is there does not matter, nor whether
-/// anything is.
+/// Prefetches the `lines` cache lines that end at `address`. The memory does not have to be valid.
 #[inline]
 #[cfg(target_arch = "x86_64")]
 #[expect(
@@ -32,13 +31,13 @@ pub(super) fn prefetch_before(address: usize, lines: usize) {
     use core::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
     for line in 1..=lines {
         let pointer = core::ptr::without_provenance::<i8>(address.wrapping_sub(line * LINE));
-        // SAFETY: a prefetch is a hint. It reads nothing that the program sees, and is ignored for
-        // addresses that are not mapped.
+        // SAFETY: a prefetch is only a hint. It has no effect that the program can observe, and is
+        // ignored for unmapped addresses.
         unsafe { _mm_prefetch::<_MM_HINT_T0>(pointer) };
     }
 }
 
-/// There is no stable way to ask for it.
+/// Stable Rust has no prefetch intrinsic for other architectures.
 #[inline]
 #[cfg(not(target_arch = "x86_64"))]
 pub(super) fn prefetch_before(_address: usize, _lines: usize) {}

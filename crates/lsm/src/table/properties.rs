@@ -1,21 +1,21 @@
-//! What a table says of itself as a whole.
+//! Table properties: summary statistics stored in each table.
 
 use super::damage::{Checked, Damage};
 use super::varint::{self, Reader};
 use crate::key::{self, Kind, Sequence};
 
-/// Counts and bounds.
+/// The counts and key bounds of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Properties {
     pub(crate) entries: u64,
-    /// Entries that are deletions.
+    /// Number of tombstones.
     pub(crate) tombstones: u64,
     pub(crate) smallest_sequence: Sequence,
     pub(crate) largest_sequence: Sequence,
-    /// Bytes of all internal keys, and of all values.
+    /// Total size of the internal keys. `value_bytes` is that of the values.
     pub(crate) key_bytes: u64,
     pub(crate) value_bytes: u64,
-    /// Data blocks.
+    /// Number of data blocks.
     pub(crate) blocks: u64,
     /// The first and the last internal key.
     pub(crate) smallest: Vec<u8>,
@@ -23,7 +23,7 @@ pub(crate) struct Properties {
 }
 
 impl Properties {
-    /// Of a table without entries.
+    /// Returns the properties of an empty table.
     pub(super) fn empty() -> Self {
         Self {
             entries: 0,
@@ -49,7 +49,7 @@ impl Properties {
         self.value_bytes += value.len() as u64;
     }
 
-    /// The numbers in the order of the fields, then the two keys, each behind its length.
+    /// Encodes the numbers in field order, followed by the two length-prefixed keys.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         let numbers = [

@@ -1,4 +1,4 @@
-//! Reads a table: point reads, and how blocks and partitions get into memory.
+//! The table reader: point lookups, and the loading and caching of blocks and partitions.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,56 +16,56 @@ use crate::disk::Disk;
 use crate::error::Result;
 use crate::key::{self, Kind, Sequence};
 
-/// An open table; clones are handles to the same one. When the last is dropped, so is what the
-/// cache holds of it; but blocks of partitions that are no longer in memory themselves stay until
-/// they are evicted.
+/// A shared handle to an open table. Dropping the last handle removes the table's entries from the
+/// cache, except for blocks whose partition is no longer in memory, which stay until they are
+/// evicted.
 #[derive(Clone)]
 pub(crate) struct Table(pub(super) Arc<Opened>);
 
-/// How far a search goes for what is not in memory.
+/// How far a lookup may go for data that is not in the block cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reach {
-    /// Nowhere: no file is read.
+    /// Memory only: no file is read.
     Memory,
-    /// To a block that the system has in memory. The cache does not take it in.
+    /// The OS page cache. Blocks read from it are not added to the block cache.
     System,
-    /// To the disk.
+    /// The disk.
     Disk,
 }
 
-/// What a search came to.
+/// The result of a lookup.
 pub(crate) enum Lookup<T> {
     Found(T),
     Absent,
-    /// It takes a look at the disk to say; only of a search that must not.
+    /// The lookup needs a read that its `Reach` does not allow.
     OnDisk,
 }
 
-/// What the handles share.
+/// The state shared by all handles to a table.
 pub(super) struct Opened {
     pub(super) layout: Layout,
     partitions: Box<[Held]>,
     cache: Arc<dyn BlockCache>,
     reads: Arc<Reads>,
-    /// Bytes of the partitions that are held here, and counted as pinned by the cache.
+    /// Size of this table's pinned partitions, which is charged to the cache.
     pinned: u64,
 }
 
 /// How a partition is held.
 enum Held {
-    /// In memory for good.
+    /// Pinned in memory while the table is open.
     Pinned(Arc<Partition>),
-    /// By the cache, if at all.
+    /// Owned by the cache, which may evict it.
     Cached(Slot<Partition>),
 }
 
 impl Table {
-    /// Opens a table and checks its footer, directory and properties. If the cache's budget for
-    /// pinning admits it, all filters and indexes are read, checked and kept in memory too; else
-    /// when they are needed.
+    /// Opens a table and validates its footer, directory and properties. If the cache's pinning
+    /// budget allows, all filters and indexes are also loaded, validated and pinned. Otherwise they
+    /// are loaded on demand.
     ///
     /// # Errors
-    /// Of the disk, or what is damaged.
+    /// Fails on I/O errors and corruption.
     pub(crate) fn open(
         disk: &dyn Disk,
         path: &Path,
@@ -91,11 +91,11 @@ impl Table {
         })))
     }
 
-    /// The newest version of a user key that is not newer than a sequence: its sequence, its kind
-    /// and its value.
+    /// Returns the sequence number, kind and value of a key's newest version at or below
+    /// `at_or_below`.
     ///
     /// # Errors
-    /// Of the disk, or what is damaged.
+    /// Fails on I/O errors and corruption.
     #[cfg(test)]
     pub(crate) fn get(
         &self,
@@ -105,13 +105,13 @@ impl Table {
         match self.search(user_key, super::hash::hash(user_key), at_or_below).finish(Reach::Disk)? {
             Lookup::Found(found) => Ok(Some(found)),
             Lookup::Absent => Ok(None),
-            Lookup::OnDisk => unreachable!("the disk may be read"),
+            Lookup::OnDisk => unreachable!("disk reads are allowed"),
         }
     }
 
-    /// Begins to look for a key, whose [`hash`](super::hash::hash) this is: what will be looked at
-    /// first is on its way into the processor's cache from then on. For who looks into several
-    /// tables one after the other, so that their cache misses come at the same time.
+    /// Starts a lookup of a key with the given [`hash`](super::hash::hash), and prefetches the
+    /// first memory that it will need. Start the lookups in several tables before finishing any, so
+    /// that their CPU cache misses overlap.
     #[inline]
     pub(crate) fn search<'a>(
         &'a self,
@@ -119,7 +119,8 @@ impl Table {
         hash: u64,
         at_or_below: Sequence,
     ) -> Search<'a> {
-        // No kind orders behind a put, so this trailer is before all versions that are not newer.
+        // `Put` is the highest kind, so this trailer sorts first among the versions at or below
+        // `at_or_below`.
         let trailer = key::trailer(at_or_below, Kind::Put);
         let partition = self.0.layout.directory.separators.find(user_key, trailer);
         if let Some(Held::Pinned(partition)) = self.0.partitions.get(partition) {
@@ -128,43 +129,43 @@ impl Table {
         Search { table: &self.0, user_key, hash, trailer, partition }
     }
 
-    /// A cursor for users' scans: what it reads from disk goes to the cache, and once it is seen to
-    /// go forward, blocks are read ahead, ever more at once.
+    /// Returns a cursor for user scans. It adds the blocks it reads to the cache, and reads ahead
+    /// with a growing window once it detects a forward scan.
     pub(crate) fn cursor(&self) -> TableCursor {
         TableCursor::new(self.clone(), true)
     }
 
-    /// A cursor for who reads all of the table once: it reads ahead from the start, and leaves the
-    /// cache to others.
+    /// Returns a cursor for a single full pass. It reads ahead from the start, and does not fill
+    /// the cache.
     pub(crate) fn bulk_cursor(&self) -> TableCursor {
         TableCursor::new(self.clone(), false)
     }
 
-    /// Counts and bounds.
+    /// Returns the table's counts and key bounds.
     #[cfg_attr(
         not(test),
-        expect(dead_code, reason = "what a table holds is asked for by tests alone so far")
+        expect(dead_code, reason = "only used by tests so far")
     )]
     pub(crate) fn properties(&self) -> &Properties {
         &self.0.layout.properties
     }
 
-    /// What point reads of all tables of this cache came to.
-    #[cfg_attr(not(test), expect(dead_code, reason = "the database asks its cache"))]
+    /// Returns the lookup counters of all tables that share this cache.
+    #[cfg_attr(not(test), expect(dead_code, reason = "the database reads these from its cache"))]
     pub(crate) fn reads(&self) -> ReadTotals {
         self.0.reads.totals()
     }
 
-    /// Bytes of filters and indexes that are in memory for good.
+    /// Returns the size of the pinned filters and indexes in bytes.
     #[cfg_attr(not(test), expect(dead_code, reason = "the cache keeps the sum"))]
     pub(crate) fn pinned_bytes(&self) -> u64 {
         self.0.pinned
     }
 
-    /// About how many bytes of the file lie before a user key, to within a block.
+    /// Returns the approximate file offset of a user key, to within one block.
     ///
     /// # Errors
-    /// Of the disk, or what is damaged, if the partition must be read.
+    /// Fails on I/O errors and corruption, if the partition has to be read.
     #[cfg_attr(not(test), expect(dead_code, reason = "for estimates of the size of a range"))]
     pub(crate) fn approximate_offset(&self, user_key: &[u8]) -> Result<u64> {
         let opened = &*self.0;
@@ -178,21 +179,21 @@ impl Table {
     }
 }
 
-/// A search of one table that has begun.
+/// A lookup in one table that has been started.
 pub(crate) struct Search<'a> {
     table: &'a Opened,
     user_key: &'a [u8],
     hash: u64,
     trailer: u64,
-    /// The number of the partition that may have the key; one too many if there is none.
+    /// Index of the partition that may hold the key, or the partition count if there is none.
     partition: usize,
 }
 
 impl Search<'_> {
-    /// The newest version of the key that is not too new: its sequence, its kind and its value.
+    /// Returns the sequence number, kind and value of the key's newest visible version.
     ///
     /// # Errors
-    /// Of the disk, or what is damaged.
+    /// Fails on I/O errors and corruption.
     pub(crate) fn finish(self, reach: Reach) -> Result<Lookup<(Sequence, Kind, Value)>> {
         let Self { table: opened, user_key, hash, trailer, partition: number } = self;
         let Some(held) = opened.partitions.get(number) else { return Ok(Lookup::Absent) };
@@ -213,7 +214,7 @@ impl Search<'_> {
             return Ok(Lookup::Absent);
         }
         let block_number = partition.separators.find(user_key, trailer);
-        // In a damaged table only, the directory leads to a partition that has no such block.
+        // Only in a corrupt table can the directory point to a partition without such a block.
         if block_number == partition.blocks() {
             return Ok(Lookup::Absent);
         }
@@ -230,7 +231,7 @@ impl Search<'_> {
         };
         let found = match block.search(user_key, hash, trailer) {
             Ok(found) => found,
-            // Where the block is need not be known before.
+            // The block's offset is only needed for the error.
             damaged => {
                 opened.layout.source.check(partition.handle(block_number).offset, damaged)?
             }
@@ -242,13 +243,13 @@ impl Search<'_> {
             return Ok(Lookup::Absent);
         };
         opened.reads.count(Reads::FOUND);
-        let kind = Kind::from_byte(trailer as u8).expect("blocks check the kinds they give");
+        let kind = Kind::from_byte(trailer as u8).expect("blocks validate the kinds they return");
         Ok(Lookup::Found((trailer >> 8, kind, Value::new(block, value))))
     }
 }
 
-/// Finds the blocks that the cache took in while the table was written: reads go to them directly,
-/// and they leave the cache with the table.
+/// Fills the slots of blocks that were cached while the table was written, so that reads reach them
+/// directly and they are evicted with the table.
 fn find_cached(partition: &Partition, file: u64, cache: &dyn BlockCache) {
     for number in 0..partition.blocks() {
         if let Some(Cached::Block(block)) = cache.peek(file, partition.handle(number).offset) {
@@ -257,11 +258,10 @@ fn find_cached(partition: &Partition, file: u64, cache: &dyn BlockCache) {
     }
 }
 
-/// Reads all partitions in one go, if they may be pinned.
+/// Loads all partitions with a single read, if the pinning budget allows.
 fn pin(layout: &Layout, cache: &dyn BlockCache) -> Result<Option<Vec<Partition>>> {
     let metadata = layout.metadata();
-    // An estimate, before reading: in memory, an index has some 40 bytes per block more than the
-    // file.
+    // Estimate before reading: an index takes about 40 bytes per block more in memory than on disk.
     let wanted =
         (metadata.end - metadata.start) + 40 * layout.properties.blocks.min(layout.data_end / 16);
     if !cache.pin(wanted) {
@@ -299,7 +299,7 @@ impl Opened {
         }
     }
 
-    /// A partition that may leave memory, if it is there.
+    /// Returns an unpinned partition if it is cached.
     fn partition_in_memory(&self, number: usize, slot: &Slot<Partition>) -> Option<Arc<Partition>> {
         let (file, offset) =
             (self.layout.source.number(), self.layout.directory.places[number].range().start);
@@ -328,7 +328,7 @@ impl Opened {
         Ok(partition)
     }
 
-    /// A block, if it is in memory.
+    /// Returns a block if it is cached.
     #[inline]
     pub(super) fn block_in_memory(
         &self,
@@ -342,8 +342,8 @@ impl Opened {
             }
             return Some(block);
         }
-        // The cache may hold it when the slot is new, since its partition was read again. And it
-        // learns what is asked for.
+        // The slot is empty after its partition is reloaded, but the block may still be cached. The
+        // lookup also informs the cache's eviction policy.
         match self.cache.get(self.layout.source.number(), partition.handle(number).offset) {
             Some(Cached::Block(block)) => {
                 slot.set(&block, block.bytes().as_ptr_range().end);
@@ -364,7 +364,7 @@ impl Opened {
         self.new_block(partition, number, raw, keep)
     }
 
-    /// Makes a block of what was read for it, and gives it to the cache if it is to be kept.
+    /// Parses a block that has been read, and adds it to the cache if `keep` is set.
     pub(super) fn new_block(
         &self,
         partition: &Partition,

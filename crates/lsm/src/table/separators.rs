@@ -1,10 +1,10 @@
-//! Keys that separate one block from the next, in memory: which block may hold an internal key,
-//! found without touching most keys. The index of a partition and the directory of a table are both
-//! such keys with something beside each.
+//! Separator keys, which find the block that may hold an internal key without touching most keys.
+//! Both a partition's index and a table's directory are lists of separators with associated values.
 //!
-//! A separator is a user key and a trailer. All of the block is at or before it, all of the next
-//! block behind it. Where the blocks have different user keys the trailer is 0, which is behind all
-//! versions, and the user key is as short as it can be; it need not be that of any entry.
+//! A separator is a user key and a trailer. It is at or after every entry of its block, and before
+//! every entry of the next. If the adjacent entries have different user keys, the trailer is 0,
+//! which sorts after all versions, and the user key is as short as possible; it need not belong to
+//! any entry.
 
 use core::cmp::Ordering;
 
@@ -13,19 +13,19 @@ use super::damage::{Checked, Damage};
 use super::prefetch::prefetch_all;
 use super::varint::{self, Reader};
 
-/// What a list of separators cannot be shorter than: 3 numbers each.
+/// Minimum encoded size of a separator: three varints.
 const LEAST_ENCODED: usize = 3;
-/// When a search among keys with the same head is down to so many, it waits for all at once.
+/// Once a search among keys with the same head is down to this many, they are all prefetched.
 const FETCHED_TOGETHER: usize = 64;
 
 /// Separators in ascending order.
 pub(super) struct Separators {
-    /// What all user keys have in common.
+    /// The prefix that all user keys share.
     common: Box<[u8]>,
-    /// The next 8 bytes of each user key, as a number that orders like them. Most searches look at
-    /// nothing else.
+    /// The next 8 bytes of each user key, as an order-preserving integer. Most searches only read
+    /// these.
     heads: Box<[u64]>,
-    /// What follows the common bytes in each user key, and where each ends.
+    /// The concatenated suffixes after the common prefix. `ends` holds the end offset of each.
     rests: Box<[u8]>,
     ends: Box<[u32]>,
     /// The trailers; empty if all are 0.
@@ -37,7 +37,7 @@ impl Separators {
         self.heads.len()
     }
 
-    /// Bytes of memory that they take.
+    /// Returns the memory footprint in bytes.
     pub(super) fn weight(&self) -> usize {
         self.common.len()
             + self.rests.len()
@@ -45,7 +45,8 @@ impl Separators {
             + 8 * (self.heads.len() + self.trailers.len())
     }
 
-    /// The first separator that is not before an internal key; their number if there is none.
+    /// Returns the index of the first separator at or after an internal key, or `len()` if there is
+    /// none.
     #[inline]
     pub(super) fn find(&self, user_key: &[u8], trailer: u64) -> usize {
         let Some(rest) = self.rest_of(user_key) else {
@@ -56,12 +57,13 @@ impl Separators {
         if self.heads.get(from) != Some(&head) {
             return from;
         }
-        // Over all of them again: that way leads through memory that was just looked at.
+        // Search the whole list again: that path goes through memory that is already in the CPU
+        // cache.
         let to = count_first(&self.heads, |other| other <= head);
         self.find_in(from, to, rest, trailer)
     }
 
-    /// What follows the common bytes in a user key, if it begins with them.
+    /// Strips the common prefix from a user key, or returns `None` if the key does not have it.
     #[inline]
     fn rest_of<'a>(&self, user_key: &'a [u8]) -> Option<&'a [u8]> {
         let (start, rest) = user_key.split_at_checked(self.common.len())?;
@@ -86,12 +88,12 @@ impl Separators {
         from
     }
 
-    /// How a separator compares to an internal key, of which the common bytes are taken away.
+    /// Compares a separator with an internal key whose common prefix has been stripped.
     pub(super) fn compare(&self, index: usize, rest: &[u8], trailer: u64) -> Ordering {
         self.rest(index).cmp(rest).then(trailer.cmp(&self.trailer(index)))
     }
 
-    /// How a separator compares to a whole internal key.
+    /// Compares a separator with a full internal key.
     pub(super) fn compare_whole(&self, index: usize, user_key: &[u8], trailer: u64) -> Ordering {
         match self.rest_of(user_key) {
             Some(rest) => self.compare(index, rest, trailer),
@@ -112,8 +114,8 @@ impl Separators {
     }
 }
 
-/// The first 8 bytes of a key as a number; shorter keys are filled up with zeros, so equal numbers
-/// say nothing.
+/// Returns the first 8 bytes of a key as an integer. Shorter keys are zero-padded, so equal
+/// integers do not imply equal keys.
 #[inline]
 fn head(rest: &[u8]) -> u64 {
     match rest.first_chunk() {
@@ -126,8 +128,8 @@ fn head(rest: &[u8]) -> u64 {
     }
 }
 
-/// The separator between two internal keys, of which the first is less: appended to `into`, but for
-/// the trailer, which it gives.
+/// Computes the separator between two adjacent entries. Appends its user key to `into`, and returns
+/// its trailer.
 pub(super) fn separate(before: (&[u8], u64), behind: &[u8], into: &mut Vec<u8>) -> u64 {
     let (key, trailer) = before;
     if key == behind {
@@ -136,7 +138,7 @@ pub(super) fn separate(before: (&[u8], u64), behind: &[u8], into: &mut Vec<u8>) 
     }
     let common = common_prefix(key, behind);
     match (key.get(common), behind.get(common)) {
-        // One byte more than they have in common is enough, if the next key goes on behind it.
+        // One byte past the common prefix is enough, if the next key is longer than that.
         (Some(_), Some(_)) if behind.len() > common + 1 => {
             into.extend_from_slice(&behind[..=common])
         }
@@ -149,8 +151,9 @@ pub(super) fn separate(before: (&[u8], u64), behind: &[u8], into: &mut Vec<u8>) 
     0
 }
 
-/// How many numbers of a sorted list come first. A step looks at several, so that it waits for
-/// memory once for all of them. No branch depends on one: half of these would be mispredicted.
+/// Returns the partition point of a sorted list. Each step compares several elements, so that their
+/// cache misses overlap. The comparisons are branch-free, because half of such branches would be
+/// mispredicted.
 #[inline]
 fn count_first(sorted: &[u64], is_first: impl Fn(u64) -> bool) -> usize {
     const WAYS: usize = 8;
@@ -163,9 +166,8 @@ fn count_first(sorted: &[u64], is_first: impl Fn(u64) -> bool) -> usize {
     from + sorted[from..from + len].iter().filter(|number| is_first(**number)).count()
 }
 
-/// Separators with numbers beside them, as they stand in the file: the count, then each as bytes
-/// shared with the one before, bytes of its own, those, the trailer, and its numbers; all numbers
-/// are varints.
+/// Encodes separators and their values: the count, then for each separator the shared prefix
+/// length, suffix length, suffix, trailer and values. All integers are varints.
 #[derive(Default)]
 pub(super) struct SeparatorEncoder {
     count: u64,
@@ -186,12 +188,12 @@ impl SeparatorEncoder {
         self.count += 1;
     }
 
-    /// Bytes so far.
+    /// Returns the encoded size so far.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.len()
     }
 
-    /// All of it; the encoder is empty then.
+    /// Returns the encoded list and resets the encoder.
     pub(super) fn finish(&mut self) -> Vec<u8> {
         let Self { count, bytes, .. } = core::mem::take(self);
         let mut whole = Vec::with_capacity(bytes.len() + 5);
@@ -201,7 +203,7 @@ impl SeparatorEncoder {
     }
 }
 
-/// Decodes separators; `beside` takes the numbers beside each.
+/// Decodes a list of separators, calling `read_values` to decode the values of each.
 pub(super) fn decode(
     bytes: &[u8],
     mut beside: impl FnMut(&mut Reader<'_>) -> Checked<()>,
@@ -218,7 +220,7 @@ pub(super) fn decode(
     for _ in 0..count {
         let (shared, own) = (reader.number32()? as usize, reader.number32()? as usize);
         if shared > key.len() {
-            return Err(Damage("a separator shares more than there is"));
+            return Err(Damage("a separator's shared prefix is longer than the previous key"));
         }
         key.truncate(shared);
         key.extend_from_slice(reader.bytes(own)?);
@@ -240,12 +242,12 @@ pub(super) fn decode(
     Ok(arrange(&keys, &ends, trailers))
 }
 
-/// Separators, of which the user keys stand one behind the other, in the form that is searched.
+/// Converts separators with concatenated user keys into their searchable form.
 fn arrange(keys: &[u8], ends: &[u32], mut trailers: Vec<u64>) -> Separators {
     let starts = core::iter::once(0).chain(ends.iter().copied());
     let user_keys =
         || starts.clone().zip(ends).map(|(start, end)| &keys[start as usize..*end as usize]);
-    // In order, so what the first and the last have in common all have.
+    // The keys are sorted, so the common prefix of the first and last is common to all.
     let (first, last) = (user_keys().next().unwrap_or(&[]), user_keys().last().unwrap_or(&[]));
     let common = common_prefix(first, last);
     let (mut rests, mut rest_ends) =

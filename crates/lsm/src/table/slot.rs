@@ -1,24 +1,24 @@
-//! A place that remembers something which the cache holds, for as long as the cache holds it.
-//! Looking there takes a few nanoseconds, asking the cache takes hundreds.
+//! Slots hold weak references to cached blocks and partitions. Checking a slot takes a few
+//! nanoseconds, while a cache lookup takes hundreds.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use super::prefetch::prefetch_before;
 
-/// The place. The lock is held for the few instructions that it takes to count one more owner, and
-/// there is one for each block, so readers hardly ever meet there.
+/// A weak reference to a cache entry. There is one lock per block, and it is only held to increment
+/// a reference count, so readers rarely contend.
 pub(super) struct Slot<T>(Mutex<Remembered<T>>);
 
 struct Remembered<T> {
     held: Weak<T>,
-    /// The end of the memory that will be looked at first. It is fetched while the count of owners
-    /// is, which is elsewhere; the address is never used for more, so it does not matter when it is
-    /// out of date.
+    /// The end address of the memory that a lookup reads first. It is prefetched while the
+    /// reference count, which lives elsewhere, is loaded. It is never dereferenced, so a stale
+    /// address is harmless.
     end: usize,
 }
 
-/// What a search in a block of 4 KiB looks at, but for the value.
+/// Number of cache lines that a lookup in a 4 KiB block reads, excluding the value.
 const LINES: usize = 12;
 
 impl<T> Slot<T> {
@@ -26,7 +26,7 @@ impl<T> Slot<T> {
         Self(Mutex::new(Remembered { held: Weak::new(), end: 0 }))
     }
 
-    /// What it remembers, if that is still there.
+    /// Returns the entry if it is still in memory.
     #[inline]
     pub(super) fn get(&self) -> Option<Arc<T>> {
         let remembered = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -34,24 +34,22 @@ impl<T> Slot<T> {
         remembered.held.upgrade()
     }
 
-    /// Remembers this from now on, of which memory up to some address will be looked at first.
+    /// Points the slot at an entry. `end` is the end address of the memory to prefetch.
     pub(super) fn set(&self, held: &Arc<T>, end: *const u8) {
         let remembered = Remembered { held: Arc::downgrade(held), end: end.addr() };
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = remembered;
     }
 }
 
-/// How often something was used since it was read. When readers use it at the same time some uses
-/// are not counted.
+/// Counts the accesses to an entry since it was loaded. Concurrent accesses may be undercounted.
 #[derive(Debug, Default)]
 pub(super) struct Uses(AtomicU32);
 
 impl Uses {
-    /// Counts one, and says whether the cache should hear of it: of the first 16, and then of every
-    /// 64th. What the cache does not hold it is asked for each time, so what it holds must not look
-    /// unused; and it counts no further than to 15. With keys drawn by Zipf's law and a cache for a
-    /// quarter of the data, this misses 33.2 % instead of the 32.4 % when it hears of all, and 35.7
-    /// % when of every 64th alone.
+    /// Counts an access, and returns whether to report it to the cache: the first 16, and then
+    /// every 64th. The cache sees every miss, so its entries must not look unused, but its counters
+    /// saturate at 15. With Zipfian keys and a cache of a quarter of the data, the miss rate is
+    /// 33.2%, against 32.4% when reporting every access and 35.7% when reporting only every 64th.
     #[inline]
     pub(super) fn count(&self) -> bool {
         let uses = self.0.load(Ordering::Relaxed).saturating_add(1);

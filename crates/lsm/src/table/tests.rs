@@ -1,4 +1,4 @@
-//! Tables as a whole, against what a sorted map says, and damaged in every place.
+//! Tests of whole tables: against a sorted map, and with corruption at every offset.
 
 mod damage;
 mod filters;
@@ -22,7 +22,7 @@ type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
 const PATH: &str = "table";
 
-/// What a table is written with, of all that changes its form.
+/// All parameters that affect the encoding of a table.
 #[derive(Clone, Copy, Debug)]
 struct Form {
     options: TableOptions,
@@ -30,7 +30,7 @@ struct Form {
     number: u64,
 }
 
-/// Small blocks and partitions, so that few entries have many of them.
+/// Small blocks and partitions, so that a few entries produce many of each.
 const SMALL: Form = Form {
     options: TableOptions {
         block_bytes: 256,
@@ -65,7 +65,7 @@ fn pinning_cache() -> Arc<dyn BlockCache> {
     Arc::new(LruCache::new(64 << 20))
 }
 
-/// A cache that holds nothing, and pins nothing.
+/// A cache with no capacity.
 fn no_cache() -> Arc<dyn BlockCache> {
     Arc::new(LruCache::new(0))
 }
@@ -80,7 +80,7 @@ fn internal(user_key: &[u8], sequence: Sequence, kind: Kind) -> Vec<u8> {
     internal
 }
 
-/// A block of about so many bytes, for caches to hold.
+/// Returns a block of about `bytes` bytes, for cache tests.
 pub(crate) fn some_block(bytes: usize) -> Arc<Block> {
     let mut builder = super::block::BlockBuilder::new(16);
     builder.add(b"key", 0, key::trailer(1, Kind::Put), &vec![0; bytes], false);
@@ -88,7 +88,7 @@ pub(crate) fn some_block(bytes: usize) -> Arc<Block> {
     Arc::new(Block::parse(builder.bytes().to_vec()).unwrap())
 }
 
-/// A table of numbers as keys, with values of 100 bytes.
+/// Writes a table with integer keys and 100-byte values.
 pub(crate) fn some_table(entries: u64) -> (impl crate::disk::Disk, &'static str) {
     let disk = MemoryDisk::default();
     let entry = |number: u64| (internal(&number.to_be_bytes(), 1, Kind::Put), vec![0; 100]);
@@ -101,7 +101,7 @@ pub(crate) fn some_table(entries: u64) -> (impl crate::disk::Disk, &'static str)
     (disk, PATH)
 }
 
-/// Numbers from a seed (splitmix64).
+/// A seeded PRNG (SplitMix64).
 struct Random(u64);
 
 impl Random {

@@ -1,4 +1,4 @@
-//! A value as it stands in a block, without a copy.
+//! A zero-copy reference to a value in a block.
 
 use core::fmt;
 use core::ops::Deref;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::block::Block;
 
-/// The bytes of a value. It keeps the whole block in memory for as long as it lives.
+/// The bytes of a value. It keeps its whole block in memory until it is dropped.
 #[derive(Clone)]
 pub(crate) struct Value {
     block: Arc<Block>,

@@ -1,8 +1,9 @@
-//! LEB128 numbers, and a reader of small structures that are made of them.
+//! LEB128 varints, and a reader for small structures made of them.
 
 use super::damage::{Checked, Damage};
 
-/// Appends a number: 7 bits a byte, the lowest first, each byte but the last with its top bit set.
+/// Appends a varint: 7 bits per byte, least significant first, with the top bit set in every byte
+/// but the last.
 pub(super) fn put(mut number: u64, into: &mut Vec<u8>) {
     while number >= 0x80 {
         into.push(number as u8 | 0x80);
@@ -11,8 +12,8 @@ pub(super) fn put(mut number: u64, into: &mut Vec<u8>) {
     into.push(number as u8);
 }
 
-/// The number at a place, and the place behind it. None if it does not end within the bytes or has
-/// more than 32 bits.
+/// Decodes the varint at `at`, and returns it with the offset after it. Returns `None` if it is
+/// truncated or exceeds 32 bits.
 #[inline]
 pub(super) fn get32(bytes: &[u8], at: usize) -> Option<(u32, usize)> {
     let first = *bytes.get(at)?;
@@ -27,7 +28,7 @@ pub(super) fn get32(bytes: &[u8], at: usize) -> Option<(u32, usize)> {
     Some((u32::try_from(number).ok()?, next))
 }
 
-/// Reads a number of up to 64 bits, and says where the next one begins.
+/// Decodes a varint of up to 64 bits, and returns it with the offset after it.
 pub(super) fn get64(bytes: &[u8], at: usize) -> Option<(u64, usize)> {
     let mut number = 0;
     for (index, byte) in bytes.get(at..)?.iter().take(10).enumerate() {
@@ -43,7 +44,7 @@ pub(super) fn get64(bytes: &[u8], at: usize) -> Option<(u64, usize)> {
     None
 }
 
-/// Reads one after the other.
+/// Reads varints and byte strings sequentially.
 pub(super) struct Reader<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -54,19 +55,19 @@ impl<'a> Reader<'a> {
         Self { bytes, at: 0 }
     }
 
-    /// How many bytes are left.
+    /// Returns the number of remaining bytes.
     pub(super) fn left(&self) -> usize {
         self.bytes.len() - self.at
     }
 
     pub(super) fn number(&mut self) -> Checked<u64> {
-        let (number, next) = get64(self.bytes, self.at).ok_or(Damage("a number does not end"))?;
+        let (number, next) = get64(self.bytes, self.at).ok_or(Damage("a varint is unterminated"))?;
         self.at = next;
         Ok(number)
     }
 
     pub(super) fn number32(&mut self) -> Checked<u32> {
-        u32::try_from(self.number()?).map_err(|_| Damage("a number is too large"))
+        u32::try_from(self.number()?).map_err(|_| Damage("a varint is too large"))
     }
 
     pub(super) fn bytes(&mut self, len: usize) -> Checked<&'a [u8]> {
@@ -76,8 +77,8 @@ impl<'a> Reader<'a> {
         Ok(bytes)
     }
 
-    /// Checks that nothing is left.
+    /// Checks that all input has been consumed.
     pub(super) fn end(self) -> Checked<()> {
-        if self.left() == 0 { Ok(()) } else { Err(Damage("there is more than there should be")) }
+        if self.left() == 0 { Ok(()) } else { Err(Damage("a section has trailing bytes")) }
     }
 }

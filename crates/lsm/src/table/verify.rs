@@ -1,5 +1,5 @@
-//! Reads all of a table from disk, past any cache, and checks that it is what a writer writes: each
-//! checksum, and what checksums do not see.
+//! Verifies a whole table from disk, bypassing the block cache. It checks every checksum, and the
+//! structural invariants that checksums do not cover.
 
 use std::sync::Arc;
 
@@ -13,22 +13,23 @@ use super::reader::Table;
 use crate::error::Result;
 use crate::key;
 
-/// So many bytes are read at once.
+/// Read size in bytes.
 const CHUNK: usize = 1 << 20;
 
 impl Table {
-    /// Reads every byte and reports the first damage, with where it is.
+    /// Reads every byte, and reports the first corruption with its offset.
     ///
     /// # Errors
-    /// What is damaged, or of the disk.
+    /// Fails on corruption and I/O errors.
     pub(crate) fn verify(&self) -> Result<()> {
         self.verify_at(&mut |_| Ok(()))
     }
 
-    /// Does so, and tells `pace` before so many bytes are read; its error ends the check.
+    /// Like `verify`, but calls `pace` with the size of each data read beforehand. An error from
+    /// `pace` stops the check.
     ///
     /// # Errors
-    /// What is damaged, of the disk, or of `pace`.
+    /// Fails on corruption, I/O errors and errors from `pace`.
     pub(crate) fn verify_at(&self, pace: &mut dyn FnMut(u64) -> Result<()>) -> Result<()> {
         let layout = Layout::read(self.0.layout.source.again())?;
         let (entries, found) = (BlockCursor::default(), Properties::empty());
@@ -39,17 +40,17 @@ impl Table {
         let matches = check.found == layout.properties;
         let checked = matches
             .then_some(())
-            .ok_or(Damage("the properties of a table are not those of its entries"));
+            .ok_or(Damage("the properties of a table do not match its entries"));
         layout.source.check(layout.properties_at, checked)
     }
 }
 
-/// What was seen so far.
+/// The state of a running verification.
 struct Check<'a> {
     layout: &'a Layout,
     pace: &'a mut dyn FnMut(u64) -> Result<()>,
     entries: BlockCursor,
-    /// What the properties should say; the largest key is the last one seen.
+    /// The properties of the entries so far. `largest` is the last key seen.
     found: Properties,
 }
 
@@ -77,7 +78,7 @@ impl Check<'_> {
             let (user_key, trailer) = key::split(&self.found.largest);
             if last && directory.compare_whole(number, user_key, trailer).is_lt() {
                 return source
-                    .check(handle.offset, Err(Damage("an entry is behind its partition")));
+                    .check(handle.offset, Err(Damage("an entry is past the end of its partition")));
             }
         }
         Ok(())
@@ -102,13 +103,13 @@ impl Check<'_> {
             }
             let hash = hash(user_key);
             if !partition.may_contain(hash) {
-                return Err(Damage("a filter does not know an entry"));
+                return Err(Damage("an entry is missing from its filter"));
             }
             let found = block.search(user_key, hash, trailer)?;
             if found.is_none_or(|(found, range)| {
                 found != trailer || block.bytes()[range.0 as usize..range.1 as usize] != *value
             }) {
-                return Err(Damage("a search does not find an entry"));
+                return Err(Damage("a lookup does not find an existing entry"));
             }
             self.found.add(internal, trailer, value);
             if first {
@@ -119,6 +120,6 @@ impl Check<'_> {
             left -= 1;
             self.entries.next()?;
         }
-        if left == 0 { Ok(()) } else { Err(Damage("a block has fewer entries than it says")) }
+        if left == 0 { Ok(()) } else { Err(Damage("a block has fewer entries than its count")) }
     }
 }

@@ -1,5 +1,5 @@
-//! Owns the difference between one version and the next, and how it is written to the manifest.
-//! Whether an edit makes sense is for [`Version::apply`](super::Version::apply) to say.
+//! Version edits and their encoding in the manifest. [`Version::apply`](super::Version::apply)
+//! checks that an edit is consistent with a version.
 //!
 //! ```text
 //! edit    = next file number, log number, flushed sequence: 8 bytes each
@@ -18,18 +18,18 @@ use crate::key::{LAST_SEQUENCE, Sequence, TRAILER};
 use crate::names::END_OF_NUMBERS;
 use crate::options::LEVELS;
 
-/// What changes from one version to the next.
+/// The difference between one version and the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Edit {
-    /// No file has this number or a higher one.
+    /// Greater than every file number in use.
     pub(crate) next_file: u64,
-    /// What logs with lower numbers held is in tables.
+    /// WAL segments with lower numbers have been flushed to tables.
     pub(crate) log_number: u64,
-    /// All up to this sequence is in tables.
+    /// All writes up to this sequence number are in tables.
     pub(crate) flushed: Sequence,
     pub(crate) removed: Vec<(usize, u64)>,
     pub(crate) added: Vec<(usize, FileMeta)>,
-    /// All dropped ranges there are from now on, if that changes.
+    /// The complete new list of dropped ranges, if it changes.
     pub(crate) dropped: Option<Vec<Dropped>>,
 }
 
@@ -77,7 +77,7 @@ impl Edit {
         out
     }
 
-    /// Reads what [`encode`](Self::encode) wrote; anything else gives none.
+    /// Decodes the output of [`encode`](Self::encode). Returns `None` for malformed input.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut input = Input(bytes);
         let (next_file, log_number, flushed) = (input.number()?, input.number()?, input.number()?);
@@ -98,7 +98,7 @@ impl Edit {
 }
 
 fn push_count(out: &mut Vec<u8>, count: usize) {
-    out.extend(u32::try_from(count).expect("an edit names fewer than 2^32 things").to_le_bytes());
+    out.extend(u32::try_from(count).expect("counts and lengths in an edit fit in 32 bits").to_le_bytes());
 }
 
 fn push_key(out: &mut Vec<u8>, key: &[u8]) {
@@ -106,7 +106,7 @@ fn push_key(out: &mut Vec<u8>, key: &[u8]) {
     out.extend_from_slice(key);
 }
 
-/// What is left to read.
+/// The remaining input.
 struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
@@ -145,7 +145,8 @@ impl<'a> Input<'a> {
         self.take(len).map(Into::into)
     }
 
-    /// The list grows as it is read, so a wrong count allocates nothing.
+    /// Decodes a list. It grows as items are read, so a corrupt count cannot cause a large
+    /// allocation.
     fn list<T>(&mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         let count = self.count()?;
         let mut list = Vec::new();

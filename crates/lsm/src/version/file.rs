@@ -1,6 +1,5 @@
-//! Owns one table of the database: what the manifest says of it, its reader, which is opened when
-//! first needed, and its end: when no version and no reader uses a removed table any more, its file
-//! is put on the list of files to be deleted.
+//! A table file: its manifest entry, its lazily opened reader and its deletion. Once no version or
+//! reader references a removed table, its file is queued for deletion.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,19 +12,19 @@ use crate::key::{self, Sequence};
 use crate::names;
 use crate::table::Table;
 
-/// What the manifest says of a table.
+/// The manifest entry of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FileMeta {
     pub(crate) number: u64,
-    /// Of the file, in bytes.
+    /// File size in bytes.
     pub(crate) size: u64,
     pub(crate) entries: u64,
     pub(crate) tombstones: u64,
-    /// The lowest sequence in it.
+    /// The lowest sequence number in the table.
     pub(crate) oldest: Sequence,
-    /// The highest sequence number in it.
+    /// The highest sequence number in the table.
     pub(crate) newest: Sequence,
-    /// The last dropped range that was respected when it was written, with all before.
+    /// All dropped ranges up to this ID were applied when the table was written.
     pub(crate) cleaned: u64,
     /// The first internal key.
     pub(crate) smallest: Box<[u8]>,
@@ -44,18 +43,18 @@ impl FileMeta {
         key::split(&self.largest).0
     }
 
-    /// Whether it may hold a user key from `first` to `last`.
+    /// Returns whether the table overlaps the user keys `first..=last`.
     pub(crate) fn overlaps(&self, first: &[u8], last: &[u8]) -> bool {
         self.first() <= last && self.last() >= first
     }
 }
 
-/// Where tables live, and what their readers need.
+/// The disk, directory and cache that all tables of a database share.
 pub(crate) struct Home {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) cache: Arc<dyn BlockCache>,
-    /// Numbers of tables that nobody uses any more, and their size.
+    /// The numbers and total size of obsolete tables that await deletion.
     garbage: Mutex<(Vec<u64>, u64)>,
 }
 
@@ -79,7 +78,7 @@ pub(crate) struct File {
     pub(crate) meta: FileMeta,
     home: Arc<Home>,
     reader: OnceLock<Table>,
-    /// Held by who opens it. A second reader would take the table's blocks out of the cache when it
+    /// Serialises opening. A duplicate reader would evict the table's blocks from the cache when it
     /// is dropped.
     opening: Mutex<()>,
     removed: AtomicBool,
@@ -100,10 +99,10 @@ impl File {
         names::table(&self.home.dir, self.meta.number)
     }
 
-    /// Its reader; the first caller opens it.
+    /// Returns the table's reader, opening it on first use.
     ///
     /// # Errors
-    /// If the file cannot be read or is damaged.
+    /// Fails if the file is unreadable or corrupt.
     pub(crate) fn table(&self) -> Result<&Table> {
         if let Some(table) = self.reader.get() {
             return Ok(table);
@@ -117,12 +116,12 @@ impl File {
         Ok(self.reader.get_or_init(|| table))
     }
 
-    /// Its reader, if somebody has opened it already.
+    /// Returns the table's reader if it is already open.
     pub(crate) fn opened(&self) -> Option<&Table> {
         self.reader.get()
     }
 
-    /// Its file goes once nobody uses it.
+    /// Marks the file for deletion once it is no longer referenced.
     pub(crate) fn remove(&self) {
         self.removed.store(true, Ordering::Release);
     }

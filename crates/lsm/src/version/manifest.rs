@@ -1,6 +1,6 @@
-//! Owns the manifest: the file of edits whose sum is the current version, and the `CURRENT` file
-//! that says which manifest is in force. One edit is appended and synced at a time; when the edits
-//! have become large, a new manifest begins with the whole.
+//! The manifest is a log of edits that add up to the current version. The `CURRENT` file names the
+//! active manifest. Edits are appended and synced one at a time. When the manifest grows too large,
+//! a new one is started with a full snapshot.
 //!
 //! ```text
 //! manifest = magic: 8 bytes, number: 8 bytes, frame*
@@ -8,11 +8,10 @@
 //! CURRENT  = "MANIFEST-000007 1a2b3c4d\n", the crc32 of the name in hexadecimal digits
 //! ```
 //!
-//! The checksum covers the manifest's number, the frame's place in the file, the length and the
-//! edit. After an edit is synced, an empty frame is appended, without a sync: it says that all
-//! before it was durable. So of a bad frame with a valid one behind it one knows that it was
-//! damaged; a bad frame at the end is an edit that was never acknowledged. A manifest that was read
-//! is not appended to.
+//! The checksum covers the manifest number, the frame's offset, the length and the edit. After an
+//! edit is synced, an empty frame is appended without a sync, to mark all earlier frames as
+//! durable. So a bad frame followed by a valid one is corruption, while a bad frame at the end is
+//! an edit that was never acknowledged. A manifest is never appended to after recovery has read it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -25,30 +24,30 @@ use crate::names::{self, FileName};
 const MAGIC: &[u8; 8] = b"kvlsmMF1";
 const HEADER: usize = 16;
 const FRAME_HEADER: usize = 8;
-/// A longer manifest is not ours.
+/// Maximum manifest size. A longer file is treated as corrupt.
 const LONGEST: u64 = 1 << 30;
 
-/// The manifest in force, to which edits are appended.
+/// The active manifest, to which edits are appended.
 pub(crate) struct Manifest {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
     number: u64,
     end: u64,
-    /// Past this length it is rewritten.
+    /// The length above which the manifest is rewritten.
     limit: u64,
 }
 
-/// What a manifest says.
+/// The contents of a manifest.
 pub(crate) struct Edits {
     pub(crate) path: PathBuf,
-    /// Where in the file each is, and the edit.
+    /// Each edit with its offset in the file.
     pub(crate) edits: Vec<(u64, Edit)>,
 }
 
 impl Manifest {
-    /// Writes a new manifest that begins with the whole of a version, and puts it in force. Durable
-    /// when this returns. It is large when what is appended takes as much as that, and `room`
-    /// bytes.
+    /// Durably writes a new manifest that starts with the full snapshot `whole`, and makes it
+    /// current. It is due for a rewrite once the appended edits exceed its initial size plus
+    /// `headroom` bytes.
     pub(crate) fn create(
         disk: &dyn Disk,
         dir: &Path,
@@ -71,17 +70,18 @@ impl Manifest {
         Ok(Self { file, path, number, end, limit: 2 * end + room })
     }
 
-    /// Appends an edit. Durable when this returns.
+    /// Durably appends an edit.
     ///
     /// # Errors
-    /// Then nobody knows whether the edit will be found again, so nothing may be built on either.
+    /// After an error, the edit may or may not survive a reopen, so the caller must not rely on
+    /// either outcome.
     pub(crate) fn append(&mut self, edit: &Edit) -> Result<()> {
         self.write(&edit.encode())?;
         self.file.sync().map_err(|error| Error::io("sync", &self.path, error))?;
         self.write(&[])
     }
 
-    /// Makes it durable that the last edit was: damage to it is noticed from then on.
+    /// Syncs the marker after the last edit, so that corruption of that edit is detected.
     pub(crate) fn seal(&self) -> Result<()> {
         self.file.sync().map_err(|error| Error::io("sync", &self.path, error))
     }
@@ -95,7 +95,7 @@ impl Manifest {
         Ok(())
     }
 
-    /// Whether it should be rewritten.
+    /// Returns whether the manifest is due for a rewrite.
     pub(crate) fn is_large(&self) -> bool {
         self.end > self.limit
     }
@@ -105,31 +105,31 @@ impl Manifest {
     }
 }
 
-/// Reads the manifest in force; none if there is no `CURRENT` file.
+/// Reads the current manifest. Returns `None` if there is no `CURRENT` file.
 ///
 /// # Errors
-/// If a file is damaged or cannot be read.
+/// Fails if a file is corrupt or unreadable.
 pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Edits>> {
     let path = names::current(dir);
     let Some(current) = read_file(disk, &path, 4096)? else { return Ok(None) };
     let number = parse_current(&current)
-        .ok_or_else(|| Error::corruption(&path, 0, "it does not name a manifest"))?;
+        .ok_or_else(|| Error::corruption(&path, 0, "the file does not name a manifest"))?;
     let path = names::manifest(dir, number);
     let bytes = read_file(disk, &path, LONGEST)?;
     let bytes = bytes
         .ok_or_else(|| Error::corruption(&path, 0, "the manifest that CURRENT names is missing"))?;
     let corruption = |offset: usize, what| Error::corruption(&path, offset as u64, what);
     if bytes.len() < HEADER || bytes[..8] != *MAGIC {
-        return Err(corruption(0, "it is not a manifest"));
+        return Err(corruption(0, "the file is not a manifest"));
     }
     if bytes[8..HEADER] != number.to_le_bytes() {
-        return Err(corruption(8, "it is another manifest"));
+        return Err(corruption(8, "the manifest number does not match the file name"));
     }
     let (mut edits, mut at) = (Vec::new(), HEADER);
     while at < bytes.len() {
         let Some((payload, end)) = parse_frame(number, &bytes, at) else {
-            // Where an empty frame was, the edit behind it may have reached the disk first: both
-            // were on their way at the same time.
+            // An empty frame and the next edit are unsynced at the same time, so the edit may have
+            // reached the disk without the frame.
             if parse_frame(number, &bytes, at + FRAME_HEADER)
                 .is_some_and(|(payload, _)| !payload.is_empty())
             {
@@ -140,7 +140,7 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Edits>> {
                 .step_by(8)
                 .find(|later| parse_frame(number, &bytes, *later).is_some());
             if edits.is_empty() || later.is_some() {
-                return Err(corruption(at, "an edit does not have its checksum"));
+                return Err(corruption(at, "the checksum of an edit does not match"));
             }
             break;
         };
@@ -152,12 +152,12 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Edits>> {
         at = end;
     }
     if edits.is_empty() {
-        return Err(corruption(HEADER, "there is no edit"));
+        return Err(corruption(HEADER, "the manifest has no edits"));
     }
     Ok(Some(Edits { path, edits }))
 }
 
-/// The whole of a file, if there is one.
+/// Reads a whole file, or returns `None` if it does not exist.
 fn read_file(disk: &dyn Disk, path: &Path, longest: u64) -> Result<Option<Vec<u8>>> {
     let file = match disk.open(path) {
         Ok(file) => file,
@@ -166,14 +166,14 @@ fn read_file(disk: &dyn Disk, path: &Path, longest: u64) -> Result<Option<Vec<u8
     };
     let len = file.len().map_err(|error| Error::io("read", path, error))?;
     if len > longest {
-        return Err(Error::corruption(path, longest, "it is too long"));
+        return Err(Error::corruption(path, longest, "the file is too long"));
     }
     let mut bytes = vec![0; len as usize];
     file.read_exact_at(&mut bytes, 0).map_err(|error| Error::io("read", path, error))?;
     Ok(Some(bytes))
 }
 
-/// Switches to another manifest, by a rename.
+/// Atomically points `CURRENT` at another manifest, using a rename.
 fn put_in_force(disk: &dyn Disk, dir: &Path, number: u64) -> Result<()> {
     let (new, current) = (names::current_new(dir), names::current(dir));
     match disk.remove(&new) {
@@ -206,7 +206,7 @@ fn frame(number: u64, at: u64, payload: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// The payload of the frame there and where it ends, if it is a valid one.
+/// Returns the payload and end offset of the frame at `at`, if it is valid.
 fn parse_frame(number: u64, bytes: &[u8], at: usize) -> Option<(&[u8], usize)> {
     let (header, rest) = bytes.get(at..)?.split_first_chunk::<FRAME_HEADER>()?;
     let (crc, len) = header.split_at(4);

@@ -70,7 +70,7 @@ fn an_edit_is_read_as_it_was_written() {
         let bytes = edit(number).encode();
         assert_eq!(Edit::decode(&bytes), Some(edit(number)));
         for len in 0..bytes.len() {
-            assert_eq!(Edit::decode(&bytes[..len]), None, "cut to {len} bytes");
+            assert_eq!(Edit::decode(&bytes[..len]), None, "truncated to {len} bytes");
         }
         assert_eq!(Edit::decode(&[&bytes[..], &[0]].concat()), None);
     }

@@ -1,4 +1,4 @@
-//! Owns what one writer waits for: its batch is written, or it is its turn to write.
+//! The event that a queued writer waits for: its batch is committed, or it becomes the leader.
 
 use std::hint::spin_loop;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,12 +8,12 @@ use std::thread::{ThreadId, yield_now};
 use crate::error::Result;
 use crate::key::Sequence;
 
-/// What is called with the outcome.
+/// A callback that receives the result of a write.
 pub(crate) type Callback = Box<dyn FnOnce(Result<Sequence>) + Send>;
 
-/// Looks before a waiting thread lets others have its processor, and turns that it gives up before
-/// it sleeps. A group that is not synced takes a few microseconds, to put a thread to sleep and
-/// wake it again takes more. One that is synced takes so long that neither helps.
+/// A waiting thread spins `SPINS` times and then yields `YIELDS` times before it sleeps. An
+/// unsynced group takes a few microseconds, less than a sleep and wakeup. A synced group takes so
+/// long that neither helps.
 const LOOKS: usize = 64;
 const TURNS: usize = 32;
 
@@ -21,16 +21,16 @@ const TURNS: usize = 32;
 pub(crate) struct Completion {
     stage: Mutex<Stage>,
     changed: Condvar,
-    /// There is something new for who waits: see the stage.
+    /// Set when `stage` has a result or a promotion for the waiter.
     settled: AtomicBool,
 }
 
 pub(super) struct Stage {
     result: Option<Result<Sequence>>,
     callback: Option<Callback>,
-    /// The thread that waits, and can lead.
+    /// The waiting thread, which can be promoted to leader.
     pub(super) waits: Option<ThreadId>,
-    /// That thread has been told to lead.
+    /// Whether that thread has been promoted to leader.
     leads: bool,
 }
 
@@ -44,7 +44,7 @@ impl Completion {
         self.stage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The outcome, if it is known.
+    /// Returns the result, if the write has completed.
     pub(crate) fn result(&self) -> Option<Result<Sequence>> {
         self.stage().result.clone()
     }
@@ -68,7 +68,7 @@ impl Completion {
         }
     }
 
-    /// Makes the thread that waits here the leader, if one does, and tells which.
+    /// Promotes the waiting thread to leader, if there is one, and returns its ID.
     pub(super) fn appoint(&self) -> Option<ThreadId> {
         let mut stage = self.stage();
         let waiting = stage.waits.filter(|_| !stage.leads)?;
@@ -78,8 +78,8 @@ impl Completion {
         Some(waiting)
     }
 
-    /// Waits for the outcome (false), or for the leadership (true), which then must be taken. If it
-    /// is soon there, without sleeping.
+    /// Waits for the result (`false`) or for a promotion to leader (`true`), which the caller must
+    /// then accept. With `soon`, it spins briefly before sleeping.
     pub(super) fn wait_or_lead(&self, soon: bool) -> bool {
         if soon {
             self.watch();
@@ -96,7 +96,7 @@ impl Completion {
         }
     }
 
-    /// Watches for something new, for some microseconds.
+    /// Spins for a few microseconds, until the completion is settled.
     fn watch(&self) {
         for turn in 0..LOOKS + TURNS {
             if self.settled.load(Ordering::Acquire) {

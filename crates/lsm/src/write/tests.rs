@@ -3,7 +3,7 @@ use std::sync::{Arc, Mutex};
 
 use super::*;
 
-/// Counts instead of writing.
+/// A `Commit` that counts groups instead of writing them.
 #[derive(Default)]
 struct Counting {
     next: AtomicU64,
@@ -24,7 +24,7 @@ impl Commit for Counting {
         self.groups.lock().unwrap().push(group.len());
         std::thread::yield_now();
         self.running.fetch_sub(1, Ordering::SeqCst);
-        if self.fail { Err(Error::Poisoned("it is meant to".into())) } else { Ok(before) }
+        if self.fail { Err(Error::Poisoned("injected failure".into())) } else { Ok(before) }
     }
 
     fn told(&self) {}
@@ -171,7 +171,7 @@ fn who_closes_waits_for_whoever_writes() {
         assert_eq!(late.result().unwrap().unwrap(), 2);
         assert_eq!(writer.join().unwrap().unwrap(), 1);
     });
-    // Whoever is told may close, too.
+    // A completion callback may close the queue too.
     let queue = Arc::new(Queue::default());
     let (closed, commit) = (Arc::clone(&queue), Counting::default());
     let callback: Callback = Box::new(move |_| closed.finish(&Counting::default()));

@@ -1,4 +1,4 @@
-//! Databases that go on without a damaged table.
+//! Tests of opening a database with a corrupt table quarantined.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
@@ -10,11 +10,11 @@ use kvorum_lsm::{Db, Error, Runner};
 use crate::support::{Model, everything, open, tiny};
 
 const DIR: &str = "db";
-/// So few that they fit into one table.
+/// Few enough keys to fit in one table.
 const KEYS: usize = 110;
 
-/// Old values on the last level, and new ones of all keys in one above; closed. Gives the table
-/// that holds the new ones.
+/// Creates a closed database with old values in the last level, and new values for all keys in a
+/// higher one. Returns the table with the new values.
 fn two_versions() -> (SimDisk, PathBuf) {
     let disk = SimDisk::new(1);
     let db = open(&disk, Path::new(DIR)).unwrap();
@@ -43,7 +43,7 @@ fn without(disk: &SimDisk, table: &Path) -> Db {
     opening.set_aside([table.to_owned()]).open().unwrap()
 }
 
-/// How many keys have the newer value. All have one of the two.
+/// Counts the keys that have the new value, asserting that all others have the old one.
 fn newer(found: &Model) -> usize {
     let is = |(key, value): &(&Vec<u8>, &Vec<u8>), which: &str| {
         let key: u32 = str::from_utf8(&key[4..]).unwrap().parse().unwrap();
@@ -78,7 +78,7 @@ fn what_can_be_read_of_a_damaged_table_is_kept_and_its_file_is_moved() {
     db.compact_range::<str>(..).unwrap();
     assert_eq!(newer(&everything(&db).unwrap()), kept);
     drop(db);
-    assert_eq!(newer(&everything(&without(&disk, &table)).unwrap()), kept, "it is done");
+    assert_eq!(newer(&everything(&without(&disk, &table)).unwrap()), kept, "quarantining is idempotent");
 }
 
 #[test]

@@ -1,8 +1,8 @@
-//! Every bit of every file of a small database turned over, one at a time: either that changes
-//! nothing, or it is an error that names the file and a place at or before the bit, and all that is
-//! still shown is right.
+//! Flips every bit of every file of a small database, one at a time. Each flip must either have no
+//! effect, or cause an error that names the file and an offset at or before the bit. All data that
+//! is still returned must be correct.
 //!
-//! Of each byte one bit is turned over; with `LSM_ALL_BITS=1` in the environment all eight are.
+//! By default one bit per byte is flipped. Set `LSM_ALL_BITS=1` to flip all eight.
 
 use std::path::{Path, PathBuf};
 
@@ -28,7 +28,7 @@ fn files(disk: &SimDisk, dir: &Path) -> Vec<PathBuf> {
     disk.list(dir).unwrap().iter().map(|name| dir.join(name)).collect()
 }
 
-/// Writes batches; gives the states before and after each.
+/// Writes batches, and returns the initial state and the state after each.
 fn put(db: &Db, model: &mut Model, random: &mut Random, count: u64) -> Vec<Model> {
     let mut states = vec![model.clone()];
     for _ in 0..count {
@@ -50,9 +50,9 @@ fn put(db: &Db, model: &mut Model, random: &mut Random, count: u64) -> Vec<Model
     states
 }
 
-/// A database with tables on several levels, one of them ingested, a range dropped, a log, a
-/// manifest of several edits; and a copy of it. The states are those since the log was begun; the
-/// last is the present one.
+/// Creates a database with tables in several levels, an ingested table, a dropped range, a WAL, a
+/// manifest with several edits, and a checkpoint. Returns the states since the WAL segment was
+/// started, ending with the current one.
 fn database(closed: bool) -> (SimDisk, Vec<Model>) {
     let (disk, random, mut model) = (SimDisk::new(5), &mut Random(5), Model::new());
     let db = open(&disk, Path::new(DIR)).unwrap();
@@ -81,10 +81,10 @@ fn database(closed: bool) -> (SimDisk, Vec<Model>) {
     (image, states)
 }
 
-/// What is shown of a database, and the first error.
+/// The data read from a database, and the first error.
 struct Shown {
     forward: Model,
-    /// Of some keys that were asked for alone.
+    /// The results of some point lookups.
     single: Model,
     error: Option<Error>,
 }
@@ -108,7 +108,7 @@ fn look(disk: &SimDisk, dir: &Path, random: &mut Random) -> Shown {
             Ok(Some(value)) => drop(shown.single.insert(key, value.to_vec())),
             Ok(None) => assert!(
                 !errors.is_empty() || !shown.forward.contains_key(&key),
-                "a key is there or not"
+                "a lookup must agree with the scan"
             ),
             Err(error) => errors.push(error),
         }
@@ -118,8 +118,8 @@ fn look(disk: &SimDisk, dir: &Path, random: &mut Random) -> Shown {
     shown
 }
 
-/// Turns over bits of all files of a directory. Gives for each file how many were noticed, and how
-/// many there were. `allowed` says what else may be shown if nobody notices.
+/// Flips bits in all files of a directory. Returns the number of detected and total flips for each
+/// file. `allowed` accepts other states that may result from an undetected flip.
 fn turn_over(
     disk: &SimDisk,
     dir: &str,
@@ -132,7 +132,7 @@ fn turn_over(
     for path in files(disk, dir) {
         let (mut noticed, mut turned) = (0, 0);
         let bytes = disk.read(&path).unwrap();
-        // Of the room that a log has set aside some places are enough, unless all are wanted.
+        // Only sample the preallocated part of a WAL segment, unless all bits were requested.
         let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         let places = (0..bytes.len()).filter(|place| all || *place < used || place % 64 == 0);
         for (offset, bit) in places.flat_map(|place| (0..8).map(move |bit| (place as u64, bit))) {
@@ -147,43 +147,43 @@ fn turn_over(
             match shown.error {
                 None => {
                     let right = shown.forward == expected || allowed(&path, &shown.forward);
-                    assert!(right, "{what} changes what is shown, and nobody says so");
+                    assert!(right, "{what} silently changes the data");
                 }
                 Some(Error::Corruption { file, offset: place, what: why }) => {
                     noticed += 1;
                     assert_eq!(file, path, "{what}: {why}");
-                    assert!(place <= offset, "{what} is said to be at {place}: {why}");
+                    assert!(place <= offset, "{what} is reported at {place}: {why}");
                     let right =
                         |(key, value): (&Vec<u8>, &Vec<u8>)| expected.get(key) == Some(value);
                     assert!(
                         shown.forward.iter().chain(&shown.single).all(right),
-                        "{what}: something wrong is shown"
+                        "{what}: wrong data is returned"
                     );
                 }
-                Some(error) => panic!("{what} is no corruption: {error}"),
+                Some(error) => panic!("{what} is not reported as corruption: {error}"),
             }
         }
         noticed_of.push((path.to_string_lossy().into_owned(), noticed, turned));
     }
-    println!("noticed: {noticed_of:?}");
+    println!("detected: {noticed_of:?}");
     noticed_of
 }
 
-/// No bit of a table that is in use goes unnoticed, none of `CURRENT`, and few of the manifest:
-/// those that fill it up.
+/// Every flip in a live table or in `CURRENT` must be detected, and most in the manifest, where
+/// only padding is exempt.
 fn assert_most_are_noticed(noticed_of: &[(String, u64, u64)]) {
     let mut tables = 0;
     for (path, noticed, turned) in noticed_of {
         if path.ends_with(".table") {
             assert!(
                 *noticed == 0 || noticed == turned,
-                "of {path} {noticed} of {turned} are noticed"
+                "{path}: {noticed} of {turned} flips were detected"
             );
             tables += u64::from(*noticed > 0);
         } else if path.ends_with("CURRENT") {
             assert_eq!(noticed, turned);
         } else if path.contains("MANIFEST") {
-            assert!(*noticed > turned * 8 / 10, "of {path} {noticed} of {turned} are noticed");
+            assert!(*noticed > turned * 8 / 10, "{path}: {noticed} of {turned} flips were detected");
         }
     }
     assert!(tables >= 3, "there are tables in use");
@@ -204,8 +204,8 @@ fn a_bit_of_a_copy_is_noticed_or_matters_to_nobody() {
     assert_most_are_noticed(&turn_over(&disk, COPY, |_, _| false));
 }
 
-/// The last batches may be durable, but nothing that was written later says so; so a damaged one
-/// cannot be told from one that a crash tore.
+/// The last batches may be durable, but no later frame records that. So corruption in them is
+/// indistinguishable from a torn write.
 #[test]
 fn a_bit_of_a_database_that_was_not_closed_takes_at_most_the_last_batches() {
     let (disk, states) = database(false);

@@ -1,11 +1,11 @@
-//! Crashes at every call that changes the disk, while the database works and while it opens after a
-//! crash: what is found afterwards is what had been written up to some moment, whole batches of it,
-//! and never less than what was acknowledged as durable.
+//! Crashes at every mutating disk call, both during normal operation and during recovery. The
+//! recovered state must be a prefix of the written batches that includes every write acknowledged
+//! as durable.
 //!
-//! Two variables of the environment change what the test does:
+//! Two environment variables control the test:
 //!
-//! - `LSM_CRASHES`: so many crashes while working, at least, instead of 1 000;
-//! - `LSM_CRASH_SEED`: only this trial, and what it comes to; a failure names its seed.
+//! - `LSM_CRASHES`: the minimum number of crashes during normal operation (default 1,000).
+//! - `LSM_CRASH_SEED`: run only this trial and print its counts. A failure reports its seed.
 //!
 //! Long runs are faster with `--release`.
 
@@ -31,7 +31,7 @@ use watch::{Activity, Seen};
 fn variable(name: &str) -> Option<u64> {
     std::env::var(name)
         .ok()
-        .map(|value| value.parse().unwrap_or_else(|_| panic!("{name} is a number, not {value}")))
+        .map(|value| value.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {value}")))
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn a_crash_anywhere_loses_nothing_that_was_durable() {
     crash_anywhere(only, wanted);
 }
 
-/// Trial after trial until there were so many crashes.
+/// Runs trials until there have been `wanted` crashes.
 fn crash_anywhere(only: Option<u64>, wanted: u64) {
     let (seed, counts, begun) =
         (AtomicU64::new(only.unwrap_or(1)), Mutex::new(Counts::default()), Instant::now());
@@ -57,13 +57,13 @@ fn crash_anywhere(only: Option<u64>, wanted: u64) {
         let other = (only.is_none()).then(|| scope.spawn(work));
         work();
         if let Some(other) = other {
-            other.join().expect("no crash loses anything");
+            other.join().expect("no crash loses durable data");
         }
     });
     println!("{:?} in {:.1?}", counts.lock().unwrap(), begun.elapsed());
 }
 
-/// A test of what never happens shows nothing.
+/// The crash tests only cover events that the workloads actually produce.
 #[test]
 fn everything_happens_in_the_workloads() {
     let seen: Arc<Mutex<BTreeMap<&str, u64>>> = Arc::default();
@@ -75,27 +75,27 @@ fn everything_happens_in_the_workloads() {
             let what = match (call.operation, call.activity) {
                 (Operation::Rename, _) if path.ends_with(".log") => "a log is used again",
                 (Operation::Create, Activity::Ingest) if path.ends_with(".log") => {
-                    "a log is begun by an ingestion"
+                    "an ingestion starts a WAL segment"
                 }
                 (Operation::Create, Activity::Open) if path.ends_with(".table") => {
-                    "a log is recovered into a table"
+                    "recovery flushes a table"
                 }
                 (Operation::Create, Activity::Open | Activity::Checkpoint) => return,
-                (Operation::Create, _) if path.contains("MANIFEST") => "a manifest is begun anew",
+                (Operation::Create, _) if path.contains("MANIFEST") => "the manifest is rewritten",
                 (Operation::Create, Activity::Work) if path.ends_with(".table") => {
-                    "a table in the background"
+                    "a background job writes a table"
                 }
                 (Operation::Create, Activity::Write) if path.ends_with(".table") => {
-                    "a table while writing"
+                    "a write flushes a table"
                 }
                 (Operation::Link, Activity::Checkpoint) if in_copy => "a table is copied",
                 (Operation::Remove, _) if path.ends_with(".table") => "a table is removed",
-                (Operation::Remove, Activity::Open) if path.ends_with(".log") => "a log is removed",
+                (Operation::Remove, Activity::Open) if path.ends_with(".log") => "a WAL segment is removed",
                 (Operation::Write, Activity::DropRange) if path.contains("MANIFEST") => {
                     "a range is dropped"
                 }
                 (Operation::Sync, Activity::Work) if path.ends_with(".log") => {
-                    "a log is synced later"
+                    "the WAL is synced after an interval"
                 }
                 _ => return,
             };
@@ -105,13 +105,13 @@ fn everything_happens_in_the_workloads() {
     let observer: trial::Observer = Arc::new(observer);
     let mut seed = 1;
     while seen.lock().unwrap().len() < 11 {
-        assert!(seed < 12, "this alone happens: {:?}", seen.lock().unwrap());
+        assert!(seed < 12, "only these events occurred: {:?}", seen.lock().unwrap());
         trial(seed, None, &observer).unwrap_or_else(|what| panic!("{what}"));
         seed += 1;
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: skipped by `cargo test`, run by `cargo xtask ci`.
 mod long {
     use super::*;
 

@@ -1,5 +1,4 @@
-//! Disks that fail without crashing, files that are missing or damaged, and what repair makes of
-//! them.
+//! Tests of I/O errors without a crash, missing or corrupt files, and repair.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -13,7 +12,7 @@ use crate::support::{Model, Random, collect, everything, open, tiny};
 
 const DIR: &str = "db";
 
-/// Writes until something fails; gives what was acknowledged.
+/// Writes until a write fails, and returns the acknowledged entries.
 fn fill(db: &Db, random: &mut Random, count: u64, durability: Durability) -> (Model, Result<()>) {
     let mut model = Model::new();
     for _ in 0..count {
@@ -31,11 +30,11 @@ fn fill(db: &Db, random: &mut Random, count: u64, durability: Durability) -> (Mo
     (model, Ok(()))
 }
 
-/// All that was acknowledged is there; of the one write that was not, nobody knows.
+/// Asserts that all acknowledged writes are present. The one failed write is indeterminate.
 fn assert_has(found: &Model, acknowledged: &Model, what: &str) {
     let others = acknowledged.iter().filter(|(key, value)| found.get(*key) != Some(value)).count();
-    assert!(others <= 1, "{what}: {others} acknowledged writes are not there");
-    assert!(found.len() <= acknowledged.len() + 1, "{what}: there is what nobody wrote");
+    assert!(others <= 1, "{what}: {others} acknowledged writes are missing");
+    assert!(found.len() <= acknowledged.len() + 1, "{what}: found keys that were never written");
 }
 
 #[test]
@@ -64,7 +63,7 @@ fn after_a_failed_call_nothing_more_is_acknowledged_and_nothing_is_lost() {
                     assert!(matches!(db.put("more", ""), Err(Error::Poisoned(_))), "{what}");
                 }
                 assert!(db.flush().is_err() && db.drop_range("a".."b").is_err(), "{what}");
-                // What was acknowledged can still be read.
+                // Acknowledged writes remain readable.
                 assert_has(&everything(&db).unwrap(), &acknowledged, &what);
             }
             drop(db);
@@ -109,8 +108,8 @@ fn a_table_that_did_not_fit_leaves_nothing_behind() {
             .count()
     };
     let mut tried = 0;
-    // The log needs room first, then the table, then the manifest: of a table that may be named
-    // there nobody knows whether it is needed.
+    // The WAL needs space first, then the table, then the manifest. After a failed manifest write
+    // the table must be kept, because the manifest may refer to it.
     for room in (0..60_000).step_by(2_000) {
         let disk = SimDisk::new(5);
         let db = open(&disk, Path::new(DIR)).unwrap();
@@ -118,11 +117,11 @@ fn a_table_that_did_not_fit_leaves_nothing_behind() {
         let before = tables(&disk);
         disk.fill_after(room);
         if db.flush().is_err_and(|error| error.to_string().contains(".table")) {
-            assert_eq!(tables(&disk), before, "with room for {room} bytes");
+            assert_eq!(tables(&disk), before, "with {room} bytes free");
             tried += 1;
         }
     }
-    assert!(tried > 0, "it never failed at a table");
+    assert!(tried > 0, "no flush failed while writing a table");
 }
 
 #[test]
@@ -138,13 +137,13 @@ fn an_opening_in_vain_leaves_nothing_behind() {
         disk.fill_after(room);
         if open(&disk, Path::new(DIR)).is_err() {
             failed += 1;
-            assert_eq!(files(&disk), before, "with room for {room} bytes");
+            assert_eq!(files(&disk), before, "with {room} bytes free");
         }
         disk.make_room();
         let found = everything(&open(&disk, Path::new(DIR)).unwrap()).unwrap();
-        assert_has(&found, &acknowledged, "with room again");
+        assert_has(&found, &acknowledged, "after freeing space");
     }
-    assert!(failed > 0, "there was always room");
+    assert!(failed > 0, "the disk was never full");
 }
 
 /// All files of a database.
@@ -157,7 +156,7 @@ fn files(disk: &SimDisk) -> Vec<(PathBuf, u64)> {
         .collect()
 }
 
-/// So a closed database has no table that compaction has replaced, either.
+/// This also shows that a closed database has no obsolete tables.
 #[test]
 fn a_missing_file_is_noticed() {
     let disk = SimDisk::new(9);
@@ -165,7 +164,7 @@ fn a_missing_file_is_noticed() {
     fill(&db, &mut Random(9), 300, Durability::Never).1.unwrap();
     db.close().unwrap();
     drop(db);
-    // A log that is missing at the end is the same as one that was never begun.
+    // A missing last WAL segment is indistinguishable from one that was never created.
     for (path, _) in files(&disk)
         .into_iter()
         .filter(|(path, _)| path.extension().is_none_or(|kind| kind != "log"))
@@ -175,7 +174,7 @@ fn a_missing_file_is_noticed() {
         let opened = open(&disk, Path::new(DIR));
         assert!(
             matches!(opened, Err(Error::Corruption { .. })),
-            "{} is not missed",
+            "the loss of {} went undetected",
             path.display()
         );
     }

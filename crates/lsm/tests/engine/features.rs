@@ -1,4 +1,4 @@
-//! What users can do besides reading and writing.
+//! Tests of the features beyond plain reads and writes.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -112,17 +112,17 @@ fn the_filter_removes_what_it_says() {
     let snapshot = db.snapshot();
     put_many(&db, "a", 50, "expired");
     db.compact_range::<str>(..).unwrap();
-    assert_eq!(snapshot.prefix("a").count(), 100, "no snapshot loses anything");
+    assert_eq!(snapshot.prefix("a").count(), 100, "a snapshot keeps its entries");
     drop(snapshot);
     db.compact_range::<str>(..).unwrap();
-    assert_eq!(db.prefix("a").count(), 50, "and no older value comes back");
+    assert_eq!(db.prefix("a").count(), 50, "older values do not reappear");
     put_many(&db, "b", 1, "expired");
     let snapshot = db.snapshot();
     db.compact_range::<str>(..).unwrap();
     assert_eq!(
         (db.prefix("b").count(), snapshot.prefix("b").count()),
         (1, 1),
-        "what a snapshot sees stays"
+        "entries visible to a snapshot are kept"
     );
     drop(snapshot);
     db.compact_range::<str>(..).unwrap();
@@ -181,7 +181,7 @@ fn what_is_in_memory_is_told_without_the_disk() {
     db.put("a0002", "second").unwrap();
     db.delete("a0004").unwrap();
     assert!(matches!(db.try_get("a0002").unwrap(), TryGet::Found(value) if value == "second"));
-    assert_eq!(db.try_get("a0004").unwrap(), TryGet::Absent, "newer than what would be read");
+    assert_eq!(db.try_get("a0004").unwrap(), TryGet::Absent, "the tombstone is newer than the table");
     assert_eq!(db.get("a0005").unwrap().unwrap(), "first");
     assert!(
         matches!(db.try_get("a0005").unwrap(), TryGet::Found(value) if value == "first"),
@@ -245,7 +245,7 @@ fn what_was_written_is_read_from_memory_if_the_cache_had_room() {
         assert!(db.metrics().cache_bytes <= cache_bytes as u64);
         (flushed, read_all())
     };
-    assert_eq!(blocks_read(1 << 20), (0, 0), "nor does a compaction read what is in memory");
+    assert_eq!(blocks_read(1 << 20), (0, 0), "compaction also reads from the cache");
     let (flushed, compacted) = blocks_read(8 << 10);
     assert!(flushed > 0 && compacted > flushed);
 }
@@ -268,7 +268,7 @@ fn a_dropped_range_is_gone_at_once_and_its_room_later() {
     assert_eq!((db.prefix("a").count(), db.prefix("b").count()), (100, 101));
     db.flush().unwrap();
     while db.run_one() {}
-    assert_eq!(db.metrics().dropped_ranges, 0, "when nothing of it is left, it is forgotten");
+    assert_eq!(db.metrics().dropped_ranges, 0, "a dropped range without remaining entries is removed");
     assert_eq!(db.metrics().levels.iter().map(|level| level.entries).sum::<u64>(), 201);
     db.drop_range::<str>(..).unwrap();
     assert!(everything(&db).unwrap().is_empty());
@@ -276,8 +276,8 @@ fn a_dropped_range_is_gone_at_once_and_its_room_later() {
     db.drop_range("z".."a").unwrap();
 }
 
-/// Damage to the last edit of a manifest looks like an edit that a crash interrupted, unless it is
-/// known to have been durable.
+/// Corruption of a manifest's last edit looks like a torn write, unless that edit is known to have
+/// been durable.
 #[test]
 fn after_a_close_no_damage_undoes_a_drop() {
     for seed in 0..20 {
@@ -336,7 +336,7 @@ fn an_ingestion_that_is_given_up_leaves_nothing_behind() {
 
 #[test]
 fn deletions_give_back_their_room_by_themselves() {
-    // Each leaves the levels in another shape.
+    // Each memtable size produces a different level shape.
     for kib in 8..=40 {
         let options = tiny().memtable_bytes(kib << 10);
         let db = Db::open_on(SimDisk::new(1), Path::new("db"), options, Runner::Manual).unwrap();
@@ -394,7 +394,7 @@ fn ingested_entries_appear_at_once() {
     let mut ingest = db.ingest().unwrap();
     ingest.put("z", "alone").unwrap();
     ingest.finish().unwrap();
-    assert_eq!(db.metrics().levels[6].tables, 1, "what overlaps nothing goes to the last level");
+    assert_eq!(db.metrics().levels[6].tables, 1, "a table without overlaps goes to the last level");
     drop(snapshot);
     let before = everything(&db).unwrap();
     db.close().unwrap();

@@ -1,6 +1,6 @@
-//! Logs that were left behind without a sync, and lost their ends in a crash: what lies behind such
-//! a gap is dropped, for good, unless something says that what is missing was durable. And what is
-//! in tables before anybody asks is never synced.
+//! Tests of unsynced WAL segments that lose their tail in a crash. Writes after such a gap are
+//! discarded permanently, unless a later frame claims that the missing ones were durable. A segment
+//! that is flushed before any sync request is never synced.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -13,9 +13,9 @@ use kvorum_lsm::{Batch, Db, Durability, Error, Options, Result, Runner, repair_o
 use crate::support::{Model, as_programs_see, everything, tiny};
 
 const DIR: &str = "db";
-/// Puts of a database; they fill three logs and begin a fourth.
+/// Number of puts. They fill three segments and start a fourth.
 const PUTS: u64 = 400;
-/// What a put takes in a log, and where the first is.
+/// The WAL size of one put. `FIRST` is the offset of the first frame.
 const FRAME: u64 = 40 + 112;
 const FIRST: u64 = 40;
 
@@ -39,12 +39,12 @@ fn logs(disk: &SimDisk) -> Vec<PathBuf> {
     names.map(|name| Path::new(DIR).join(name)).collect()
 }
 
-/// The puts up to one of them.
+/// Returns the state after the first `count` puts.
 fn puts(count: u64) -> Model {
     (0..count).map(|number| (number.to_be_bytes().to_vec(), vec![1; 100])).collect()
 }
 
-/// A database whose logs nobody has synced, but perhaps after so many puts.
+/// Creates a database whose WAL is unsynced, except for an optional sync after `synced_after` puts.
 fn database(synced_after: Option<u64>) -> SimDisk {
     let disk = SimDisk::new(1);
     let db = open(&disk).unwrap();
@@ -59,7 +59,7 @@ fn database(synced_after: Option<u64>) -> SimDisk {
     image
 }
 
-/// Takes the second half of a log away, as a crash does.
+/// Zeroes the second half of a segment, as a crash might.
 fn lose_end(disk: &SimDisk, log: &Path) {
     let bytes = disk.read(log).unwrap();
     let used = bytes.iter().rposition(|byte| *byte != 0).expect("it is used") + 1;
@@ -71,28 +71,28 @@ fn lose_from(disk: &SimDisk, log: &Path, from: u64) {
     disk.open(log).unwrap().write_all_at(&[&vec![0; len - from as usize]], from).unwrap();
 }
 
-/// How many of the puts are there: all up to one, and none behind it.
+/// Asserts that `found` is a prefix of the puts, and returns its length.
 fn prefix(found: &Model) -> u64 {
     let count = found.len() as u64;
-    assert_eq!(*found, puts(count), "not all up to a put are there, or others too");
+    assert_eq!(*found, puts(count), "the recovered puts are not a prefix");
     count
 }
 
-/// What is dropped when a database is opened is never shown again, and never in the way.
+/// Asserts that the writes discarded on open never reappear, and do not interfere with later ones.
 fn is_dropped_for_good(disk: &SimDisk, expected: std::ops::Range<u64>, behind: usize) {
     let stale: Vec<_> = logs(disk).into_iter().map(|log| (disk.read(&log).unwrap(), log)).collect();
     let db = open(disk).unwrap();
     let mut model = everything(&db).unwrap();
     let count = prefix(&model);
     assert!(expected.contains(&count), "{count} are left");
-    assert!(db.metrics().torn_bytes > behind as u64 * 1000, "all behind is counted");
-    // Other writes get the sequence numbers of those that were lost.
+    assert!(db.metrics().torn_bytes > behind as u64 * 1000, "all discarded segments are counted");
+    // New writes reuse the sequence numbers of the lost ones.
     for number in count..2 * PUTS {
         put(&db, number, 2, if number % 7 == 0 { Durability::Always } else { Durability::Never });
         model.insert(number.to_be_bytes().to_vec(), vec![2; 100]);
         if number % 100 == 0 {
-            // That the old logs are removed need not be durable; not even if the machine crashes
-            // again.
+            // Recovery must not depend on the removal of the old segments being durable, even after
+            // another crash.
             let image = disk.crash(number);
             for (bytes, log) in &stale {
                 assert!(disk.read(log).is_err(), "{} is removed", log.display());
@@ -101,10 +101,10 @@ fn is_dropped_for_good(disk: &SimDisk, expected: std::ops::Range<u64>, behind: u
                 }
             }
             let found = everything(&open(&image).unwrap()).unwrap();
-            assert!(found.len() as u64 > number / 7 * 7, "what was synced is there");
+            assert!(found.len() as u64 > number / 7 * 7, "synced writes are present");
             assert!(
                 found.iter().all(|(key, value)| model.get(key) == Some(value)),
-                "and nothing else"
+                "no discarded write reappears"
             );
         }
     }
@@ -118,7 +118,7 @@ fn what_lies_behind_a_lost_end_is_dropped_for_good() {
         lose_end(&disk, &old[lost]);
         is_dropped_for_good(&disk, 10..PUTS - 30, old.len() - lost - 1);
     }
-    // It is no different when all that is left is known to be durable, and when it is in tables.
+    // The same applies if all remaining writes are known to be durable, or are already in tables.
     let disk = database(Some(20));
     let old = logs(&disk);
     lose_from(&disk, &old[0], FIRST + 20 * FRAME);
@@ -155,14 +155,14 @@ fn what_was_durable_is_missed_in_the_log_that_had_it() {
                     claimed_by_frames += u64::from(synced_after == PUTS - 1);
                 }
                 Err(error) => panic!("{error}"),
-                // What was lost is what came after the sync.
+                // Only writes after the sync were lost.
                 Ok(db) => assert!(prefix(&everything(&db).unwrap()) >= synced_after),
             }
         }
     }
     assert_eq!(
         claimed_by_frames, 3,
-        "the last frame of the last log says that all before was durable"
+        "the last frame of the last segment marks all earlier ones as durable"
     );
 }
 
@@ -206,22 +206,22 @@ fn a_log_whose_batches_are_in_tables_is_never_synced() {
         let syncs = of_logs(Operation::Sync).filter(|call| call.path == removed.path).count();
         assert!(syncs <= 1, "{} is synced for its header alone", removed.path.display());
     }
-    assert_eq!(of_logs(Operation::Rename).count(), 0, "none is used again");
-    // Those that are synced are.
+    assert_eq!(of_logs(Operation::Rename).count(), 0, "no segment is recycled");
+    // Synced segments are recycled.
     for number in 0..PUTS {
         put(&db, number, 1, Durability::Always);
         while db.run_one() {}
     }
     let again = |call: &&Call| call.operation == Operation::Rename && is_log(&call.path);
-    assert!(disk.recorded_calls().iter().filter(again).count() >= 2, "logs are used again");
+    assert!(disk.recorded_calls().iter().filter(again).count() >= 2, "segments are recycled");
 }
 
 fn is_log(path: &Path) -> bool {
     path.extension().is_some_and(|kind| kind == "log")
 }
 
-/// The log that such an opening begins says that all before it is durable; but nothing is until its
-/// manifest is in force.
+/// The segment that a failed open creates claims that all earlier writes are durable, but that is
+/// only true once its manifest is current.
 #[test]
 fn what_is_read_after_an_opening_that_failed_is_durable() {
     let disk = SimDisk::new(1);
@@ -232,12 +232,12 @@ fn what_is_read_after_an_opening_that_failed_is_durable() {
     assert!(db.put("one more", "").is_err() && db.close().is_err());
     drop(db);
     disk.fail(Operation::Rename, 0, ErrorKind::Other);
-    // Nor can it delete what it has begun: a table, a log and a manifest.
+    // Its cleanup also fails, leaving a table, a WAL segment and a manifest behind.
     (0..4).for_each(|after| disk.fail(Operation::Remove, after, ErrorKind::NotFound));
     assert!(matches!(open(&disk), Err(Error::Io { action: "rename", .. })));
     let before = logs(&disk).len();
     let db = open(&disk).unwrap();
-    assert!(before > logs(&disk).len(), "the first opening had begun a log");
+    assert!(before > logs(&disk).len(), "the failed open had created a WAL segment");
     assert_eq!(prefix(&everything(&db).unwrap()), 20);
     for seed in 0..50 {
         assert_eq!(prefix(&everything(&open(&disk.crash(seed)).unwrap()).unwrap()), 20);

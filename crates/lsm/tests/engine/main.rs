@@ -1,4 +1,4 @@
-//! The whole engine, from outside: against a model, against crashes and faults of the disk, with
+//! Black-box tests of the whole engine: against a model, with crashes and disk faults, and with
 //! many threads.
 
 mod aside;

@@ -120,7 +120,7 @@ fn many_keys_are_as_in_a_map() {
     seeds(100, 104, 8_000, 2_000);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: skipped by `cargo test`, run by `cargo xtask ci`.
 mod long {
     use super::*;
 

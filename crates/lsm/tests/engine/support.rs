@@ -1,5 +1,5 @@
-//! What the tests share: a seeded source of chance, settings that make everything happen early, and
-//! ways to look at all of a database.
+//! Shared test helpers: a seeded PRNG, options that trigger flushes and compactions early, and
+//! functions that read a whole database.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use kvorum_lsm::{Db, Options, Range, Result, Runner};
 /// All keys with their values.
 pub type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Chance from a seed (splitmix64).
+/// A seeded PRNG (SplitMix64).
 #[derive(Clone)]
 pub struct Random(pub u64);
 
@@ -71,8 +71,8 @@ pub fn everything(db: &Db) -> Result<Model> {
     collect(db.range::<[u8]>(..))
 }
 
-/// A disk with all that programs see now, also what is not durable: as it is when a process ends
-/// and the machine goes on.
+/// Copies a disk as processes see it now, including unsynced data. This is the state after a
+/// process kill without a machine crash.
 pub fn as_programs_see(disk: &SimDisk, dirs: &[&Path]) -> SimDisk {
     let image = SimDisk::new(1);
     for dir in dirs {

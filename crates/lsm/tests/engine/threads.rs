@@ -1,4 +1,4 @@
-//! Many threads at once, on a real disk.
+//! Concurrency tests on a real disk.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -44,7 +44,7 @@ fn readers_see_whole_batches_while_all_goes_on() {
                         let value = both[0]
                             .as_ref()
                             .map_or(0, |value| u64::from_be_bytes((**value).try_into().unwrap()));
-                        assert!(value >= *last, "time goes forward");
+                        assert!(value >= *last, "reads are monotonic");
                         *last = value;
                     }
                     if reader == 0 {
@@ -118,7 +118,7 @@ fn what_is_to_be_synced_within_an_interval_is() {
     db.write(batch, Durability::Interval).unwrap();
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(10);
     while db.metrics().log_syncs == 0 {
-        assert!(std::time::Instant::now() < deadline, "nobody has synced");
+        assert!(std::time::Instant::now() < deadline, "the WAL was not synced in time");
         std::thread::yield_now();
     }
 }

@@ -1,5 +1,5 @@
-//! Writes valid inputs for each target into its corpus, for a fuzzer to begin with: `cargo run
-//! --bin seeds`, in the directory of this package.
+//! Seeds the corpus of each fuzz target with valid inputs. Run `cargo run --bin seeds` in this
+//! package's directory.
 
 use std::fs;
 use std::path::Path;

@@ -1,14 +1,14 @@
-//! How what the logs hold gets back into memory: into memtables, and the logs stay until these are
-//! in tables. Nothing is appended to an old log.
+//! WAL recovery. Segments are replayed into memtables and kept until those are flushed. Old
+//! segments are never appended to.
 //!
-//! That goes only for what is known to be durable, which after a clean close is all. What was read
-//! behind that may be in the operating system's memory only, and no sync will tell: if one has
-//! failed before, the system may believe that there is nothing left to write (Rebello et al.: Can
-//! Applications Recover from fsync Failures?, 2020). So then everything is written anew, to tables.
+//! That only works for writes that are known to be durable, which after a clean close is all of
+//! them. Later writes may exist only in the page cache, and another sync proves nothing: after a
+//! failed sync, the OS may consider the pages clean (Rebello et al., "Can Applications Recover from
+//! fsync Failures?", 2020). In that case all recovered writes are flushed to tables.
 //!
-//! The same is done if a log begins behind a gap, because a crash took the end of one before it
-//! that nobody had synced. Then it is dropped, with all that follow. The sequence numbers in them
-//! are given again, so no log from before may count any more when that happens.
+//! They are also flushed if a segment starts after a gap, because a crash lost the unsynced tail of
+//! an earlier one. That segment and all later ones are discarded. Their sequence numbers will be
+//! reused, so no old segment may remain live.
 
 use std::sync::Arc;
 
@@ -25,34 +25,34 @@ use crate::options::Options;
 use crate::table::TableBuilder;
 use crate::version::{FileMeta, Home, Version};
 
-/// Reads logs into memtables, and into tables what there is no room for.
+/// Replays WAL segments into memtables, flushing them when there are too many.
 pub(super) struct Recovery<'a> {
     home: &'a Home,
     options: &'a Options,
     version: &'a Version,
     next_file: &'a mut u64,
-    /// The newest.
+    /// The active memtable.
     memtable: Arc<Memtable>,
-    /// Full memtables, oldest first, and with each the log that holds what follows it.
+    /// Full memtables, oldest first, each with the segment that holds the writes after it.
     full: Vec<Sealed>,
     tables: Vec<FileMeta>,
-    /// Up to there everything is in tables.
+    /// All writes up to this sequence number are in tables.
     flushed: Sequence,
-    /// Up to there everything is known to be durable.
+    /// All writes up to this sequence number are known to be durable.
     durable: Sequence,
-    /// Logs that hold anything that is not in tables.
+    /// Segments that hold unflushed writes.
     logs: Vec<u64>,
-    /// The last sequence number that was found.
+    /// The last sequence number recovered.
     last: Sequence,
-    /// The log that was read last, and where it ends.
+    /// The number and end offset of the last segment read.
     end: Option<(u64, u64)>,
-    /// Whether logs were dropped.
+    /// Whether any segments were discarded.
     dropped: bool,
-    /// Bytes of logs behind their ends, and behind a gap.
+    /// Bytes discarded from torn tails and after a gap.
     torn: u64,
 }
 
-/// What the logs held; see [`Recovery`].
+/// The result of a [`Recovery`].
 pub(super) struct Recovered {
     memtable: Arc<Memtable>,
     full: Vec<Sealed>,
@@ -64,9 +64,9 @@ pub(super) struct Recovered {
 }
 
 impl Recovered {
-    /// The memtable to go on with, and those to be written to tables, newest first. Whoever crashes
-    /// again and again and writes little in between shall not gather ever more logs: beyond as many
-    /// as memtables there may be, the one to go on with is a new one.
+    /// Returns the active memtable and the sealed ones, newest first. Once there are as many live
+    /// segments as `options.memtables`, the active memtable is sealed too. This stops segments from
+    /// piling up in a crash loop with few writes.
     pub(super) fn memtables(&self, log: u64, options: &Options) -> (Arc<Memtable>, Vec<Sealed>) {
         let (mut memtable, mut sealed) = (self.memtable.clone(), self.full.clone());
         if self.logs.len() >= options.memtables && !memtable.is_empty() {
@@ -106,14 +106,13 @@ impl<'a> Recovery<'a> {
         }
     }
 
-    /// The memtable, in whose place a new one comes.
+    /// Replaces the active memtable with an empty one, and returns the old one.
     fn next_memtable(&mut self) -> Arc<Memtable> {
         let next = Arc::new(Memtable::with_room(self.options.memtable_bytes));
         std::mem::replace(&mut self.memtable, next)
     }
 
-    /// Replays all logs that the version has need of, in their order, and sees to it that what was
-    /// read is durable.
+    /// Replays the live segments in order, and ensures that the recovered writes are durable.
     pub(super) fn run(mut self, names: &[(String, FileName)]) -> Result<Recovered> {
         let mut numbers: Vec<u64> = names
             .iter()
@@ -135,7 +134,7 @@ impl<'a> Recovery<'a> {
             }
             assert!(
                 self.logs.is_empty() && self.flushed == self.last,
-                "all that was read is in tables"
+                "all recovered writes must be flushed"
             );
         }
         let Self { memtable, full, tables, flushed, logs, last, torn, .. } = self;
@@ -152,7 +151,7 @@ impl<'a> Recovery<'a> {
             )?);
         }
         for (at, number) in numbers.iter().enumerate() {
-            // Before its batches: a gap must not be jumped.
+            // Check before replaying the segment: recovery must not skip over a gap.
             if beginnings[at].is_some_and(|begins| begins.is_used && begins.first > self.last + 1) {
                 return self.drop_logs(&numbers[at..]);
             }
@@ -161,7 +160,7 @@ impl<'a> Recovery<'a> {
         Ok(())
     }
 
-    /// Replays a log; these follow.
+    /// Replays one segment. `later` describes the segments that follow it.
     fn replay_log(
         &mut self,
         number: u64,
@@ -171,14 +170,14 @@ impl<'a> Recovery<'a> {
         let path = names::log(&self.home.dir, number);
         let disk = self.home.disk.clone();
         if begins.is_none() && number == self.version.log_number {
-            return Err(Error::corruption(&path, 0, "the log has no valid header"));
+            return Err(Error::corruption(&path, 0, "the WAL segment has no valid header"));
         }
         let before = self.last;
         let mut used = later.iter().flatten().filter(|later| later.is_used);
         let claimed = used.clone().map(|later| later.synced_upto).max().unwrap_or(0);
-        // What is durable before the beginning of the next log is here. If all of that has been
-        // found, this one need not have anything: a crash interrupted its making, and the next one
-        // was begun in its place. What is in tables already is of no interest.
+        // This segment must hold the durable writes that precede the next one. If those are all
+        // recovered already, it may be empty: a crash interrupted its creation, and the next
+        // segment replaced it. Flushed writes do not matter.
         let before_next = later.iter().flatten().next().map_or(0, |next| next.first - 1);
         let missing =
             Some(claimed.min(before_next)).filter(|missing| *missing > before).unwrap_or(0);
@@ -189,20 +188,20 @@ impl<'a> Recovery<'a> {
         }
         let next =
             used.next().map(|next| next.first).filter(|next| next - 1 > self.version.flushed);
-        // One that was never written to says nothing of where it ends.
+        // A segment that was never written to has no meaningful end.
         if begins.is_some_and(|begins| begins.is_used)
             && next.is_some_and(|next| recovered.last_sequence >= next)
         {
             return Err(Error::corruption(
                 &path,
                 0,
-                "the log goes on behind the beginning of the next",
+                "the WAL segment overlaps the next one",
             ));
         }
         if self.last > before {
             self.logs.push(number);
         }
-        // One that seems unused may have lost its only frame.
+        // A segment that looks unused may have lost its only frame.
         if begins.is_some_and(|begins| begins.is_used || begins.first == self.last + 1) {
             self.end = Some((number, recovered.upto));
         }
@@ -210,7 +209,7 @@ impl<'a> Recovery<'a> {
         Ok(())
     }
 
-    /// Drops logs that begin behind a gap, unless what is missing was durable.
+    /// Discards the segments after a gap. Fails if the missing writes were durable.
     fn drop_logs(&mut self, numbers: &[u64]) -> Result<()> {
         for number in numbers {
             let Traces { durable, bytes } =
@@ -221,7 +220,7 @@ impl<'a> Recovery<'a> {
                 return Err(Error::corruption(
                     &path,
                     end,
-                    "writes that were durable are missing here",
+                    "durable writes are missing at this offset",
                 ));
             }
             self.torn += bytes;
@@ -230,7 +229,7 @@ impl<'a> Recovery<'a> {
         Ok(())
     }
 
-    /// Takes a batch of a log in, unless it is in a table already.
+    /// Inserts a batch from the WAL into the memtable, unless it is already in a table.
     fn insert(&mut self, log: u64, first: Sequence, batch: BatchView<'_>) -> Result<()> {
         let Some(last) =
             (first + batch.len() as u64).checked_sub(1).filter(|last| *last > self.last)
@@ -254,7 +253,7 @@ impl<'a> Recovery<'a> {
         Ok(())
     }
 
-    /// Writes the oldest memtable to a table.
+    /// Flushes the oldest memtable.
     fn write_table(&mut self) -> Result<()> {
         let Sealed { memtable, last, next_log } = self.full.remove(0);
         let number = *self.next_file;

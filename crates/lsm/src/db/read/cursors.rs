@@ -1,5 +1,5 @@
-//! Which sources a read or a compaction looks at: memtables, flushed tables one by one, and levels
-//! as a whole.
+//! Builds the cursors for a scan or compaction: one per memtable, one per L0 table, and one per
+//! lower level.
 
 use std::sync::Arc;
 
@@ -13,10 +13,10 @@ use crate::version::Level;
 /// Any source of entries.
 pub(crate) type Source = Box<dyn Cursor + Send>;
 
-/// Tables that do not overlap, in order.
+/// Non-overlapping tables in key order.
 pub(crate) struct Tables {
     files: Level,
-    /// Who asks reads all of them once, and leaves the cache to others.
+    /// Whether the tables are read once in full, bypassing the block cache.
     bulk: bool,
 }
 
@@ -41,18 +41,18 @@ impl iter::Level for Tables {
     }
 }
 
-/// All entries of tables that do not overlap, for somebody who reads all of them once.
+/// Returns a cursor for a single full pass over non-overlapping tables.
 pub(crate) fn bulk(files: Level) -> Source {
     Box::new(LevelCursor::new(Tables { files, bulk: true }))
 }
 
-/// All entries of tables that do not overlap; each is opened when first looked at.
+/// Returns a cursor over non-overlapping tables, which are opened lazily.
 fn level(files: Level) -> Source {
     Box::new(LevelCursor::new(Tables { files, bulk: false }))
 }
 
-/// All sources of a view that may have keys which `overlaps` says something of, by their first and
-/// last user key.
+/// Returns cursors for the sources of `view`, skipping tables and levels whose first and last user
+/// key fail `overlaps`.
 pub(crate) fn sources(view: &View, overlaps: impl Fn(&[u8], &[u8]) -> bool) -> Vec<Source> {
     let mut sources: Vec<Source> =
         Vec::with_capacity(2 + view.sealed.len() + view.version.levels[0].len() + 4);

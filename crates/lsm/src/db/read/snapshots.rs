@@ -1,5 +1,4 @@
-//! Owns the moments that somebody still looks at: compaction keeps the versions that are visible at
-//! them.
+//! Tracks live snapshots. Compaction keeps the versions that they can see.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,12 +6,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::key::Sequence;
 
-/// Sequence numbers at which somebody reads.
+/// The sequence numbers that readers use.
 #[derive(Default)]
 pub(crate) struct Snapshots {
     /// The last sequence number that readers may see.
     visible: AtomicU64,
-    /// How many hold each.
+    /// Reference count of each snapshot.
     held: Mutex<BTreeMap<Sequence, usize>>,
 }
 
@@ -21,22 +20,22 @@ impl Snapshots {
         Self { visible: AtomicU64::new(visible), held: Mutex::default() }
     }
 
-    /// Up to where readers may see.
+    /// Returns the last sequence number that readers may see.
     #[inline]
     pub(crate) fn visible(&self) -> Sequence {
         self.visible.load(Ordering::Acquire)
     }
 
-    /// Lets readers see all up to there, which is in the memtable.
+    /// Makes all writes up to `sequence` visible. They must already be in the memtable.
     pub(crate) fn publish(&self, sequence: Sequence) {
         self.visible.store(sequence, Ordering::Release);
     }
 
-    /// Keeps what is visible now.
+    /// Registers a snapshot at the current sequence number.
     pub(crate) fn hold(&self) -> Sequence {
         let mut held = self.held();
-        // Under the lock: a compaction either counts this snapshot, or counts what is visible,
-        // which is no later.
+        // Read this under the lock: a compaction then either sees this snapshot, or uses a visible
+        // sequence number that is no higher.
         let sequence = self.visible();
         *held.entry(sequence).or_default() += 1;
         sequence
@@ -51,8 +50,8 @@ impl Snapshots {
         }
     }
 
-    /// All that compaction must respect, ascending; the last one is what is visible now. And the
-    /// newest that is held.
+    /// Returns the sequence numbers that compaction must preserve, ascending and ending with the
+    /// visible one, and the newest live snapshot.
     pub(crate) fn list(&self) -> (Vec<Sequence>, Option<Sequence>) {
         let held = self.held();
         let mut list: Vec<_> = held.keys().copied().collect();
@@ -63,7 +62,7 @@ impl Snapshots {
         (list, newest)
     }
 
-    /// How many snapshots are held.
+    /// Returns the number of live snapshots.
     pub(crate) fn len(&self) -> usize {
         self.held().values().sum()
     }

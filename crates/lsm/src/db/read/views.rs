@@ -1,6 +1,6 @@
-//! Owns what readers look at: the memtables and the version of this moment, as one immutable thing.
-//! A reader takes it in a few nanoseconds and keeps it as long as it likes; a writer exchanges it
-//! for the next.
+//! The immutable view that reads use: the current memtables and version, like RocksDB's
+//! `SuperVersion`. A reader acquires it in a few nanoseconds and can hold it indefinitely. Writers
+//! replace it.
 
 use std::cell::Cell;
 use std::ops::Deref;
@@ -11,30 +11,30 @@ use crate::key::Sequence;
 use crate::memtable::Memtable;
 use crate::version::Version;
 
-/// A memtable that takes nothing in any more and is to be written to a table.
+/// An immutable memtable that is waiting to be flushed.
 #[derive(Clone)]
 pub(crate) struct Sealed {
     pub(crate) memtable: Arc<Memtable>,
-    /// The last sequence in it.
+    /// The last sequence number in the memtable.
     pub(crate) last: Sequence,
-    /// The first log that holds nothing of it, nor of what is older.
+    /// The first WAL segment that holds only newer writes.
     pub(crate) next_log: u64,
 }
 
-/// All there is to read at one moment.
+/// All readable data at one point in time.
 #[derive(Clone)]
 pub(crate) struct View {
     pub(crate) memtable: Arc<Memtable>,
-    /// The full memtables that wait for their tables, newest first.
+    /// Immutable memtables waiting to be flushed, newest first.
     pub(crate) sealed: Arc<[Sealed]>,
     pub(crate) version: Arc<Version>,
 }
 
-/// Readers of different threads meet here as seldom as this is large.
+/// Number of stripes. More stripes mean less contention between reader threads.
 const SLOTS: usize = 8;
 
-/// A view for some of the threads, with a counter of its users of its own: one that all threads
-/// count up and down would cost more than the rest of a read.
+/// The view for a subset of the threads, with its own reference count. A count shared by all
+/// threads would cost more than the rest of a read.
 #[repr(align(128))]
 struct Slot(Mutex<Arc<Share>>);
 
@@ -42,10 +42,10 @@ struct Share {
     view: Arc<View>,
 }
 
-/// The view of this moment.
+/// Holds the current view.
 pub(crate) struct Views {
     slots: [Slot; SLOTS],
-    /// Held by who makes the next one.
+    /// Serialises updates.
     next: Mutex<()>,
 }
 
@@ -70,18 +70,18 @@ impl Views {
         }
     }
 
-    /// The view of this moment.
+    /// Returns the current view.
     pub(crate) fn load(&self) -> Held {
         Held(lock(&self.slots[slot()].0).clone())
     }
 
-    /// Makes the next view of this one, for all readers who come from now on.
+    /// Derives a new view from the current one, and publishes it to subsequent readers.
     pub(crate) fn update(&self, next: impl FnOnce(&View) -> View) {
         let _one_at_a_time = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let view = Arc::new(next(&self.load()));
         for slot in &self.slots {
             let last = std::mem::replace(&mut *lock(&slot.0), share(&view));
-            // Memory is given back outside the lock.
+            // Free the old view outside the slot lock.
             drop(last);
         }
     }
@@ -95,7 +95,7 @@ fn lock(slot: &Mutex<Arc<Share>>) -> MutexGuard<'_, Arc<Share>> {
     slot.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Which slot is this thread's.
+/// Returns the current thread's slot index.
 fn slot() -> usize {
     static THREADS: AtomicUsize = AtomicUsize::new(0);
     thread_local! {

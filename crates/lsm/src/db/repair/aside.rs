@@ -1,7 +1,6 @@
-//! How a database goes on without damaged tables. What can still be read of each is written to a
-//! new table, which takes its place on its level; nothing else is read or written. The new manifest
-//! that every opening makes does without the damaged ones: until it is in force, nothing has
-//! changed.
+//! Quarantines corrupt tables on open. The readable entries of each are written to a replacement
+//! table in the same level; other tables are not touched. The change takes effect atomically with
+//! the new manifest that every open writes.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -19,7 +18,7 @@ use crate::options::Options;
 use crate::table::{Table, TableBuilder};
 use crate::version::{File, FileMeta, Home, Version};
 
-/// The numbers of tables, by their files.
+/// Extracts the table numbers from file paths.
 pub(in crate::db) fn numbers(tables: &[PathBuf]) -> BTreeSet<u64> {
     let number = |path: &PathBuf| match FileName::parse(path.file_name()?.to_str()?)? {
         FileName::Table(number) => Some(number),
@@ -28,8 +27,8 @@ pub(in crate::db) fn numbers(tables: &[PathBuf]) -> BTreeSet<u64> {
     tables.iter().filter_map(number).collect()
 }
 
-/// The version without the tables of these numbers that are damaged or gone, but with what can be
-/// read of them. One that turns out to be sound stays.
+/// Returns `version` with each corrupt or missing table in `numbers` replaced by its readable
+/// entries. Tables that turn out to be intact are kept.
 pub(in crate::db) fn set_aside(
     home: &Arc<Home>,
     options: &Options,
@@ -60,12 +59,12 @@ pub(in crate::db) fn set_aside(
         edit.removed.push((level, file.meta.number));
         version = version
             .apply(&edit, |meta| File::new(meta.clone(), home))
-            .expect("a part of a table fits where the table was");
+            .expect("a subset of a table fits in the table's position");
     }
     Ok(version)
 }
 
-/// Writes what can be read of a damaged table to a new one, with all versions.
+/// Copies the readable entries of a corrupt table, with all versions, to a new table.
 fn rest(
     home: &Arc<Home>,
     options: &Options,
@@ -88,7 +87,7 @@ fn rest(
     let mut last: Vec<u8> = Vec::new();
     union.first()?;
     while let Some((internal, value)) = union.entry() {
-        // The damage may be that entries are not in order, or not where they belong.
+        // Corrupt entries may be out of order or outside the table's key range.
         let user_key = key::split(internal).0;
         let is_in_place = (damaged.first()..=damaged.last()).contains(&user_key)
             && (last.is_empty() || key::compare(&last, internal).is_lt());
@@ -102,14 +101,14 @@ fn rest(
     outputs.finish()
 }
 
-/// Gives a damaged file a second name among the damaged ones. The first one goes as that of any
-/// table that the new manifest does without.
+/// Hard-links a corrupt file into the quarantine directory. The original is deleted like any other
+/// table that the new manifest omits.
 fn keep(home: &Home, path: &Path) -> Result<()> {
     let (disk, aside) = (&*home.disk, names::damaged(&home.dir));
     disk.create_dir(&aside).map_err(|error| Error::io("create", &aside, error))?;
     let to = aside.join(path.file_name().unwrap_or_default());
     match disk.link(path, &to) {
-        // A crash came after this.
+        // An earlier attempt crashed after creating the link.
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
         linked => linked.map_err(|error| Error::io("link", &to, error))?,
     }

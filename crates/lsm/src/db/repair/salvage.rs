@@ -1,4 +1,4 @@
-//! What can still be read of damaged tables, as cursors.
+//! Cursors over the readable parts of corrupt tables.
 
 use std::sync::Arc;
 
@@ -9,7 +9,8 @@ use crate::memtable::Memtable;
 use crate::options::Options;
 use crate::table::{Table, TableCursor};
 
-/// What lies behind the last damage of a table. It fits in memory, since tables are small.
+/// Returns the entries after the last corruption in a table. They are buffered in memory, since
+/// tables are small.
 pub(super) fn behind_damage(table: &Table) -> impl Cursor + Send + use<> {
     let memtable = Arc::new(Memtable::with_room(Options::default().memtable_bytes));
     let mut cursor = table.cursor();
@@ -23,7 +24,7 @@ pub(super) fn behind_damage(table: &Table) -> impl Cursor + Send + use<> {
     memtable.cursor()
 }
 
-/// A table up to its first damage, going forward.
+/// A forward cursor that stops at a table's first corruption.
 pub(super) struct UntilDamage {
     cursor: TableCursor,
     ended: bool,
@@ -35,7 +36,7 @@ impl UntilDamage {
     }
 
     fn go(&mut self, step: impl FnOnce(&mut TableCursor) -> Result<()>) -> Result<()> {
-        // What the damage is has been reported by who checked the table.
+        // The error was already reported when the table was verified.
         self.ended = step(&mut self.cursor).is_err();
         Ok(())
     }
@@ -71,8 +72,8 @@ impl Cursor for UntilDamage {
     }
 }
 
-/// Sources that may have the same entries, merged forward; each entry is shown once. Their number
-/// is small, so the least is searched for.
+/// A forward merge that removes duplicate entries. There are few sources, so it finds the minimum
+/// by linear search.
 pub(super) struct Union {
     sources: Vec<Box<dyn Cursor + Send>>,
     current: Option<usize>,
@@ -117,18 +118,18 @@ impl Cursor for Union {
     }
 
     fn last(&mut self) -> Result<()> {
-        Err(Error::Invalid("a repair reads forward"))
+        Err(Error::Invalid("repair cursors only iterate forward"))
     }
 
     fn seek(&mut self, _: &[u8]) -> Result<()> {
-        Err(Error::Invalid("a repair reads forward"))
+        Err(Error::Invalid("repair cursors only iterate forward"))
     }
 
     fn seek_before(&mut self, _: &[u8]) -> Result<()> {
-        Err(Error::Invalid("a repair reads forward"))
+        Err(Error::Invalid("repair cursors only iterate forward"))
     }
 
     fn prev(&mut self) -> Result<()> {
-        Err(Error::Invalid("a repair reads forward"))
+        Err(Error::Invalid("repair cursors only iterate forward"))
     }
 }

@@ -1,5 +1,4 @@
-//! What a file system may do to a write, and what each call promises, on a directory of the test's
-//! own.
+//! Tests of short and interrupted writes, and of each call's contract in a temporary directory.
 
 use super::*;
 
@@ -121,9 +120,9 @@ fn what_is_read_at_once_is_what_the_file_holds() {
     let bytes: Vec<u8> = (0..20_000u32).map(|number| number as u8).collect();
     file.write_all_at(&[&bytes], 0).unwrap();
     let mut some = vec![0; 5000];
-    // Not every file system can tell.
+    // Not every file system supports non-blocking reads.
     if file.read_exact_at_once(&mut some, 7000) {
         assert_eq!(some, bytes[7000..12_000]);
     }
-    assert!(!file.read_exact_at_once(&mut some, 19_000), "the file ends before");
+    assert!(!file.read_exact_at_once(&mut some, 19_000), "the read extends past the end of the file");
 }

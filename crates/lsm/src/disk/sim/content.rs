@@ -1,5 +1,5 @@
-//! The bytes of one file: as programs see them now, and what each sector and the length may be
-//! found to be after a crash. It decides nothing about when calls fail.
+//! The contents of one simulated file: its current state, and the states that each sector and the
+//! length can revert to in a crash. Fault scheduling is in `faults`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,12 +7,11 @@ use std::sync::Arc;
 
 use super::random::{Mercy, Random};
 
-/// What a disk writes whole or not at all, in bytes.
+/// The unit of atomic writes, in bytes.
 pub(super) const SECTOR: usize = 512;
 
-/// How many states of one sector are kept between two syncs, the durable one included. The others
-/// are dropped from the middle; each that is kept could be the one that a write-back in between
-/// left on the medium.
+/// Maximum number of states kept per sector between syncs, including the durable one. Excess states
+/// are dropped from the middle. Writeback could have left any of the kept states on the medium.
 const MOST_STATES: usize = 6;
 
 /// `None` is all zeros.
@@ -21,19 +20,19 @@ type Sector = Option<Arc<[u8; SECTOR]>>;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     len: u64,
-    /// Those that are not all zeros, by their number in the file.
+    /// Non-zero sectors, by index.
     sectors: BTreeMap<u64, Arc<[u8; SECTOR]>>,
-    /// Those that may be found in an earlier state.
+    /// Sectors that a crash may revert to an earlier state.
     unsure: BTreeMap<u64, Earlier<Sector>>,
     unsure_len: Earlier<u64>,
 }
 
-/// The states before the present one, the durable one first.
+/// The earlier states, starting with the durable one.
 #[derive(Clone, Debug)]
 struct Earlier<T> {
     states: Vec<T>,
-    /// Whether the next sync covers the present state. After a failed one it does not: the system
-    /// takes the page for clean.
+    /// Whether the next sync persists the current state. After a failed sync it does not, because
+    /// the OS marks the page clean.
     dirty: bool,
 }
 
@@ -85,7 +84,7 @@ impl Content {
         }
     }
 
-    /// Makes it at least that long; the new part reads as zeros.
+    /// Extends the file to at least `len` bytes. The new part reads as zeros.
     pub(super) fn grow(&mut self, len: u64) {
         if len > self.len {
             self.unsure_len.push(self.len);
@@ -93,8 +92,8 @@ impl Content {
         }
     }
 
-    /// Makes it exactly that long. After a crash the sectors that were given up and the length come
-    /// back each for itself, which is harsher than most file systems.
+    /// Sets the length. In a crash, the truncated sectors and the length revert independently,
+    /// which is harsher than most file systems.
     pub(super) fn truncate(&mut self, len: u64) {
         if len >= self.len {
             return self.grow(len);
@@ -106,8 +105,8 @@ impl Content {
         self.len = len;
     }
 
-    /// Everything present is durable, save what an earlier failed sync gave up and nobody wrote
-    /// again.
+    /// Makes the current state durable, except for sectors that a failed sync marked clean and that
+    /// were not rewritten since.
     pub(super) fn sync(&mut self) {
         self.unsure.retain(|_, earlier| !earlier.dirty);
         if self.unsure_len.dirty {
@@ -115,8 +114,8 @@ impl Content {
         }
     }
 
-    /// A sync that fails: of each sector that it should have written, programs see the new state or
-    /// the durable one from now on, and either way no later sync writes it.
+    /// Simulates a failed sync. Each dirty sector either keeps its new state or reverts to the
+    /// durable one, and later syncs skip it in both cases.
     pub(super) fn fail_sync(&mut self, random: &mut Random) {
         let sectors = &mut self.sectors;
         self.unsure.retain(|number, earlier| {
@@ -131,11 +130,11 @@ impl Content {
             !dropped
         });
         self.unsure_len.dirty = false;
-        // What was dropped may have lain behind the present end.
+        // A reverted sector may lie beyond the current end.
         cut(&mut self.sectors, self.len);
     }
 
-    /// What a crash leaves of it, all of it durable.
+    /// Returns the contents after a crash, all of them durable.
     pub(super) fn survivor(&self, random: &mut Random) -> Self {
         let mercy = Mercy::draw(random);
         let mut sectors = self.sectors.clone();
@@ -143,7 +142,7 @@ impl Content {
             match earlier.states.get(mercy.pick(earlier.states.len(), random)) {
                 Some(Some(sector)) => drop(sectors.insert(*number, sector.clone())),
                 Some(None) => drop(sectors.remove(number)),
-                // The present state.
+                // Keep the current state.
                 None => {}
             }
         }
@@ -153,9 +152,9 @@ impl Content {
         Self { len, sectors, ..Self::default() }
     }
 
-    /// Turns one bit over, on the medium and in memory.
+    /// Flips one bit, both on the medium and in the page cache.
     pub(super) fn flip(&mut self, offset: u64, bit: u8) {
-        assert!(offset < self.len && bit < 8, "the bit to flip lies in the file");
+        assert!(offset < self.len && bit < 8, "the bit to flip must be within the file");
         let (number, within) = (offset / SECTOR as u64, (offset % SECTOR as u64) as usize);
         let flip = |sector: &mut Arc<[u8; SECTOR]>| Arc::make_mut(sector)[within] ^= 1 << bit;
         flip(self.sectors.entry(number).or_insert_with(|| Arc::new([0; SECTOR])));
@@ -167,7 +166,7 @@ impl Content {
     }
 }
 
-/// Zeroes what lies behind an end; gives back the sectors that this changed, as they were.
+/// Zeroes all data beyond `len`, and returns the previous state of the affected sectors.
 fn cut(sectors: &mut BTreeMap<u64, Arc<[u8; SECTOR]>>, len: u64) -> Vec<(u64, Arc<[u8; SECTOR]>)> {
     let mut changed: Vec<_> = sectors.split_off(&len.div_ceil(SECTOR as u64)).into_iter().collect();
     let within = (len % SECTOR as u64) as usize;
@@ -180,8 +179,8 @@ fn cut(sectors: &mut BTreeMap<u64, Arc<[u8; SECTOR]>>, len: u64) -> Vec<(u64, Ar
     changed
 }
 
-/// The sectors that a piece of a file touches: number, range within the sector, range within the
-/// piece.
+/// Splits a byte range by sector, yielding the sector index, the range within the sector and the
+/// range within the buffer.
 fn pieces(
     offset: u64,
     len: usize,

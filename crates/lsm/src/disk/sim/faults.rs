@@ -1,6 +1,6 @@
-//! What goes wrong and when: which call crashes the machine, which fails, how much room there is,
-//! which syncs lie. It also counts the calls, since that is how they are named. What a fault does
-//! to the bytes is not its business.
+//! Fault scheduling: which call crashes the machine, which calls fail, the disk capacity, and which
+//! syncs are ignored. This module also numbers the calls, since faults refer to them by number. The
+//! effects on file data are in `content`.
 
 use core::fmt;
 use std::io;
@@ -8,40 +8,40 @@ use std::path::{Path, PathBuf};
 
 use super::random::Random;
 
-/// What a program asks of the disk.
+/// A kind of disk operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Operation {
-    /// Make a file.
+    /// Create a file.
     Create,
-    /// Open a file that exists.
+    /// Open an existing file.
     Open,
-    /// Give a file another name.
+    /// Rename a file.
     Rename,
-    /// Give it a second name.
+    /// Create a hard link.
     Link,
-    /// Take a name away.
+    /// Unlink a file.
     Remove,
-    /// Make a directory.
+    /// Create a directory.
     CreateDir,
-    /// Read a directory.
+    /// List a directory.
     List,
-    /// Make names durable.
+    /// Sync a directory.
     SyncDir,
-    /// Read from a file, or its length.
+    /// Read a file's data or length.
     Read,
-    /// Write to it.
+    /// Write to a file.
     Write,
-    /// Reserve room for a file.
+    /// Preallocate space for a file.
     Allocate,
-    /// Cut a file to a length.
+    /// Truncate a file.
     Truncate,
-    /// Make its bytes durable.
+    /// Sync a file.
     Sync,
 }
 
 impl Operation {
-    /// Whether the disk may be another afterwards. Only such calls have numbers: a crash at any
-    /// other leaves what a crash at the next of them leaves.
+    /// Returns whether the operation can modify the disk. Only mutating calls are numbered, because
+    /// a crash at any other call is equivalent to a crash at the next mutating one.
     #[must_use]
     pub fn changes_something(self) -> bool {
         !matches!(self, Self::Open | Self::List | Self::Read)
@@ -52,18 +52,18 @@ impl Operation {
     }
 }
 
-/// A call that was made.
+/// A recorded call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
-    /// Its number if it changes something, else that of the last one that did.
+    /// The number of this call if it is mutating, otherwise that of the previous mutating call.
     pub number: u64,
-    /// What was asked.
+    /// The kind of operation.
     pub operation: Operation,
     /// The file or directory.
     pub path: PathBuf,
-    /// From where, or the new length.
+    /// The offset, or the new file length.
     pub offset: u64,
-    /// How many bytes.
+    /// The number of bytes.
     pub len: u64,
 }
 
@@ -74,27 +74,27 @@ impl fmt::Display for Call {
     }
 }
 
-/// A sync that somebody may want to ignore.
+/// A sync call, as passed to the filter of [`SimDisk::ignore_syncs`](super::SimDisk::ignore_syncs).
 #[derive(Clone, Copy, Debug)]
 pub struct SyncCall<'a> {
-    /// How many there were before.
+    /// The number of earlier syncs.
     pub number: u64,
     /// [`Operation::Sync`] or [`Operation::SyncDir`].
     pub operation: Operation,
-    /// Of which file, by its newest name, or of which directory.
+    /// The most recent path of the file, or the path of the directory.
     pub path: &'a Path,
 }
 
-/// What becomes of a call.
+/// The outcome of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It does what it should.
+    /// The call succeeds.
     Done,
-    /// It says so, and does nothing.
+    /// The call reports success but has no effect.
     Ignored,
-    /// The call fails with this.
+    /// The call fails with this error.
     Failed(io::ErrorKind),
-    /// The machine crashes in its midst.
+    /// The machine crashes during the call.
     Torn,
 }
 
@@ -106,13 +106,13 @@ pub(super) struct Faults {
     pub(super) bytes_written: u64,
     pub(super) crash_at: Option<u64>,
     pub(super) crashed: bool,
-    /// How many such calls are still good, and how the next one fails.
+    /// Scheduled failures: the operation, the number of calls that still succeed, and the error.
     pub(super) failures: Vec<(Operation, u64, io::ErrorKind)>,
-    /// What files may be long together, in bytes.
+    /// Limit on the sum of the file lengths, in bytes.
     pub(super) capacity: u64,
     pub(super) ignored: Option<SyncFilter>,
     pub(super) log: Option<Vec<Call>>,
-    /// Decides what failed calls do.
+    /// Determines the effects of failed calls.
     pub(super) random: Random,
 }
 
@@ -132,7 +132,7 @@ impl Faults {
         }
     }
 
-    /// Counts a call and says what becomes of it.
+    /// Counts a call and decides its outcome.
     pub(super) fn judge(
         &mut self,
         operation: Operation,
@@ -162,7 +162,7 @@ impl Faults {
         Ok(if ignored { Fate::Ignored } else { Fate::Done })
     }
 
-    /// Whether one of the planned failures is due.
+    /// Returns the error of a scheduled failure that is now due.
     fn failure(&mut self, operation: Operation) -> Option<io::ErrorKind> {
         let mut due = None;
         self.failures.retain_mut(|(of, good, kind)| {
@@ -180,7 +180,7 @@ impl Faults {
     }
 }
 
-/// What every call gives once the machine has crashed.
+/// The error that every call returns after a crash.
 pub(super) fn crashed() -> io::Error {
     io::Error::other("the simulated machine has crashed")
 }

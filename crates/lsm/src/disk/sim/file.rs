@@ -1,5 +1,5 @@
-//! A file of the simulated disk and a handle to it: each call is judged, then done to the content
-//! as far as its fate lets it.
+//! Simulated files and their handles. Each call first asks the fault schedule for its outcome, and
+//! is then applied accordingly.
 
 use std::io;
 use std::path::PathBuf;
@@ -12,8 +12,8 @@ use super::random::Random;
 use super::{Interrupted, SimDisk};
 use crate::disk::DiskFile;
 
-/// A file, whatever its names. It lives as long as a name, a handle, or a change that a crash may
-/// undo.
+/// A file, independent of its names. It is kept alive by a name, a handle, or a change that a crash
+/// could undo.
 pub(super) struct Inode {
     pub(super) id: u64,
     body: Mutex<Body>,
@@ -22,7 +22,7 @@ pub(super) struct Inode {
 
 pub(super) struct Body {
     pub(super) content: Content,
-    /// The newest name.
+    /// The most recent name.
     pub(super) path: PathBuf,
 }
 
@@ -60,8 +60,8 @@ impl SimFile {
         Self { disk, inode }
     }
 
-    /// Changes the file's length along with its content, as far as there is room: up to `len`, then
-    /// `act` does what can be done within the length it is given.
+    /// Runs an operation that may grow the file to `len`. `act` receives the length that the free
+    /// space allows, and must stay within it.
     fn change(
         &self,
         operation: Operation,

@@ -1,5 +1,5 @@
-//! The directories: the names as programs see them now, those that are durable, and the changes in
-//! between. It knows nothing of what files hold.
+//! Simulated directories: the current entries, the durable ones, and the pending changes between
+//! them. File data is handled in `content`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,7 +22,7 @@ enum Node {
     Dir(DirId),
 }
 
-/// What happens to names at once, or not at all: each is given to a node or taken away.
+/// An atomic directory change. Each edit links a name to a node, or unlinks it.
 #[derive(Clone)]
 struct Change {
     edits: Vec<(Name, Option<Node>)>,
@@ -32,7 +32,7 @@ struct Change {
 pub(super) struct Names {
     current: BTreeMap<Name, Node>,
     durable: BTreeMap<Name, Node>,
-    /// What lies between the two, oldest first.
+    /// Unsynced changes, oldest first.
     pending: Vec<Change>,
     last_dir: DirId,
 }
@@ -58,7 +58,7 @@ impl Names {
         Ok(dir)
     }
 
-    /// Gives a file a name that must be free.
+    /// Links a file under a name, which must not exist yet.
     pub(super) fn add(&mut self, path: &Path, inode: Arc<Inode>) -> io::Result<()> {
         let name = self.name(path)?;
         if self.current.contains_key(&name) {
@@ -108,8 +108,8 @@ impl Names {
         Ok(names.map(|((_, name), _)| name.clone()).collect())
     }
 
-    /// Makes the changes in a directory durable, and with them the earlier ones of the same names
-    /// elsewhere.
+    /// Makes the changes in a directory durable, along with the earlier changes that they depend on
+    /// in other directories.
     pub(super) fn sync(&mut self, dir: DirId) {
         let mut needed = BTreeSet::new();
         let mut durable = vec![false; self.pending.len()];
@@ -129,8 +129,9 @@ impl Names {
         });
     }
 
-    /// What a crash leaves: any of the changes, but of each name the later only with the earlier.
-    /// Files become what `survivor` makes of them, those with several names once.
+    /// Returns the directories after a crash. Any subset of the pending changes survives, except
+    /// that changes to the same name persist in order. `survivor` is called once per file, even if
+    /// it has several names.
     pub(super) fn survivors(
         &self,
         random: &mut Random,
@@ -183,7 +184,7 @@ fn apply(names: &mut BTreeMap<Name, Node>, change: &Change) {
     }
 }
 
-/// The parts of a path; all paths begin at the one root.
+/// Splits a path into components. All paths are relative to the root.
 fn parts(path: &Path) -> io::Result<Vec<&str>> {
     let mut parts = Vec::new();
     for component in path.components() {

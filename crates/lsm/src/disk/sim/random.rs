@@ -1,5 +1,4 @@
-//! Randomness from a seed: one small generator, so that a disk's fate replays. It knows nothing of
-//! what is drawn.
+//! A small seeded PRNG, which makes the simulated disk reproducible.
 
 /// A SplitMix64 generator (Steele, Lea and Flood, "Fast Splittable Pseudorandom Number Generators",
 /// OOPSLA 2014).
@@ -7,13 +6,13 @@
 pub(crate) struct Random(u64);
 
 impl Random {
-    /// The stream of a seed for one purpose.
+    /// Creates an independent stream of `seed` for one purpose.
     pub(crate) fn new(seed: u64, purpose: u64) -> Self {
         let mut base = Self(seed ^ purpose.wrapping_add(1).wrapping_mul(0xd6e8_feb8_6659_fd93));
         Self(base.next())
     }
 
-    /// The next number; any is as likely.
+    /// Returns a uniformly distributed number.
     pub(crate) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -22,26 +21,26 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, which is not zero. The bias is far below what a simulation could
-    /// notice.
+    /// Returns a number below `bound`, which must not be zero. The bias is negligible for
+    /// simulation.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "there is no number below zero");
+        assert!(bound > 0, "the bound must be positive");
         ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// An index into something that has `len` elements.
+    /// Returns an index below `len`.
     pub(crate) fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }
 
-    /// One of two, equally likely.
+    /// Flips a fair coin.
     pub(crate) fn coin(&mut self) -> bool {
         self.next() >> 63 == 0
     }
 }
 
-/// How much of what was not made durable a crash spares: nothing and everything are as likely as
-/// any mixture, since a mixture of many parts would all but never be either.
+/// How much unsynced state survives a crash. "None" and "all" are separate cases, because deciding
+/// many parts independently would almost never produce either.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mercy {
     Nothing,
@@ -58,7 +57,7 @@ impl Mercy {
         }
     }
 
-    /// Whether one part is spared.
+    /// Decides whether one part survives.
     pub(super) fn spares(self, random: &mut Random) -> bool {
         match self {
             Self::Nothing => false,
@@ -67,8 +66,7 @@ impl Mercy {
         }
     }
 
-    /// Which of the states a thing went through is found again: 0 is the durable one, `last` the
-    /// present one.
+    /// Picks the state that survives: 0 is the durable one, and `last` is the current one.
     pub(super) fn pick(self, last: usize, random: &mut Random) -> usize {
         match self {
             Self::Nothing => 0,

@@ -1,11 +1,11 @@
-//! Each rule of the simulated disk, and that it replays.
+//! Tests for each rule of the simulated disk, and for reproducibility.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::*;
 
-/// Enough seeds to see what happens once in four times, and then once in four again.
+/// Enough seeds to observe an event with probability 1/16.
 const SEEDS: u64 = 200;
 
 fn path(name: &str) -> &Path {
@@ -22,7 +22,7 @@ fn disk_with(name: &str, bytes: &[u8]) -> (SimDisk, Arc<dyn DiskFile>) {
     (disk, file)
 }
 
-/// What is found of a file over many seeds.
+/// Returns the states of a file after a crash, over many seeds.
 fn found(disk: &SimDisk, name: &str) -> BTreeSet<Option<Vec<u8>>> {
     (0..SEEDS).map(|seed| disk.crash(seed).read(path(name)).ok()).collect()
 }
@@ -304,13 +304,13 @@ fn a_failed_sync_is_not_made_good_by_a_later_one() {
             dropped += 1;
             assert_eq!(found(&disk, "f"), [Some(vec![1; 512])].into());
         } else {
-            assert_eq!(found(&disk, "f").len(), 2, "nobody knows, with seed {seed}");
+            assert_eq!(found(&disk, "f").len(), 2, "both states are possible, with seed {seed}");
             file.write_all_at(&[&[2; 1]], 0).unwrap();
             file.sync().unwrap();
             assert_eq!(
                 found(&disk, "f"),
                 [Some(vec![2; 512])].into(),
-                "written again, it is synced again"
+                "a rewritten sector is synced again"
             );
         }
     }
@@ -351,7 +351,7 @@ fn a_full_disk_refuses_growth_and_nothing_else() {
         file.write_all_at(&[&[3; 100]], 100).unwrap_err().kind(),
         io::ErrorKind::StorageFull
     );
-    assert_eq!(file.len().unwrap(), 150, "it took what there was room for");
+    assert_eq!(file.len().unwrap(), 150, "the write filled the available space");
     let other = disk.create(path("g")).unwrap();
     assert_eq!(other.write_all_at(&[b"x"], 0).unwrap_err().kind(), io::ErrorKind::StorageFull);
     drop(file);
@@ -418,7 +418,7 @@ fn counters_and_the_list_of_calls_tell_what_happened() {
     assert_eq!(calls, expected);
 }
 
-/// Random calls on a few files; what each gave, so that two runs can be compared.
+/// Makes random calls on a few files, and returns their results so that two runs can be compared.
 fn random_calls(disk: &SimDisk, random: &mut Random, calls: u64) -> Vec<String> {
     let mut results = Vec::new();
     for _ in 0..calls {
@@ -446,7 +446,7 @@ fn random_calls(disk: &SimDisk, random: &mut Random, calls: u64) -> Vec<String> 
     results
 }
 
-/// Everything on a disk.
+/// Returns every path on a disk with its contents.
 fn everything(disk: &SimDisk) -> Vec<(String, Option<Vec<u8>>)> {
     let mut all = Vec::new();
     for dir in ["", "d"] {
@@ -502,7 +502,7 @@ fn used_space_is_what_the_files_are_long_together() {
                 total += inode.body().content.len();
             }
         }
-        // Files in a directory that was lost are not seen, but they are few.
+        // Files in a lost directory are unreachable, so skip that rare case.
         if after.list(Path::new("d")).is_ok() {
             assert_eq!(after.used(), total, "seed {seed}");
         }

@@ -1,4 +1,4 @@
-//! A log that crashes at every call, fails at every call, and runs on a disk that lies.
+//! WAL tests that crash or fail at every disk call, or run on a disk that ignores syncs.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -6,13 +6,13 @@ use std::io;
 use super::*;
 use crate::disk::sim::Operation;
 
-/// What somebody who uses the log remembers of it, and what he was told.
+/// A WAL client that records its writes and their acknowledgements.
 #[derive(Default)]
 struct User {
     batches: Vec<Batch>,
-    /// The last sequence number that was said to be durable.
+    /// The last sequence number acknowledged as durable.
     acknowledged: Sequence,
-    /// The first sequence number of each segment. Those before `oldest` are obsolete, durably so.
+    /// The first sequence number of each segment. Segments before `oldest` are durably obsolete.
     segments: BTreeMap<u64, Sequence>,
     oldest: u64,
     error: Option<Error>,
@@ -23,7 +23,7 @@ fn path(number: u64) -> PathBuf {
 }
 
 impl User {
-    /// A random workload until it ends or something fails.
+    /// Runs a random workload until it ends or a call fails.
     fn run(disk: &SimDisk, seed: u64) -> Self {
         let mut user = Self::default();
         user.error = user.work(disk, &mut Random::new(seed, 7)).err();
@@ -72,8 +72,8 @@ impl User {
         Ok(())
     }
 
-    /// What is found is what was written, from the oldest segment that counts up to somewhere, all
-    /// that was acknowledged included.
+    /// Checks that recovery yields a prefix of the writes since the oldest live segment, including
+    /// all acknowledged ones.
     fn check(&self, disk: &SimDisk) -> std::result::Result<(), String> {
         let all = numbered(1, &self.batches);
         let Some(base) = self.segments.get(&self.oldest) else { return Ok(()) };
@@ -95,7 +95,7 @@ impl User {
                         traces(disk, &path(*number), *number).map_err(|error| error.to_string())?;
                     if traces.durable > last {
                         return Err(format!(
-                            "segment {number} says that {} was durable, after {last}",
+                            "segment {number} claims that {} was durable, after {last}",
                             traces.durable
                         ));
                     }
@@ -112,7 +112,7 @@ impl User {
                 read(disk, &path(*number), *number, synced).map_err(|error| error.to_string())?;
             if begins[at].is_some_and(|begins| begins.is_used && begins.first != last + 1) {
                 return Err(format!(
-                    "segment {number} begins at {:?}, after {last}",
+                    "segment {number} starts at {:?}, after {last}",
                     recovered.first_sequence
                 ));
             }
@@ -121,16 +121,16 @@ impl User {
         }
         let expected: Vec<_> = all.into_iter().skip_while(|(first, _)| first < base).collect();
         if !expected.starts_with(&found) {
-            return Err("something else was found than was written".to_owned());
+            return Err("the recovered batches differ from the written ones".to_owned());
         }
         if last < self.acknowledged {
-            return Err(format!("{last} is the last, {} was acknowledged", self.acknowledged));
+            return Err(format!("recovered up to {last}, but {} was acknowledged", self.acknowledged));
         }
         Ok(())
     }
 }
 
-/// Crashes workloads at every call; how often something was wrong, and how often there was a crash.
+/// Crashes workloads at every call. Returns the violations and the number of crashes.
 fn crash_everywhere(seeds: core::ops::Range<u64>, mutate: impl Fn(&SimDisk)) -> (Vec<String>, u64) {
     let (mut wrong, mut crashes) = (Vec::new(), 0);
     for seed in seeds {
@@ -183,17 +183,17 @@ fn a_directory_sync_that_is_left_out_is_noticed() {
 
 #[test]
 fn any_single_sync_that_is_left_out_is_noticed_somewhere() {
-    // The first five: of the directory's name, then of the first segment, its name, and of what is
-    // appended.
+    // The first five syncs: the directory's name, the first segment, its name, and then the
+    // appends.
     for left_out in 0..5 {
         let (wrong, _) =
             crash_everywhere(0..60, |disk| disk.ignore_syncs(move |sync| sync.number == left_out));
-        assert!(!wrong.is_empty(), "nobody needs sync {left_out}");
+        assert!(!wrong.is_empty(), "skipping sync {left_out} went undetected");
     }
 }
 
-/// Runs workloads with one failure at each place; checks that it is told, and that nothing
-/// acknowledged is lost, whether the log is read again at once or after a crash.
+/// Runs workloads with one failure at each possible call. Checks that the failure is reported and
+/// that no acknowledged write is lost, both on an immediate reread and after a crash.
 fn fail_everywhere(operation: Operation, kind: io::ErrorKind) {
     let mut failures = 0;
     for seed in 0..40 {
@@ -265,7 +265,7 @@ fn after_a_failure_nothing_more_is_written() {
         let calls = disk.calls();
         let poisoned = |result: Result<()>| {
             let Err(Error::Poisoned(why)) = result else {
-                panic!("it goes on after a failed {operation:?}")
+                panic!("the writer continues after a failed {operation:?}")
             };
             assert_eq!(*why, error.to_string());
         };

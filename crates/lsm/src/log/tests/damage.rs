@@ -1,4 +1,5 @@
-//! Every bit flipped, every length cut, and frames that only a bug or an enemy could write.
+//! WAL corruption tests: every bit flip, every truncation, and frames that only a bug or an
+//! attacker could write.
 
 use super::*;
 
@@ -7,12 +8,12 @@ const PATH: &str = "log";
 struct Sample {
     disk: SimDisk,
     batches: Vec<(Sequence, Ops)>,
-    /// Where each frame begins, and its header.
+    /// The offset and header of each frame.
     frames: Vec<(u64, FrameHeader)>,
     end: u64,
 }
 
-/// A small log in a recycled segment, synced now and then.
+/// Writes a small WAL to a recycled segment, with occasional syncs.
 fn sample(seed: u64, sealed: bool) -> Sample {
     let (disk, path) = (SimDisk::new(seed), Path::new(PATH));
     let mut random = Random::new(seed, 0);
@@ -46,7 +47,7 @@ fn sample(seed: u64, sealed: bool) -> Sample {
         frames.push((at as u64, frame));
         at += FRAME_HEADER + frame.padded_len();
     }
-    assert!(bytes.len() > at + 100, "there is something stale behind it");
+    assert!(bytes.len() > at + 100, "stale data follows the last frame");
     Sample { disk, batches: numbered(first, &batches), frames, end: at as u64 }
 }
 
@@ -110,7 +111,7 @@ fn every_length_is_an_error_or_leaves_the_frames_before_it() {
             .filter(|(at, frame)| *at as usize + FRAME_HEADER + frame.padded_len() <= len);
         assert_eq!(found, sample.batches[..whole.count()]);
         assert_eq!(recovered.first_sequence.is_some(), len >= HEADER);
-        // The segment that follows knows that something is missing.
+        // The next segment's claim reveals the missing writes.
         let last = sample.frames.last().unwrap().1.next() - 1;
         assert_eq!(
             read(&disk, Path::new(PATH), 3, last).is_err(),
@@ -150,7 +151,7 @@ fn no_damage_panics_or_shows_what_was_never_written() {
     }
 }
 
-/// A log of these frames, each with its operations, whatever they say.
+/// Builds and reads a segment with these frames and operations, valid or not.
 fn crafted(frames: &[(FrameHeader, &[u8])]) -> Result<(Vec<(Sequence, Ops)>, Recovered)> {
     let disk = SimDisk::new(1);
     let mut bytes = Header { number: 1, first: 1, synced_upto: 0 }.encode().to_vec();
@@ -178,18 +179,18 @@ fn whole_frames_that_make_no_sense_are_corruption() {
     assert_eq!(what(&[good, (second, &[0, 1, b'l'])]), Ok(2));
     for first in [1, 3] {
         let result = what(&[good, (FrameHeader { first, ..frame }, &[0, 1, b'l'])]);
-        assert_eq!(result, Err((88, "a frame's sequence number does not follow the one before")));
+        assert_eq!(result, Err((88, "a frame's sequence number does not follow the previous frame")));
     }
     let third = FrameHeader { first: 3, ..frame };
     let claims = FrameHeader { synced_upto: 1, ..second };
     let result = what(&[good, (claims, &[0, 1, b'l']), (third, &[0, 1, b'm'])]);
-    assert_eq!(result, Err((136, "a frame calls less durable than the one before")));
+    assert_eq!(result, Err((136, "a frame's durable sequence number is lower than the previous frame's")));
     assert_eq!(
         what(&[good, (second, &[7, 1, b'l'])]),
-        Err((128, "an operation is of no known kind"))
+        Err((128, "an operation has an unknown kind"))
     );
     let result = what(&[good, (FrameHeader { len: 6, ..second }, &[0, 1, b'l', 0, 1, b'm'])]);
-    assert_eq!(result, Err((131, "a batch goes on behind its last operation")));
+    assert_eq!(result, Err((131, "a batch has trailing bytes after its last operation")));
 }
 
 #[test]
@@ -205,7 +206,7 @@ fn a_log_of_another_version_is_refused() {
     let (disk, path) = (SimDisk::new(1), Path::new(PATH));
     let mut bytes = Header { number: 1, first: 1, synced_upto: 0 }.encode();
     bytes[8] = 1;
-    bytes[12] ^= 1; // Its checksum covers the version.
+    bytes[12] ^= 1; // The checksum covers the version.
     disk.create(path).unwrap().write_all_at(&[&bytes], 0).unwrap();
     let error = read(&disk, path, 1, 0).unwrap_err();
     assert!(matches!(&error, Error::Format { file } if file == path), "{error}");
@@ -213,7 +214,7 @@ fn a_log_of_another_version_is_refused() {
 
 #[test]
 fn a_claim_is_found_wherever_it_lies() {
-    // A search reads 256 KiB at a time; the claim lies around where the first piece ends.
+    // The scan reads 256 KiB at a time. Put the claim near the end of the first chunk.
     for shift in (0..=96).step_by(8) {
         let (disk, path) = (SimDisk::new(1), Path::new(PATH));
         let mut writer = Writer::create(&disk, segment(path, 1), 1).unwrap();

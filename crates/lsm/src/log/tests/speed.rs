@@ -1,5 +1,5 @@
-//! How fast it is on this machine. Run by hand: `cargo test --release -p kvorum-lsm
-//! log::tests::speed -- --ignored --nocapture --test-threads 1`.
+//! WAL benchmarks. Run them with `cargo test --release -p kvorum-lsm log::tests::speed -- --ignored
+//! --nocapture --test-threads 1`.
 
 use std::time::Instant;
 
@@ -15,7 +15,7 @@ fn batches() -> Vec<Batch> {
 }
 
 #[test]
-#[ignore = "measures"]
+#[ignore = "benchmark"]
 fn speed_of_appending_and_recovering() {
     let dir =
         tempfile::tempdir_in(std::env::var("SPEED_DIR").unwrap_or_else(|_| "/tmp".to_owned()))
@@ -34,12 +34,11 @@ fn speed_of_appending_and_recovering() {
         let seconds = start.elapsed().as_secs_f64();
         let (rate, bytes) = (RECORDS as f64 / seconds / 1e6, writer.bytes() >> 20);
         println!(
-            "append, {group} frames to a write, {name} segment: {rate:.2} M frames/s, {bytes} MiB \
-             in {seconds:.3} s"
+            "append, {group} frames per write, {name} segment: {rate:.2} M frames/s, {bytes} MiB in {seconds:.3} s"
         );
         let start = Instant::now();
         writer.sync().unwrap();
-        println!("  sync of it: {:.3} s", start.elapsed().as_secs_f64());
+        println!("  sync: {:.3} s", start.elapsed().as_secs_f64());
         let (from, number) = (writer.path().to_owned(), writer.number());
         for round in 0..3 {
             let (mut operations, mut value_bytes) = (0u64, 0);
@@ -76,7 +75,7 @@ fn speed_of_appending_and_recovering() {
 }
 
 #[test]
-#[ignore = "measures"]
+#[ignore = "benchmark"]
 fn speed_of_a_synced_append() {
     let dir =
         tempfile::tempdir_in(std::env::var("SPEED_DIR").unwrap_or_else(|_| "/tmp".to_owned()))
@@ -98,7 +97,7 @@ fn speed_of_a_synced_append() {
         times.sort_unstable();
         println!("append and sync, {name} segment: median {:?}, p99 {:?}", times[250], times[495]);
         if name == "fresh" {
-            // A segment is recycled after it was full.
+            // Fill the segment before recycling it, as in real use.
             while writer.bytes() < room {
                 next = writer.append(next, &batches).unwrap() + 1;
             }
@@ -110,7 +109,7 @@ fn speed_of_a_synced_append() {
 }
 
 #[test]
-#[ignore = "measures"]
+#[ignore = "benchmark"]
 fn speed_of_filling_a_batch() {
     let (key, value) = ([7; 16], [9; 128]);
     let mut batch = Batch::new();

@@ -1,19 +1,19 @@
-//! Makes data blocks.
+//! Builds data blocks.
 
 use super::{AMBIGUOUS, EMPTY, MAX_INDEXED_RESTARTS, RESTART, TAIL, common_prefix, tag};
 use crate::table::{hash, varint};
 
-/// Collects entries until they are a block, then begins the next; its memory is used again.
+/// Builds one block after another, reusing its buffers.
 pub(in crate::table) struct BlockBuilder {
     interval: usize,
-    /// The values, and at last the whole block.
+    /// The values, and after `finish` the complete block.
     bytes: Vec<u8>,
     keys: Vec<u8>,
     tags: Vec<u64>,
-    /// Where the key begins, among the keys, and where the value does.
+    /// The offset in `keys` and the value offset of each restart point.
     restarts: Vec<(u32, u32)>,
-    /// Of each user key: its hash and the restart of its first entry here; and, if it goes on, that
-    /// of its last one.
+    /// The hash of each user key with its restart point, repeated for each restart interval that
+    /// its versions span.
     hashes: Vec<(u64, u32)>,
     last_key: Vec<u8>,
 }
@@ -39,21 +39,21 @@ impl BlockBuilder {
         self.tags.is_empty()
     }
 
-    /// Bytes of keys and values.
+    /// Returns the size of the keys and values in bytes.
     pub(in crate::table) fn size(&self) -> usize {
         self.bytes.len() + self.keys.len()
     }
 
-    /// The bytes the block would have with one more entry, or a little less than that many.
+    /// Estimates the block size with one more entry. It may slightly underestimate.
     pub(in crate::table) fn size_with(&self, user_key: &[u8], value: &[u8]) -> usize {
-        // Tags of three bytes, and four buckets for three keys.
+        // Assume three-byte tags, and four buckets per three keys.
         let (entries, keys) = (self.tags.len() + 1, self.hashes.len() + 1);
         let columns = entries * 3 + keys * 4 / 3 + self.restarts.len() * RESTART;
         self.size() + 4 + user_key.len() + value.len() + columns + TAIL
     }
 
-    /// Adds an entry, which is behind all others. `same_key` says that the entry before has the
-    /// same user key.
+    /// Appends an entry, which must sort after all others. `same_key` is `true` if the previous
+    /// entry has the same user key.
     pub(in crate::table) fn add(
         &mut self,
         user_key: &[u8],
@@ -86,7 +86,7 @@ impl BlockBuilder {
         self.last_key.extend_from_slice(&user_key[shared..]);
     }
 
-    /// Completes the block, which is then [`bytes`](Self::bytes).
+    /// Completes the block, which [`bytes`](Self::bytes) then returns.
     pub(in crate::table) fn finish(&mut self) {
         assert!(!self.is_empty(), "a block has entries");
         let (count, smallest) =
@@ -115,12 +115,12 @@ impl BlockBuilder {
         );
     }
 
-    /// What was completed.
+    /// Returns the completed block.
     pub(in crate::table) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// Begins the next block.
+    /// Starts the next block.
     pub(in crate::table) fn clear(&mut self) {
         self.bytes.clear();
         self.keys.clear();
@@ -130,8 +130,7 @@ impl BlockBuilder {
         self.last_key.clear();
     }
 
-    /// Appends the buckets and gives their number. A block of one restart has none: there is
-    /// nothing to choose.
+    /// Appends the buckets and returns their count. A block with a single restart point needs none.
     fn add_buckets(&mut self) -> u16 {
         let wanted = self.hashes.len() * 4 / 3 + 1;
         let Ok(count) = u16::try_from(wanted) else { return 0 };

@@ -1,4 +1,4 @@
-//! A position in a data block.
+//! A cursor over a data block.
 
 use std::sync::Arc;
 
@@ -6,47 +6,46 @@ use super::{Block, MALFORMED};
 use crate::key;
 use crate::table::damage::Checked;
 
-/// Moves through one block after the other, with the same buffers. At no entry until it is sent to
-/// one.
+/// A cursor that reuses its buffers across blocks. It starts unpositioned.
 #[derive(Default)]
 pub(in crate::table) struct BlockCursor {
     block: Option<Arc<Block>>,
-    /// The internal key here.
+    /// The current internal key.
     key: Vec<u8>,
     here: Place,
     at_entry: bool,
-    /// Entries right before this one, with their internal keys: going back, a whole stretch from a
-    /// restart on is decoded at once.
+    /// The entries just before the current one, with their internal keys. Backward iteration
+    /// decodes a whole restart interval at once.
     back: Vec<(Place, usize)>,
     back_keys: Vec<u8>,
 }
 
-/// Where an entry is.
+/// The position of an entry.
 #[derive(Clone, Copy, Default)]
 struct Place {
-    /// Among all of the block.
+    /// Index of the entry in the block.
     index: u32,
-    /// Where the next key begins.
+    /// Offset of the next key.
     next: usize,
-    /// Where the value begins, and where it ends and the next one begins.
+    /// Start and end offsets of the value. The next value starts at `end`.
     value: usize,
     end: usize,
 }
 
 impl BlockCursor {
-    /// Goes to a block, but to no entry of it.
+    /// Switches to a block, leaving the cursor unpositioned.
     pub(in crate::table) fn enter(&mut self, block: Arc<Block>) {
         self.block = Some(block);
         self.leave();
     }
 
-    /// Goes to no entry.
+    /// Makes the cursor unpositioned.
     pub(in crate::table) fn leave(&mut self) {
         self.at_entry = false;
         self.back.clear();
     }
 
-    /// The encoded internal key and the value here.
+    /// Returns the current encoded internal key and value.
     #[inline]
     pub(in crate::table) fn entry(&self) -> Option<(&[u8], &[u8])> {
         match &self.block {
@@ -67,7 +66,7 @@ impl BlockCursor {
         self.prev()
     }
 
-    /// Goes to the first entry at or after an internal key, if there is one.
+    /// Moves to the first entry at or after an internal key, if there is one.
     pub(in crate::table) fn seek(&mut self, internal: &[u8]) -> Checked<()> {
         let (user_key, trailer) = key::split(internal);
         let restart = self.block().restart_before(user_key, trailer)?;
@@ -78,7 +77,7 @@ impl BlockCursor {
         Ok(())
     }
 
-    /// Goes to the last entry before an internal key, if there is one.
+    /// Moves to the last entry before an internal key, if there is one.
     pub(in crate::table) fn seek_before(&mut self, internal: &[u8]) -> Checked<()> {
         self.seek(internal)?;
         if self.at_entry { self.prev() } else { self.last() }
@@ -120,8 +119,8 @@ impl BlockCursor {
         self.decode(index, key, value)
     }
 
-    /// Goes to the entry whose key and value begin at these places. The key here is that of the
-    /// entry before, or, for a restart, any.
+    /// Decodes the entry at these key and value offsets. `self.key` must hold the previous entry's
+    /// key, unless this is a restart point.
     #[inline]
     fn decode(&mut self, index: u32, key: usize, value: usize) -> Checked<()> {
         self.at_entry = false;
@@ -144,8 +143,8 @@ impl BlockCursor {
         Ok(())
     }
 
-    /// Keeps the entries from the last restart before an entry up to it. The cursor is then at no
-    /// entry.
+    /// Buffers the entries from the preceding restart point up to `index`, leaving the cursor
+    /// unpositioned.
     fn decode_back(&mut self, index: u32) -> Checked<()> {
         let restart = (index - 1) / self.block().interval;
         self.start_at(restart)?;
@@ -153,7 +152,7 @@ impl BlockCursor {
         while self.at_entry && self.here.index < index {
             self.back.push((self.here, self.back_keys.len()));
             self.back_keys.extend_from_slice(&self.key);
-            // Not `next`, which would forget what is kept.
+            // Not `next`, which would clear the buffered entries.
             self.decode(self.here.index + 1, self.here.next, self.here.end)?;
         }
         self.at_entry = false;

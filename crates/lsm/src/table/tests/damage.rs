@@ -1,12 +1,11 @@
-//! What readers say of files that are not as they were written: that, and where, and never
-//! something else.
+//! Readers must report corruption with its location, and never return wrong data.
 
 use super::*;
 use crate::cursor::Cursor;
 use crate::error::Error;
 
-/// Some entries that make several partitions, filters, blocks with restarts and buckets, and
-/// versions across blocks.
+/// Returns entries that produce several partitions, filters, blocks with restart points and
+/// buckets, and versions that span blocks.
 fn entries() -> Entries {
     let mut random = Random(3);
     let mut entries: Entries = (0..40_u64)
@@ -29,13 +28,13 @@ fn written(form: Form) -> Vec<u8> {
     disk.read(PATH)
 }
 
-/// All that readers can find out of a file; the first error of each way to read.
+/// The result of reading a file: the first error of each read method.
 struct Seen {
     errors: Vec<Error>,
     verified: bool,
 }
 
-/// Reads a file in all ways. Whatever is found must be right.
+/// Reads a file by every method, asserting that all returned data is correct.
 fn look(bytes: Vec<u8>, entries: &Entries, number: u64, cache: Arc<dyn BlockCache>) -> Seen {
     let disk = MemoryDisk::default();
     disk.put(PATH, bytes);
@@ -51,7 +50,7 @@ fn look(bytes: Vec<u8>, entries: &Entries, number: u64, cache: Arc<dyn BlockCach
     let mut walked = forward.first();
     for (internal, value) in entries {
         if walked.is_err() {
-            assert!(forward.entry().is_none(), "after an error a cursor is nowhere");
+            assert!(forward.entry().is_none(), "a cursor is unpositioned after an error");
             break;
         }
         assert_eq!(forward.entry(), Some((&internal[..], &value[..])));
@@ -85,7 +84,7 @@ fn look(bytes: Vec<u8>, entries: &Entries, number: u64, cache: Arc<dyn BlockCach
     seen
 }
 
-/// Each error names the file, and a place that is not behind the given one.
+/// Asserts that each error names the file and an offset of at most `last`.
 fn assert_named(seen: &Seen, last: usize) {
     assert!(!seen.errors.is_empty());
     for error in &seen.errors {
@@ -155,7 +154,7 @@ fn a_file_that_shrinks_while_open_is_reported() {
 
 #[test]
 fn blocks_in_the_wrong_place_are_reported() {
-    // Equal entries but for one byte of the key, so that blocks have the same length.
+    // The entries differ only in their key bytes, so all blocks have the same length.
     let entries: Entries =
         (0..200_u8).map(|number| (internal(&[number; 4], 5, Kind::Put), vec![1; 20])).collect();
     let disk = MemoryDisk::default();
@@ -177,8 +176,8 @@ fn blocks_in_the_wrong_place_are_reported() {
     misdirected.copy_within(range(second), range(first).start);
     assert!(!look(misdirected, &entries, SMALL.number, no_cache()).verified);
 
-    // The same entries in another file have other checksums, so that a block, or all of it, from
-    // there is noticed.
+    // The same entries have different checksums in another file, so copying a block or the whole
+    // file from there is detected.
     let other = MemoryDisk::default();
     write(&other, &entries, Form { number: 8, ..SMALL });
     assert_named(&look(other.read(PATH), &entries, SMALL.number, no_cache()), bytes.len());
@@ -187,8 +186,8 @@ fn blocks_in_the_wrong_place_are_reported() {
     assert!(!look(mixed, &entries, SMALL.number, no_cache()).verified);
 }
 
-/// Frames whose checksum is right and whose content is not: what a reader makes of it does not
-/// matter, but that it ends, in an error or not.
+/// Frames with valid checksums and invalid contents. The reader may succeed or fail, but must
+/// terminate without a panic.
 #[test]
 fn forged_content_never_panics() {
     let entries = entries();

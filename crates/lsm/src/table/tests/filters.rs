@@ -1,4 +1,4 @@
-//! Filters know all their keys, and hardly any other.
+//! Filters have no false negatives and few false positives.
 
 use super::*;
 use crate::table::filter::{Filter, false_positive_rate};
@@ -26,7 +26,7 @@ fn false_positives_are_as_rare_as_they_should_be() {
         println!("{bits} bits: {rate:.6}, in theory {best:.6}, without cache lines {unblocked:.6}");
         assert!(rate < best * 1.3, "{bits} bits");
     }
-    // The price of cache lines at the usual size.
+    // The cost of cache-line blocking at the default size.
     assert!(measured_rate(10, &absent, &keys) < 1.3 * 0.6185_f64.powi(10));
 }
 
@@ -60,7 +60,7 @@ fn reads_are_counted() {
     let reads = table.reads();
     assert_eq!((reads.found, reads.filtered + reads.false_positives), (4999, 4999));
     assert!((1..150).contains(&reads.false_positives), "{reads:?}");
-    // The last block has only the last key, or else is asked for too.
+    // The last block is skipped if it holds only the last key.
     assert!(
         reads.blocks <= table.properties().blocks && reads.blocks + 1 >= table.properties().blocks
     );

@@ -1,4 +1,4 @@
-//! Files in memory, as tables need them, and open to be damaged.
+//! A minimal in-memory disk for table tests, whose files can be corrupted.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -87,7 +87,7 @@ impl DiskFile for MemoryFile {
 
     fn write_all_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
         let mut bytes = self.0.lock().unwrap();
-        assert_eq!(bytes.len() as u64, offset, "tables are written from the start to the end");
+        assert_eq!(bytes.len() as u64, offset, "tables are written sequentially");
         parts.iter().for_each(|part| bytes.extend_from_slice(part));
         Ok(())
     }

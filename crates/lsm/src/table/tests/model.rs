@@ -1,4 +1,4 @@
-//! Tables of random entries in every form, searched and walked, against a sorted map.
+//! Compares lookups and scans on random tables in every configuration with a sorted map.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +8,8 @@ use crate::cursor::Cursor;
 /// Versions of a user key, newest first.
 type Model = BTreeMap<Vec<u8>, Vec<(Sequence, Kind, Vec<u8>)>>;
 
-/// Keys that share long prefixes or are prefixes of each other, with one or many versions; empty
-/// values and large ones.
+/// Generates keys that share long prefixes or are prefixes of each other, with one or many
+/// versions, and both empty and large values.
 fn random_model(random: &mut Random) -> Model {
     let prefixes: Vec<Vec<u8>> = (0..3)
         .map(|_| {
@@ -75,7 +75,7 @@ fn random_form(random: &mut Random) -> Form {
     }
 }
 
-/// A key of the model, one near it, or any.
+/// Returns a key from the model, a nearby key or a random one.
 fn random_key(random: &mut Random, model: &Model) -> Vec<u8> {
     let mut key = model.keys().nth(random.below(model.len())).unwrap().clone();
     match random.below(6) {
@@ -237,7 +237,7 @@ fn a_table_is_what_a_sorted_map_is() {
         let pinned = table.pinned_bytes() > 0;
         drop(table);
         if pinned && kind < 3 {
-            assert_eq!(cache.weight(), 0, "a table that is closed leaves nothing in the cache");
+            assert_eq!(cache.weight(), 0, "closing a table removes its entries from the cache");
         }
     }
 }
@@ -274,7 +274,7 @@ fn large_values_have_blocks_of_their_own() {
 fn entries_out_of_order_are_refused() {
     let entries =
         vec![(internal(b"b", 1, Kind::Put), vec![]), (internal(b"b", 2, Kind::Put), vec![])];
-    // It unwraps what the builder says.
+    // `write` unwraps the builder's error.
     write(&MemoryDisk::default(), &entries, SMALL);
 }
 
@@ -306,7 +306,7 @@ fn many_threads_read_right_while_blocks_come_and_go() {
                 threads.spawn(move || {
                     let mut random = Random(seed);
                     for _ in 0..5000 {
-                        // Few of the keys often, so that threads meet.
+                        // Often pick from a few hot keys, so that threads contend.
                         let among = random.pick(&[10, 20_000]);
                         let number = random.below(among) as u64;
                         let (_, _, found) = table.get(&key(number), 1).unwrap().unwrap();

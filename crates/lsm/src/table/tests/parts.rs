@@ -1,4 +1,4 @@
-//! The parts of a table, each for itself.
+//! Unit tests for the components of a table.
 
 use super::*;
 use crate::table::frame::{self, Framer};
@@ -8,8 +8,8 @@ use crate::table::varint::{self, Reader};
 
 #[test]
 fn the_hash_is_pinned() {
-    // It is part of the format: were it another, filters of tables that exist would deny their
-    // keys.
+    // The hash is part of the format. If it changed, the filters of existing tables would give
+    // false negatives.
     let hashes: Vec<u64> = [
         &b""[..],
         b"a",
@@ -111,7 +111,7 @@ fn separators_find_what_a_linear_search_finds() {
         let mut encoder = SeparatorEncoder::default();
         keys.iter().for_each(|(key, trailer)| encoder.push(key, trailer.0, &[]));
         let decoded =
-            separators::decode(&encoder.finish(), |_| Ok(())).unwrap_or_else(|_| panic!("sound"));
+            separators::decode(&encoder.finish(), |_| Ok(())).unwrap_or_else(|_| panic!("the separators are valid"));
         assert_eq!(decoded.len(), keys.len());
         for _ in 0..100 {
             let mut target =
@@ -128,7 +128,7 @@ fn separators_find_what_a_linear_search_finds() {
 
 #[test]
 fn a_hostile_length_allocates_nothing() {
-    // A compressed frame of a few bytes that claims to have been 4 GiB.
+    // A compressed frame of a few bytes that claims an uncompressed size of 4 GiB.
     let mut bytes = vec![0x1f, 0, 1, 0];
     bytes.extend_from_slice(&u32::MAX.to_le_bytes());
     bytes.push(1);
@@ -167,7 +167,7 @@ fn blocks_are_compressed_if_that_saves_enough() {
     }
 }
 
-/// Of the keys in `the_hash_is_pinned`.
+/// The hashes of the keys in `the_hash_is_pinned`.
 const PINNED_HASHES: [u64; 8] = [
     1_288_028_995_019_141_618,
     9_365_141_311_120_062_812,

@@ -1,4 +1,4 @@
-//! How long things take, in release: `cargo test --release -p kvorum-lsm table::tests::speed --
+//! Table benchmarks. Run them with `cargo test --release -p kvorum-lsm table::tests::speed --
 //! --ignored --nocapture`.
 
 use std::hint::black_box;
@@ -10,7 +10,7 @@ use crate::cursor::Cursor;
 
 const ENTRIES: u64 = 1_000_000;
 
-/// Keys of 16 bytes in an order that no writer would choose.
+/// Returns a 16-byte key. Consecutive numbers give keys in random order.
 fn key_of(number: u64) -> [u8; 16] {
     let mut key = [0; 16];
     key[..8].copy_from_slice(&number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes());
@@ -24,20 +24,19 @@ fn form(compression: Compression) -> Form {
     Form { options, partition_bytes: 16 << 10, number: 7 }
 }
 
-/// Prints the time of the processor, and what a clock on the wall says; others may be using the
-/// machine.
+/// Prints both CPU time and wall time, since the machine may be shared.
 fn measure(what: &str, count: u64, run: impl FnOnce()) {
     let (start, wall) = (processor_nanos(), Instant::now());
     run();
     let (nanos, wall) = (processor_nanos() - start, wall.elapsed().as_nanos() as u64);
     println!(
-        "{what:35} {:9.1} ns, on the wall {:9.1} ns",
+        "{what:35} {:9.1} ns CPU, {:9.1} ns wall",
         nanos as f64 / count as f64,
         wall as f64 / count as f64
     );
 }
 
-/// What this thread has used so far; 0 where Linux does not say.
+/// Returns this thread's CPU time, or 0 if it is unavailable.
 fn processor_nanos() -> u64 {
     let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     statistics.split(' ').next().and_then(|nanos| nanos.parse().ok()).unwrap_or(0)
@@ -47,7 +46,7 @@ fn entries() -> Entries {
     let mut numbers: Vec<u64> = (0..ENTRIES).collect();
     numbers.sort_by_key(|number| key_of(*number));
     let mut random = Random(1);
-    // Half of each value is of few different bytes, so that it can be compressed to about half.
+    // Half of each value is zeros, so it compresses to about 50%.
     let mut value = move || {
         let mut value = random.bytes(128);
         value[64..].fill(0);
@@ -60,7 +59,7 @@ fn entries() -> Entries {
 }
 
 #[test]
-#[ignore = "measures; run it in release"]
+#[ignore = "benchmark; run it with --release"]
 fn reads_from_a_hot_cache() {
     let (disk, entries) = (MemoryDisk::default(), entries());
     measure("write, per entry", ENTRIES, || drop(write(&disk, &entries, form(Compression::None))));
@@ -83,11 +82,11 @@ fn reads_from_a_hot_cache() {
     measure("get, cold", ENTRIES, || get_all(&table, &keys));
     measure("get, present, random over all", ENTRIES, || get_all(&table, &keys));
     measure("get, present, random over all", ENTRIES, || get_all(&table, &keys));
-    measure("get, present, 20 000 keys", ENTRIES, || {
+    measure("get, present, 20,000 keys", ENTRIES, || {
         (0..50).for_each(|_| get_all(&table, &keys[..20_000]))
     });
     measure("get, absent", ENTRIES, || get_all(&table, &absent));
-    measure("get, absent, 20 000 keys", ENTRIES, || {
+    measure("get, absent, 20,000 keys", ENTRIES, || {
         (0..50).for_each(|_| get_all(&table, &absent[..20_000]))
     });
     measure("get, present, 500 keys", ENTRIES, || {
@@ -131,7 +130,7 @@ fn reads_from_a_hot_cache() {
 }
 
 #[test]
-#[ignore = "measures; run it in release"]
+#[ignore = "benchmark; run it with --release"]
 fn compression() {
     let entries = entries();
     for compression in compressions() {
@@ -151,9 +150,9 @@ fn compression() {
     }
 }
 
-/// How often caches for a quarter of the data miss, when some keys are read more often than others.
+/// Measures the miss rates of caches that hold a quarter of the data, under skewed access.
 #[test]
-#[ignore = "measures; run it in release"]
+#[ignore = "benchmark; run it with --release"]
 fn misses() {
     let (disk, entries) = (MemoryDisk::default(), entries());
     write(&disk, &entries, form(Compression::None));
@@ -181,7 +180,7 @@ fn misses() {
                 (table.reads().blocks - before) as f64 / count as f64
             };
             read(1_500_000);
-            println!("skew {skew}, {name}: {:.2} % of reads miss", 100.0 * read(1_500_000));
+            println!("skew {skew}, {name}: {:.2}% of reads miss", 100.0 * read(1_500_000));
         }
     }
 }

@@ -1,6 +1,6 @@
-//! What must hold of a disk on which the machine crashed, or the process was killed: the database
-//! opens, has a state that the ledger allows, reads the same in all ways, has no files too many,
-//! survives another crash at any call of opening it, and goes on from there.
+//! The checks for a disk after a machine crash or process kill. The database must open, be in a
+//! state that the ledger allows, return the same data by every read method, have no stray files,
+//! survive another crash at any call during recovery, and accept further writes.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -14,25 +14,25 @@ use super::watch::{Activity, Lie, Watched};
 use super::workload::{DIR, Settings, open};
 use crate::support::{Model, Random, everything};
 
-/// One in so many images is also compacted and written to, and one in so many is also looked at for
-/// the copies made before.
+/// One in `GOES_ON` images is also written to and compacted, and one in `COPIES` has an earlier
+/// checkpoint verified.
 const GOES_ON: u64 = 4;
 const COPIES: u64 = 8;
 
-/// Looks at disks.
+/// Checks disk images.
 pub struct Checker<'a> {
     pub settings: &'a Settings,
     pub lie: Option<Lie>,
 }
 
-/// What was looked at.
+/// Counts of the checked scenarios.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
-    /// Crashes while working.
+    /// Crashes during normal operation.
     pub crashes: u64,
-    /// Crashes while opening after a crash.
+    /// Crashes during recovery.
     pub again: u64,
-    /// Ends of the process.
+    /// Process kills.
     pub kills: u64,
 }
 
@@ -44,13 +44,13 @@ impl Counts {
     }
 }
 
-/// A copy of the disk, on which everything is durable.
+/// Returns a copy of the image, on which all data is durable.
 pub fn same(image: &SimDisk) -> SimDisk {
     image.crash(0)
 }
 
 impl Checker<'_> {
-    /// What is found on a disk, or what is wrong with it.
+    /// Returns the data recovered from an image, or a description of the violation.
     pub fn check(
         &self,
         image: &SimDisk,
@@ -68,25 +68,25 @@ impl Checker<'_> {
             let read =
                 self.open_and_crash(&again, random).and_then(|(db, _)| self.read(&db, random));
             if read.map_err(|what| format!("after a crash while opening: {what}"))? != found {
-                return Err("a crash while opening has changed what is found".into());
+                return Err("a crash during recovery changed the recovered data".into());
             }
         }
         if random.one_in(GOES_ON) {
             self.go_on(image, db, found.clone(), random)?;
         }
-        // The last one may be half made; and later crashes must not touch those made before.
+        // The last checkpoint may be incomplete, and later crashes must not affect earlier ones.
         if let Some(copy) = ledger.copies.last().filter(|copy| !copy.made) {
             self.check_copy(image, copy, random)
-                .map_err(|what| format!("{}, begun: {what}", copy.dir.display()))?;
+                .map_err(|what| format!("{}, incomplete: {what}", copy.dir.display()))?;
         } else if !ledger.copies.is_empty() && !killed && random.one_in(COPIES) {
             let copy = &ledger.copies[random.below(ledger.copies.len() as u64) as usize];
             self.check_copy(image, copy, random)
-                .map_err(|what| format!("{}, made: {what}", copy.dir.display()))?;
+                .map_err(|what| format!("{}, complete: {what}", copy.dir.display()))?;
         }
         Ok(found)
     }
 
-    /// Opens the database; and gives a disk that crashed at one of the calls of that.
+    /// Opens the database, and also returns an image of a crash at a random call during that open.
     fn open_and_crash(
         &self,
         image: &SimDisk,
@@ -100,7 +100,8 @@ impl Checker<'_> {
             Arc::new(move |disk, _| {
                 let (calls, crashed) = &mut *slot.lock().unwrap();
                 *calls += 1;
-                // Of all calls, which are not known yet, each with the same chance.
+                // Reservoir sampling: each call is equally likely, although their number is
+                // unknown.
                 if Random(seed ^ *calls).one_in(*calls) {
                     *crashed = Some(disk.crash(seed ^ *calls));
                 }
@@ -110,26 +111,26 @@ impl Checker<'_> {
         let db = open(&disk, Path::new(DIR), &self.settings.options)
             .map_err(|error| format!("cannot be opened: {error}"))?;
         let (calls, crashed) = std::mem::take(&mut *crashed.lock().unwrap());
-        // What the database does from here on is not looked at.
+        // Later calls of this database are not checked.
         assert!(calls > 0, "opening writes a manifest");
         Ok((db, crashed))
     }
 
-    /// All of the database, which must be the same in all ways to read it.
+    /// Reads the whole database, checking that all read methods agree.
     fn read(&self, db: &Db, random: &mut Random) -> Result<Model, String> {
         let found = everything(db).map_err(|error| format!("cannot be read: {error}"))?;
         db.verify().map_err(|error| format!("cannot be verified: {error}"))?;
         let backward: Model =
             db.range::<[u8]>(..).rev().collect::<Result<_>>().map_err(|error| error.to_string())?;
         if backward != found {
-            return Err("the other direction shows something else".into());
+            return Err("the reverse scan differs from the forward scan".into());
         }
         for _ in 0..8 {
             let key = random.key(self.settings.keys);
             let value = db.get(&key).map_err(|error| format!("a key cannot be read: {error}"))?;
             if value.as_deref() != found.get(&key).map(Vec::as_slice) {
                 return Err(format!(
-                    "{} has another value when it is asked for",
+                    "a lookup of {} differs from the scan",
                     String::from_utf8_lossy(&key)
                 ));
             }
@@ -137,7 +138,7 @@ impl Checker<'_> {
         Ok(found)
     }
 
-    /// Writes and compacts, and opens it again after a crash.
+    /// Writes and compacts, then crashes and reopens the database.
     fn go_on(
         &self,
         image: &SimDisk,
@@ -151,22 +152,22 @@ impl Checker<'_> {
             while db.run_one() {}
             db.put("after", "the compaction")
         };
-        work().map_err(|error| format!("does not go on: {error}"))?;
-        // The one in use, and one to be used again.
+        work().map_err(|error| format!("cannot write after recovery: {error}"))?;
+        // The active segment, and one kept for recycling.
         no_files_too_many(image, &db, 2)?;
         expected.insert(b"after".to_vec(), b"the compaction".to_vec());
         let image = image.crash(random.next());
         drop(db);
         let (db, _) = self
             .open_and_crash(&image, random)
-            .map_err(|what| format!("after it went on: {what}"))?;
+            .map_err(|what| format!("after further writes: {what}"))?;
         if self.read(&db, random)? != expected {
-            return Err("it has changed since the crash".into());
+            return Err("the data changed after recovery".into());
         }
         Ok(())
     }
 
-    /// A copy has what it should have, if it is there.
+    /// Checks the contents of a checkpoint, if it exists.
     fn check_copy(&self, image: &SimDisk, copy: &Copy, random: &mut Random) -> Result<(), String> {
         let image = same(image);
         let named = image.read(&copy.dir.join("CURRENT")).is_ok();
@@ -178,19 +179,19 @@ impl Checker<'_> {
         };
         let found = self.read(&db, random)?;
         if !copy.made && !named {
-            return if found.is_empty() { Ok(()) } else { Err("a half of it is shown".into()) };
+            return if found.is_empty() { Ok(()) } else { Err("a partial checkpoint is visible".into()) };
         }
         if found != copy.state {
-            return Err("it has something else".into());
+            return Err("the checkpoint has the wrong contents".into());
         }
-        // It shares its files with the database, which must not mind.
+        // The checkpoint shares files with the database, which must be unaffected by changes to it.
         db.compact_range::<[u8]>(..)
             .and_then(|()| db.drop_range::<[u8]>(..))
             .map_err(|error| error.to_string())?;
         drop(db);
         let left = open(&disk, &copy.dir, &self.settings.options).and_then(|db| everything(&db));
         if !left.map_err(|error| error.to_string())?.is_empty() {
-            return Err("what was dropped is still there".into());
+            return Err("dropped keys are still present".into());
         }
         disk.begin(Activity::Open);
         let db = open(&disk, Path::new(DIR), &self.settings.options)
@@ -199,7 +200,8 @@ impl Checker<'_> {
     }
 }
 
-/// Of tables and manifests there are those in use, and nothing half made; and at most so many logs.
+/// Checks that the directory holds only live tables, one manifest, no temporary files, and at most
+/// `most_logs` WAL segments.
 fn no_files_too_many(image: &SimDisk, db: &Db, most_logs: usize) -> Result<(), String> {
     let names = image.list(Path::new(DIR)).map_err(|error| error.to_string())?;
     let tables: u64 = db.metrics().levels.iter().map(|level| level.tables).sum();
@@ -210,7 +212,7 @@ fn no_files_too_many(image: &SimDisk, db: &Db, most_logs: usize) -> Result<(), S
     let manifests = count(|name| name.starts_with("MANIFEST-"));
     if there != tables || !(1..=most_logs).contains(&logs) || (manifests, others) != (1, 3) {
         return Err(format!(
-            "of {tables} tables, logs, a manifest, CURRENT and LOCK there is left: {names:?}"
+            "expected {tables} tables, WAL segments, a manifest, CURRENT and LOCK, but found {names:?}"
         ));
     }
     Ok(())

@@ -1,20 +1,20 @@
-//! What was asked of a database and how far it was promised: from that follows which states may be
-//! found after a crash.
+//! Records the operations on a database and their durability guarantees, which determine the states
+//! allowed after a crash.
 
 use std::path::PathBuf;
 
 use crate::support::Model;
 
-/// Written by everything that writes: its number. So no two states are the same.
+/// Every write sets this key to its own number, so no two states are equal.
 pub const MARK: &[u8] = b"mark";
 
 /// Puts and deletes.
 pub type Ops = Vec<(Vec<u8>, Option<Vec<u8>>)>;
 
-/// What happens at once or not at all.
+/// An atomic change.
 pub enum Change {
     Write(Ops),
-    /// From a key to before another, or to the end.
+    /// Drops a half-open key range, which may be unbounded above.
     Drop(Vec<u8>, Option<Vec<u8>>),
 }
 
@@ -36,7 +36,7 @@ impl Change {
     }
 }
 
-/// A copy of the database elsewhere.
+/// A checkpoint of the database.
 pub struct Copy {
     pub dir: PathBuf,
     pub state: Model,
@@ -44,21 +44,21 @@ pub struct Copy {
     pub made: bool,
 }
 
-/// The promises.
+/// The guarantees that the database has given so far.
 #[derive(Default)]
 pub struct Ledger {
-    /// What is durable.
+    /// The durable state.
     base: Model,
-    /// What was begun since, in its order.
+    /// The changes started since the durable state, in order.
     since: Vec<Change>,
-    /// The first so many of these were acknowledged.
+    /// Number of leading changes in `since` that were acknowledged.
     acknowledged: usize,
     pub copies: Vec<Copy>,
     last_number: u64,
 }
 
 impl Ledger {
-    /// A number that nothing else has.
+    /// Returns a unique number.
     pub fn number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
@@ -73,12 +73,12 @@ impl Ledger {
         self.since.push(change);
     }
 
-    /// All that was begun has happened.
+    /// Marks all started changes as acknowledged.
     pub fn acknowledge(&mut self) {
         self.acknowledged = self.since.len();
     }
 
-    /// All that has happened is durable.
+    /// Marks all acknowledged changes as durable.
     pub fn durable(&mut self) {
         for change in self.since.drain(..self.acknowledged) {
             change.apply(&mut self.base);
@@ -86,16 +86,16 @@ impl Ledger {
         self.acknowledged = 0;
     }
 
-    /// The state with all that was begun.
+    /// Returns the state with all started changes applied.
     pub fn newest(&self) -> Model {
         let mut state = self.base.clone();
         self.since.iter().for_each(|change| change.apply(&mut state));
         state
     }
 
-    /// Whether a state may be found: all changes up to some moment, and none later. The moment is
-    /// not before what is durable, or, if only the process ended and not the machine, what was
-    /// acknowledged. Gives how many changes since what is durable it has.
+    /// Checks that a state is a prefix of the changes. The prefix must include all durable changes,
+    /// and after a process kill all acknowledged ones. Returns the number of changes that it has
+    /// beyond the durable state.
     pub fn allows(&self, found: &Model, killed: bool) -> Result<usize, String> {
         let least = if killed { self.acknowledged } else { 0 };
         let mut state = self.base.clone();
@@ -110,8 +110,7 @@ impl Ledger {
         let mark =
             |model: &Model| model.get(MARK).map(|mark| String::from_utf8_lossy(mark).into_owned());
         Err(format!(
-            "{} of {} keys are found, with mark {:?}, which is no state from mark {:?} with \
-             {least} changes on, to mark {:?}",
+            "found {} of {} keys with mark {:?}, which is not a state between mark {:?} plus {least} changes and mark {:?}",
             found.len(),
             state.len(),
             mark(found),
@@ -120,13 +119,13 @@ impl Ledger {
         ))
     }
 
-    /// How many copies were made.
+    /// Returns the number of completed checkpoints.
     pub fn copies_made(&self) -> usize {
         self.copies.iter().filter(|copy| copy.made).count()
     }
 
-    /// Goes on from what was found after the process was killed. What is missing will not come
-    /// back; the rest need not be durable yet.
+    /// Continues from the state recovered after a process kill. Missing changes are lost
+    /// permanently, and the others may not be durable yet.
     pub fn go_on_after_kill(&mut self, found: &Model) -> Result<(), String> {
         let happened = self.allows(found, true)?;
         self.since.truncate(happened);
@@ -135,7 +134,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Goes on from what was found at a moment when there were so many copies.
+    /// Continues from a recovered state that had `copies` checkpoints.
     pub fn go_on(&mut self, found: Model, copies: usize) {
         self.base = found;
         self.since.clear();

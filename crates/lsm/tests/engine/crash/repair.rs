@@ -1,6 +1,6 @@
-//! Crashes while a damaged database is repaired, or opened without its damaged table: to do it
-//! again finds all that would have been found, and nothing that was never written. A second repair
-//! may find more, in logs that the first one had no need of.
+//! Crashes during a repair or a quarantine. Repeating the operation must recover all the keys that
+//! an uninterrupted run would, and no data that was never written. A second repair may recover
+//! more, from WAL segments that the first did not need.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ use super::watch::{Activity, Lie, Seen, Watched};
 use super::workload::DIR;
 use crate::support::{Model, Random, as_programs_see, everything, open, tiny};
 
-/// What was ever written.
+/// Every entry that was ever written.
 type Written = BTreeSet<(Vec<u8>, Vec<u8>)>;
 
-/// How a database whose table of this path is damaged is made whole.
+/// A way to fix a database whose table at this path is corrupt.
 type Mend = fn(Watched, &Path) -> Result<()>;
 
 fn repair(disk: Watched, _: &Path) -> Result<()> {
@@ -33,7 +33,7 @@ fn unwatched(disk: &SimDisk) -> Watched {
     Watched::new(disk.clone(), None, Arc::new(|_, _| Ok(())))
 }
 
-/// A closed database in which a bit of one of its tables is turned over.
+/// Creates a closed database with one flipped bit in a table.
 fn damaged(seed: u64) -> (SimDisk, PathBuf, Written) {
     let (disk, random, mut written) = (SimDisk::new(seed), &mut Random(seed), Written::new());
     let db = open(&disk, Path::new(DIR)).unwrap();
@@ -67,7 +67,7 @@ fn found(disk: &SimDisk) -> Result<Model> {
     everything(&db)
 }
 
-/// Crashes at every call of a repair. Gives what is wrong.
+/// Crashes at every call of a repair. Returns the number of crashes, or the first violation.
 fn crash_everywhere(mend: Mend, seed: u64, lie: Option<Lie>) -> Result<u64, String> {
     let (start, table, written) = damaged(seed);
     let whole = start.crash(0);
@@ -89,13 +89,13 @@ fn crash_everywhere(mend: Mend, seed: u64, lie: Option<Lie>) -> Result<u64, Stri
     };
     disk.begin(Activity::Repair);
     mend(disk, &table).map_err(|error| error.to_string())?;
-    // What it has done is durable when it says so.
+    // A completed repair must be durable.
     for again in 0..8 {
         match found(&repaired.crash(again)) {
             Ok(found) if found == expected => {}
             Ok(_) => {
                 return Err(format!(
-                    "seed {seed}: a crash after the repair has changed what is found"
+                    "seed {seed}: a crash after the repair changed the data"
                 ));
             }
             Err(error) => return Err(format!("seed {seed}, a crash after the repair: {error}")),
@@ -108,7 +108,7 @@ fn crash_everywhere(mend: Mend, seed: u64, lie: Option<Lie>) -> Result<u64, Stri
             Ok(found) => match expected.keys().find(|key| !found.contains_key(*key)) {
                 Some(key) => format!("{} is missing", String::from_utf8_lossy(key)),
                 None if found.into_iter().all(|entry| written.contains(&entry)) => continue,
-                None => "it has what was never written".to_owned(),
+                None => "the database has data that was never written".to_owned(),
             },
             Err(error) => error.to_string(),
         };
@@ -131,11 +131,11 @@ fn a_damaged_table_that_a_crash_kept_from_being_set_aside_is_set_aside_again() {
     }
     let lie: Lie = |at| at.path.ends_with(".table");
     let noticed = (1..=20).find_map(|seed| crash_everywhere(set_aside, seed, Some(lie)).err());
-    assert!(noticed.is_some(), "nobody noticed that tables are not synced");
+    assert!(noticed.is_some(), "skipping table syncs went undetected");
 }
 
-/// The names of tables are durable with that of the manifest, so the sync of the directory before
-/// is not among them.
+/// The manifest's directory sync also covers the table names, so there is no separate directory
+/// sync to test.
 #[test]
 fn syncs_of_a_repair_are_needed() {
     let syncs: [(&str, Lie); 3] = [
@@ -147,7 +147,7 @@ fn syncs_of_a_repair_are_needed() {
         let noticed = (1..=20).find_map(|seed| crash_everywhere(repair, seed, Some(lie)).err());
         println!(
             "{what}: {}",
-            noticed.unwrap_or_else(|| panic!("nobody noticed that {what} are not synced"))
+            noticed.unwrap_or_else(|| panic!("skipping the sync of {what} went undetected"))
         );
     }
 }

@@ -1,6 +1,5 @@
-//! Each sync of the engine is there for a reason: without it some crash loses something, and the
-//! test of crashes notices. Here each is left out for itself, wherever it is done; the table names
-//! the place in the source.
+//! Checks that every sync in the engine is necessary. Each is skipped in turn, wherever it occurs,
+//! and the crash test must detect data loss. The labels give the source locations.
 
 use kvorum_lsm::disk::sim::Operation;
 
@@ -8,14 +7,14 @@ use super::trial::{Observer, trial};
 use super::watch::{Activity, Lie, SyncAt};
 use super::workload::DIR;
 
-/// In so many trials a missing sync is noticed.
+/// A skipped sync must be detected within this many trials.
 const TRIALS: u64 = 40;
 
 fn is_found_out(syncs: &[(&str, Lie)]) {
     let silent: Observer = std::sync::Arc::new(|_| {});
     for (what, lie) in syncs {
         let noticed = (1..=TRIALS).find_map(|seed| trial(seed, Some(*lie), &silent).err());
-        let noticed = noticed.unwrap_or_else(|| panic!("nobody noticed that {what} is not synced"));
+        let noticed = noticed.unwrap_or_else(|| panic!("skipping the sync of {what} went undetected"));
         println!("{what}: {noticed}");
     }
 }
@@ -36,20 +35,20 @@ fn in_db(at: &SyncAt<'_>) -> bool {
     at.path.starts_with(DIR)
 }
 
-/// A log is synced right after frames were written to it, or else because a later one is to be
-/// synced or somebody asked for it.
+/// Whether a segment is synced right after frames were written to it, rather than on request or
+/// ahead of a later segment.
 fn right_after_writing(at: &SyncAt<'_>) -> bool {
     at.before == Some((Operation::Write, at.path))
 }
 
-/// After the one that is being written: an earlier log that was left behind without a sync.
+/// Whether an earlier, unsynced segment is synced right after a write to the active one.
 fn right_after_writing_another(at: &SyncAt<'_>) -> bool {
     at.before.is_some_and(|(operation, path)| {
         operation == Operation::Write && path.ends_with(".log") && path != at.path
     })
 }
 
-/// Right after an earlier one.
+/// Whether a segment is synced right after an earlier one.
 fn after_another(at: &SyncAt<'_>) -> bool {
     at.before.is_some_and(|(operation, path)| {
         operation == Operation::Sync && path.ends_with(".log") && path != at.path
@@ -75,16 +74,16 @@ fn syncs_of_tables_are_needed() {
 fn syncs_of_manifests_are_needed() {
     is_found_out(&[
         ("an edit (version/manifest, append)", |at| is_manifest(at) && !at.first),
-        ("the manifest of a database that opens (version/manifest, create)", |at| {
+        ("the manifest written on open (version/manifest, create)", |at| {
             is_manifest(at) && at.first && at.activity == Activity::Open
         }),
-        ("a manifest that is written anew", |at| {
+        ("a rewritten manifest", |at| {
             is_manifest(at) && at.first && in_db(at) && at.activity != Activity::Open
         }),
-        ("the name of a manifest, before it is in force", |at| {
+        ("the name of a manifest, before it becomes current", |at| {
             at.dir && in_db(at) && at.synced_before.contains("/MANIFEST-")
         }),
-        ("CURRENT (version/manifest, put_in_force)", |at| {
+        ("CURRENT (version/manifest, set_current)", |at| {
             in_db(at) && at.path.ends_with("/CURRENT.new")
         }),
         ("the new name of CURRENT", |at| {
@@ -93,7 +92,7 @@ fn syncs_of_manifests_are_needed() {
     ]);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: skipped by `cargo test`, run by `cargo xtask ci`.
 mod long {
     use super::*;
 
@@ -101,32 +100,32 @@ mod long {
     #[ignore = "cargo xtask ci runs it"]
     fn syncs_of_logs_are_needed() {
         is_found_out(&[
-            ("the header of a new log (log/writer, create)", |at| {
+            ("the header of a new WAL segment (log/writer, create)", |at| {
                 is_log(at) && at.first && at.activity != Activity::Open
             }),
-            ("the header of the log of a database that opens", |at| {
+            ("the header of the WAL segment created on open", |at| {
                 is_log(at) && right_after_writing(at) && at.activity == Activity::Open
             }),
-            ("the name of a new log", |at| {
+            ("the name of a new WAL segment", |at| {
                 at.dir && at.synced_before.ends_with(".log") && at.activity != Activity::Open
             }),
-            ("a group that asks for it (db/commit, commit_group)", |at| {
+            ("a group that requests it (db/commit, commit_group)", |at| {
                 is_log(at) && !at.first && at.activity == Activity::Write && right_after_writing(at)
             }),
-            ("an earlier log that nobody has synced (log/older, sync)", |at| {
+            ("an earlier unsynced WAL segment (log/older, sync)", |at| {
                 is_log(at)
                     && !at.first
                     && at.activity == Activity::Write
                     && right_after_writing_another(at)
             }),
-            ("the log behind an earlier one", |at| is_log(at) && !at.first && after_another(at)),
-            ("what somebody asks to sync (db/commit, sync_log)", |at| {
+            ("the WAL segment after an earlier one", |at| is_log(at) && !at.first && after_another(at)),
+            ("the WAL on request (db/commit, sync_log)", |at| {
                 is_log(at) && at.activity == Activity::Sync
             }),
-            ("what is to be synced later", |at| {
+            ("the WAL after the sync interval", |at| {
                 is_log(at) && !at.first && at.activity == Activity::Work && !right_after_writing(at)
             }),
-            ("the log of a database that closes (log/writer, seal)", |at| {
+            ("the WAL on close (log/writer, seal)", |at| {
                 is_log(at) && at.activity == Activity::Close
             }),
         ]);
@@ -139,17 +138,17 @@ mod long {
             ("the name of the directory (db/open, lock_dir)", |at| {
                 at.dir && at.path.is_empty() && at.activity == Activity::Open
             }),
-            ("the name of a copy's directory (db/checkpoint)", |at| {
+            ("the name of a checkpoint's directory (db/checkpoint)", |at| {
                 at.dir && at.path.is_empty() && at.activity == Activity::Checkpoint
             }),
-            ("the names of a copy's tables", |at| {
+            ("the names of a checkpoint's tables", |at| {
                 at.dir && at.path.starts_with("copy") && at.synced_before.contains("/MANIFEST-")
             }),
-            ("a copy's manifest", |at| is_manifest(at) && at.path.starts_with("copy")),
-            ("a copy's CURRENT", |at| {
+            ("a checkpoint's manifest", |at| is_manifest(at) && at.path.starts_with("copy")),
+            ("a checkpoint's CURRENT", |at| {
                 at.path.starts_with("copy") && at.path.ends_with("/CURRENT.new")
             }),
-            ("the name of a copy's CURRENT", |at| {
+            ("the name of a checkpoint's CURRENT", |at| {
                 at.dir && at.path.starts_with("copy") && at.synced_before.ends_with("/CURRENT.new")
             }),
         ]);

@@ -1,5 +1,5 @@
-//! A trial: a few workloads, each going on from a crash of the one before, and a look at what every
-//! single call of them would leave.
+//! A trial runs a few workloads, each continuing from a crash of the previous one, and checks a
+//! crash at every disk call.
 
 use std::io;
 use std::path::Path;
@@ -13,25 +13,25 @@ use super::watch::{Lie, Seen, Watched};
 use super::workload::{DIR, Settings, work};
 use crate::support::{Model, Random, as_programs_see};
 
-/// Workloads of a trial, and what each does.
+/// Number of workloads per trial. `STEPS` is the number of operations in each.
 const WORKLOADS: u64 = 3;
 const THINGS: u64 = 50;
-/// At one in so many calls the process is killed besides.
+/// At one in this many calls, a process kill is checked too.
 const KILLS: u64 = 8;
 
-/// Told of every call.
+/// Called for every mutating disk call.
 pub type Observer = Arc<dyn Fn(&Seen<'_>) + Send + Sync>;
 
-/// What the watch on the calls keeps.
+/// The state of the disk call hook.
 struct Watching {
     random: Random,
     counts: Counts,
-    /// The disk from which the next workload goes on, what it has, and how many copies.
+    /// The disk that the next workload starts from, its contents and its number of checkpoints.
     next: Option<(SimDisk, Model, usize)>,
     wrong: Option<String>,
 }
 
-/// Does the trial of a seed. Gives how many crashes there were, or what is wrong.
+/// Runs the trial for a seed. Returns the crash counts, or the first violation.
 pub fn trial(seed: u64, lie: Option<Lie>, observer: &Observer) -> Result<Counts, String> {
     let mut random = Random(seed);
     let settings = Settings::draw(&mut random);
@@ -64,7 +64,7 @@ pub fn trial(seed: u64, lie: Option<Lie>, observer: &Observer) -> Result<Counts,
                     watching.wrong = Some(format!(
                         "seed {seed}, workload {workload}, call {calls}, {place}: {what}"
                     ));
-                    io::Error::other("something is wrong")
+                    io::Error::other("a crash check failed")
                 })
             };
             Watched::new(start.clone(), lie, Arc::new(watch))
@@ -90,13 +90,13 @@ pub fn trial(seed: u64, lie: Option<Lie>, observer: &Observer) -> Result<Counts,
     Ok(counts)
 }
 
-/// What a panicking engine leaves is its own message, so nothing else panics after it.
+/// Ignores mutex poisoning, so that a panic in the engine is not obscured by follow-up panics.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Watching {
-    /// Looks at what a crash now would leave.
+    /// Checks the state that a crash at this point would leave.
     fn look(
         &mut self,
         disk: &SimDisk,

@@ -1,6 +1,6 @@
-//! A disk that shows each call that changes it, so that what a crash there would leave can be
-//! looked at while the work goes on, and that can leave out single syncs, chosen by what is being
-//! done. It decides neither what is looked at nor what is left out.
+//! A disk wrapper that reports each mutating call, so that a crash at that point can be checked
+//! while the workload continues. It can also skip individual syncs, based on the current activity.
+//! The caller supplies both the checks and the syncs to skip.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use kvorum_lsm::disk::sim::{Operation, SimDisk};
 use kvorum_lsm::disk::{Disk, DiskFile};
 
-/// What the database is asked to do at the moment.
+/// The database operation in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
     Open,
@@ -27,35 +27,35 @@ pub enum Activity {
     Repair,
 }
 
-/// A sync that somebody may want to leave out.
+/// The context of a sync, for deciding whether to skip it.
 pub struct SyncAt<'a> {
     pub activity: Activity,
     pub path: &'a str,
-    /// Of a directory.
+    /// Whether this is a directory sync.
     pub dir: bool,
-    /// Of a file that was never synced under this name.
+    /// Whether this is the first sync of the file under this name.
     pub first: bool,
-    /// The changing call before, within the same activity: what, and on which file.
+    /// The previous mutating call within the same activity, and its path.
     pub before: Option<(Operation, &'a str)>,
-    /// The file or directory of the sync before.
+    /// The path of the previous sync.
     pub synced_before: &'a str,
-    /// Whether a table was read since that.
+    /// Whether a table was read since the previous sync.
     pub merging: bool,
 }
 
-/// A call that changed something.
+/// A mutating call.
 pub struct Seen<'a> {
     pub activity: Activity,
     pub operation: Operation,
     pub path: &'a Path,
 }
 
-/// Called after each such call; if it fails, so does the call.
+/// Called after each mutating call. An error makes the call fail.
 pub type Watch = Arc<dyn Fn(&SimDisk, &Seen<'_>) -> io::Result<()> + Send + Sync>;
-/// Which syncs are left out.
+/// Selects the syncs to skip.
 pub type Lie = fn(&SyncAt<'_>) -> bool;
 
-/// The disk; clones are handles to the same one.
+/// The wrapped disk. Clones share the same disk.
 #[derive(Clone)]
 pub struct Watched(Arc<Shared>);
 
@@ -65,7 +65,7 @@ struct Shared {
     lie: Option<Lie>,
     memory: Mutex<Memory>,
     reading: AtomicBool,
-    /// So many changing calls the process still makes.
+    /// Number of mutating calls until the process is killed.
     left: AtomicU64,
 }
 
@@ -74,7 +74,7 @@ struct Memory {
     before: Option<(Operation, String)>,
     synced_before: String,
     synced: BTreeSet<String>,
-    /// Changing calls that were shown.
+    /// Number of mutating calls reported so far.
     seen: u64,
 }
 
@@ -92,13 +92,13 @@ impl Watched {
         Self(Arc::new(Shared { disk, watch, lie, memory, reading, left }))
     }
 
-    /// The process is killed after so many calls more: then all fail, and the disk keeps what it
-    /// has.
+    /// Simulates a process kill after `calls` more calls. All later calls fail, and the disk keeps
+    /// its state.
     pub fn kill_after(&self, calls: u64) {
         self.0.left.store(calls, Ordering::Relaxed);
     }
 
-    /// Another process goes on.
+    /// Simulates the start of a new process.
     pub fn revive(&self) {
         self.0.left.store(u64::MAX, Ordering::Relaxed);
     }
@@ -130,7 +130,7 @@ impl Watched {
         result
     }
 
-    /// Whether a sync is to be left out.
+    /// Returns whether to skip a sync.
     fn is_left_out(&self, path: &Path, dir: bool) -> bool {
         let Some(lie) = self.0.lie else { return false };
         let memory = &mut *self.0.memory.lock().unwrap();

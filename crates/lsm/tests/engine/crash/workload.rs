@@ -1,5 +1,5 @@
-//! Random work on a database, one thing after the other, each entered into the ledger before it
-//! begins and when it is done.
+//! A random, sequential workload. Each operation is recorded in the ledger before it starts and
+//! when it completes.
 
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -12,13 +12,13 @@ use crate::support::{Random, everything, tiny};
 
 pub const DIR: &str = "db";
 
-/// What a workload is like, by its seed.
+/// The parameters of a workload, drawn from its seed.
 #[derive(Clone)]
 pub struct Settings {
     pub options: Options,
-    /// How many keys there are.
+    /// Number of distinct keys.
     pub keys: u64,
-    /// The most operations of a batch.
+    /// Maximum number of operations per batch.
     ops: u64,
 }
 
@@ -30,7 +30,7 @@ impl Settings {
     }
 }
 
-/// Options that may be others each time. With the least memory each write is flushed.
+/// Draws random options. With the smallest memtable, every write causes a flush.
 fn options(random: &mut Random) -> Options {
     tiny()
         .memtable_bytes([4 << 10, 5 << 10, 16 << 10][random.below(3) as usize])
@@ -41,14 +41,14 @@ fn options(random: &mut Random) -> Options {
         .bottom_compression(if random.one_in(3) { Compression::None } else { Compression::Lz4 })
 }
 
-/// A database at work.
+/// A running workload.
 struct Work<'a> {
     db: Db,
     disk: &'a Watched,
     settings: &'a Settings,
     random: &'a mut Random,
     ledger: &'a Mutex<Ledger>,
-    /// Keeps what it sees, and tables that nobody else needs.
+    /// Keeps old versions and otherwise obsolete tables alive.
     snapshot: Option<Snapshot>,
 }
 
@@ -57,8 +57,8 @@ pub fn open(disk: &Watched, dir: &Path, options: &Options) -> Result<Db> {
     Db::open_on(disk.clone(), dir, options.clone(), Runner::Manual)
 }
 
-/// Opens the database and does so many things with it, until one fails. What it was asked for last
-/// may have happened.
+/// Opens the database and runs `steps` operations, stopping at the first failure. The failed
+/// operation may or may not have been applied.
 pub fn work(
     disk: &Watched,
     settings: &Settings,
@@ -93,8 +93,7 @@ impl Work<'_> {
         }
     }
 
-    /// Kills the process in the midst of something; the machine goes on, and so does another
-    /// process.
+    /// Kills the process during an operation, and reopens the database without a machine crash.
     fn kill(&mut self) -> Result<()> {
         self.disk.kill_after(self.random.below(25));
         let _ = match self.random.below(4) {
@@ -110,10 +109,10 @@ impl Work<'_> {
         self.db = open(self.disk, Path::new(DIR), &options(self.random))?;
         let found = everything(&self.db)?;
         let allowed = self.ledger.lock().unwrap().go_on_after_kill(&found);
-        allowed.map_err(|_| Error::Invalid("a killed process has lost what was acknowledged"))
+        allowed.map_err(|_| Error::Invalid("a process kill lost acknowledged writes"))
     }
 
-    /// A batch, which is entered as begun.
+    /// Builds a batch and records it as started.
     fn batch(&mut self) -> Result<Batch> {
         let mut ops: Ops =
             (0..1 + self.random.below(self.settings.ops)).map(|_| self.op()).collect();
@@ -160,7 +159,7 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Several batches that are written together, and synced if one of them is to be.
+    /// Commits several batches as a group, which is synced if any of them requires it.
     fn group(&mut self) -> Result<()> {
         let mut synced = false;
         self.disk.begin(Activity::Write);
@@ -173,7 +172,7 @@ impl Work<'_> {
         if self.random.one_in(2) {
             assert!(self.db.run_one(), "there is a group to be written");
         }
-        // The last one first, so that whoever waits writes them all.
+        // Wait for the last ticket first, so that the waiter commits them all.
         tickets.into_iter().rev().try_for_each(|ticket| ticket.wait().map(|_| ()))?;
         self.acknowledge(synced);
         Ok(())
@@ -186,8 +185,7 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// One piece of background work. If that was to sync what was written some time ago, all of it
-    /// is durable.
+    /// Runs one unit of background work. If it was an interval sync, all writes are now durable.
     fn background(&mut self) -> Result<()> {
         self.disk.begin(Activity::Work);
         let syncs = self.db.metrics().log_syncs;
@@ -231,7 +229,7 @@ impl Work<'_> {
         for (key, value) in &entries {
             ingest.put(key, value.as_deref().unwrap_or_default())?;
         }
-        // One that is not finished was in vain.
+        // An unfinished ingestion has no effect.
         if self.random.one_in(5) {
             return Ok(());
         }
@@ -250,7 +248,7 @@ impl Work<'_> {
             dir
         };
         self.durable(Activity::Checkpoint, |db| db.checkpoint(&dir))?;
-        self.ledger.lock().unwrap().copies.last_mut().expect("it was entered above").made = true;
+        self.ledger.lock().unwrap().copies.last_mut().expect("the checkpoint was recorded above").made = true;
         Ok(())
     }
 
