@@ -284,7 +284,8 @@ fn split_op<'a>(rest: &mut &'a [u8]) -> Result<(Kind, &'a [u8], &'a [u8]), &'sta
     if !(1..=MAX_KEY).contains(&key_len) {
         return Err("a key is empty or too long");
     }
-    let (key, behind) = rest.split_at_checked(key_len).ok_or("a key extends past the end of its batch")?;
+    let (key, behind) =
+        rest.split_at_checked(key_len).ok_or("a key extends past the end of its batch")?;
     let (value, behind) =
         behind.split_at_checked(value_len).ok_or("a value extends past the end of its batch")?;
     *rest = behind;

@@ -54,7 +54,7 @@ fn disk_with(files: &[(&Path, &[u8])]) -> SimDisk {
     let disk = SimDisk::new(1);
     for (path, bytes) in files {
         let file = disk.create(path).expect("the simulated disk is empty");
-        file.write_all_at(&[bytes], 0).expect("the simulated disk has room");
+        file.write_all_at(&[bytes], 0).expect("the simulated disk has free space");
     }
     disk
 }
@@ -85,7 +85,11 @@ pub fn log_segment(bytes: &[u8]) -> bool {
     assert!(length <= 2 * bytes.len(), "recovered data must not exceed the input");
     let begins = log::beginning(&disk, &path, NUMBER);
     if let (Ok(traces), Ok(Some(begins))) = (log::traces(&disk, &path, NUMBER), begins) {
-        assert_eq!(traces.bytes > 0, begins.is_used, "both scans must agree on whether there are frames");
+        assert_eq!(
+            traces.bytes > 0,
+            begins.is_used,
+            "both scans must agree on whether there are frames"
+        );
         assert!(traces.bytes <= bytes.len() as u64, "frames must lie within the file");
     }
     taken
@@ -102,10 +106,10 @@ pub fn recovery(bytes: &[u8]) -> bool {
     let disk = SimDisk::new(1);
     let edit = Edit { next_file: NUMBER + 3, log_number: NUMBER, ..Edit::default() };
     disk.create_dir(dir).expect("the simulated disk is empty");
-    Manifest::create(&disk, dir, NUMBER + 1, &edit, 0).expect("the simulated disk has room");
+    Manifest::create(&disk, dir, NUMBER + 1, &edit, 0).expect("the simulated disk has free space");
     for (number, log) in numbers.into_iter().zip(forge::logs(numbers, bytes)) {
         let file = disk.create(&names::log(dir, number)).expect("there is no such log yet");
-        file.write_all_at(&[&log], 0).expect("the simulated disk has room");
+        file.write_all_at(&[&log], 0).expect("the simulated disk has free space");
     }
     let options = Options::default().memtable_bytes(4 << 10).cache_bytes(0);
     let entries = |db: &Db| {

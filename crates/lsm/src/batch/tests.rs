@@ -107,7 +107,10 @@ fn malformed_operations_name_their_first_byte() {
         decode(&[1, 1, 0xff, 0xff, 0xff, 0xff, 0x10, 9], 1),
         Err((0, "a length does not fit in 32 bits"))
     );
-    assert_eq!(decode(&[0, 0xff, 0xff, 0xff, 0xff, 0xff, 0], 1), Err((0, "a length varint is unterminated")));
+    assert_eq!(
+        decode(&[0, 0xff, 0xff, 0xff, 0xff, 0xff, 0], 1),
+        Err((0, "a length varint is unterminated"))
+    );
     assert_eq!(decode(&[0, 0x80], 1), Err((0, "a length varint is unterminated")));
     assert_eq!(
         decode(&[0, 1, 9, 0, 1, 9], 1),

@@ -152,7 +152,10 @@ fn what_a_dropped_range_hides_is_rewritten_when_there_is_time() {
     let rewrite = pick(&version, &limits, &busy).unwrap();
     assert_eq!((rewrite.action, numbers(&rewrite.inputs)), (Action::Rewrite, vec![1]));
     busy.reserve(&rewrite);
-    assert!(pick(&version, &limits, &busy).is_none(), "the other table is newer than the dropped range");
+    assert!(
+        pick(&version, &limits, &busy).is_none(),
+        "the other table is newer than the dropped range"
+    );
 }
 
 /// Simulates concurrent compactions on metadata alone until none is due, checking the invariants at

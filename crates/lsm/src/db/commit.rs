@@ -221,7 +221,11 @@ impl Engine {
         let memtable = Arc::new(Memtable::with_room(self.options.memtable_bytes));
         let full = std::mem::replace(&mut log.memtable, memtable.clone());
         let (last, next_log) = (log.writer.last_sequence(), log.writer.number());
-        assert_eq!(full.largest_sequence(), Some(last), "the memtable must contain the last write in the WAL");
+        assert_eq!(
+            full.largest_sequence(),
+            Some(last),
+            "the memtable must contain the last write in the WAL"
+        );
         let sealed = Sealed { memtable: full, last, next_log };
         self.publish(|view| {
             let sealed = std::iter::once(sealed).chain(view.sealed.iter().cloned()).collect();

@@ -39,12 +39,12 @@ impl IngestWriter {
     pub fn put(&mut self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<()> {
         let (key, value) = (key.as_ref(), value.as_ref());
         if key <= self.last.as_slice() {
-            return Err(Error::Invalid(
-                "ingested keys must be non-empty and strictly ascending",
-            ));
+            return Err(Error::Invalid("ingested keys must be non-empty and strictly ascending"));
         }
         if key.len() > crate::MAX_KEY || value.len() > crate::MAX_VALUE {
-            return Err(Error::Invalid("a key must be at most 64 KiB long, and a value at most 1 GiB"));
+            return Err(Error::Invalid(
+                "a key must be at most 64 KiB long, and a value at most 1 GiB",
+            ));
         }
         let (_, table) = match &mut self.staged {
             Some(staged) => staged,

@@ -13,7 +13,7 @@ use crate::table::{TableBuilder, TableOptions};
 use crate::version::manifest::Manifest;
 use crate::version::{Dropped, Edit, FileMeta};
 
-const WORKS: &str = "the simulated disk has room";
+const WORKS: &str = "the simulated disk has free space";
 
 /// Returns valid inputs, each with the name of its target.
 #[must_use]
@@ -165,7 +165,7 @@ fn table(compression: Compression, entries: u64, filter_bits: u8, block_bytes: u
 fn block(table: &[u8]) -> Vec<u8> {
     let footer = &table[table.len() - 48..];
     let data_end =
-        u64::from_le_bytes(footer[..8].try_into().expect("eight bytes are eight bytes")) as usize;
+        u64::from_le_bytes(footer[..8].try_into().expect("the slice has eight bytes")) as usize;
     let (stored, trailer) = table[..data_end].split_at(data_end - 9);
     [&[trailer[4], trailer[0], trailer[1]], stored].concat()
 }

@@ -73,12 +73,14 @@ pub(crate) fn recover(
     let mut claimed = header.synced_upto;
     while let Some(frame) = window.frame(at, number)? {
         if frame.first != next {
-            return Err(
-                window.corruption(at, "a frame's sequence number does not follow the previous frame")
-            );
+            return Err(window
+                .corruption(at, "a frame's sequence number does not follow the previous frame"));
         }
         if frame.synced_upto < claimed {
-            return Err(window.corruption(at, "a frame's durable sequence number is lower than the previous frame's"));
+            return Err(window.corruption(
+                at,
+                "a frame's durable sequence number is lower than the previous frame's",
+            ));
         }
         let Some(operations) = window.operations(at, frame)? else { break };
         let batch = BatchView::decode(&operations[..frame.len as usize], frame.count).map_err(
@@ -97,7 +99,9 @@ pub(crate) fn recover(
     }
     let remains = window.remains(at, next, number)?;
     if remains.durable {
-        return Err(window.corruption(at, "a frame is corrupt although a later frame marks it as durable"));
+        return Err(
+            window.corruption(at, "a frame is corrupt although a later frame marks it as durable")
+        );
     }
     if next <= synced {
         return Err(window.corruption(at, "the WAL ends before the last write known to be durable"));

@@ -293,9 +293,7 @@ fn a_recycled_segment_holds_only_what_was_written_since() {
         assert_eq!(found, numbered(6, &batches[5..][..count as usize]));
         assert_eq!((recovered.last_sequence, recovered.end), (5 + count, End::Clean));
     }
-    assert!(
-        read(&disk, new, 1, 0).unwrap_err().to_string().contains("segment header is corrupt")
-    );
+    assert!(read(&disk, new, 1, 0).unwrap_err().to_string().contains("segment header is corrupt"));
 }
 
 #[test]

@@ -204,7 +204,8 @@ impl Block {
         let at = self.restarts as usize + RESTART * restart as usize;
         let bytes: Option<&[u8; RESTART]> =
             if restart < self.restart_count() { self.bytes[at..].first_chunk() } else { None };
-        let both = u64::from_le_bytes(*bytes.ok_or(Damage("a block's restart point is out of range"))?);
+        let both =
+            u64::from_le_bytes(*bytes.ok_or(Damage("a block's restart point is out of range"))?);
         Ok((both as u32 as usize, (both >> 32) as usize))
     }
 

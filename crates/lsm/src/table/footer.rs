@@ -66,7 +66,11 @@ impl Footer {
         let fits = footer.data_end <= footer.directory.offset
             && ends(footer.directory) == Some(footer.properties.offset)
             && ends(footer.properties) == Some(offset);
-        if fits { Ok(footer) } else { Err(Damage("the section offsets of a table are inconsistent")) }
+        if fits {
+            Ok(footer)
+        } else {
+            Err(Damage("the section offsets of a table are inconsistent"))
+        }
     }
 }
 

@@ -61,8 +61,8 @@ impl Framer {
 
     /// Appends a frame for `raw`, to be written at `offset` in the file. Returns the stored length.
     pub(super) fn append(&mut self, raw: &[u8], offset: u64, into: &mut Vec<u8>) -> u32 {
-        let raw_len = u32::try_from(raw.len())
-            .expect("key and value limits keep a block below 4 GiB");
+        let raw_len =
+            u32::try_from(raw.len()).expect("key and value limits keep a block below 4 GiB");
         let start = into.len();
         let codec = self.compress(raw, into).unwrap_or_else(|| {
             into.truncate(start);
@@ -141,7 +141,9 @@ pub(super) fn open(mut frame: Vec<u8>, file: u64, offset: u64) -> Checked<Vec<u8
         ZSTD => decompress_zstd(stored, &mut raw),
         #[cfg(not(feature = "zstd"))]
         ZSTD => {
-            return Err(Damage("a block is compressed with zstd, but this build lacks the `zstd` feature"));
+            return Err(Damage(
+                "a block is compressed with zstd, but this build lacks the `zstd` feature",
+            ));
         }
         _ => return Err(Damage("the codec of a block is unknown")),
     };

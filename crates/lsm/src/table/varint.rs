@@ -61,7 +61,8 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn number(&mut self) -> Checked<u64> {
-        let (number, next) = get64(self.bytes, self.at).ok_or(Damage("a varint is unterminated"))?;
+        let (number, next) =
+            get64(self.bytes, self.at).ok_or(Damage("a varint is unterminated"))?;
         self.at = next;
         Ok(number)
     }

@@ -77,8 +77,10 @@ impl Check<'_> {
             let directory = &self.layout.directory.separators;
             let (user_key, trailer) = key::split(&self.found.largest);
             if last && directory.compare_whole(number, user_key, trailer).is_lt() {
-                return source
-                    .check(handle.offset, Err(Damage("an entry is past the end of its partition")));
+                return source.check(
+                    handle.offset,
+                    Err(Damage("an entry is past the end of its partition")),
+                );
             }
         }
         Ok(())

@@ -98,7 +98,9 @@ impl Edit {
 }
 
 fn push_count(out: &mut Vec<u8>, count: usize) {
-    out.extend(u32::try_from(count).expect("counts and lengths in an edit fit in 32 bits").to_le_bytes());
+    out.extend(
+        u32::try_from(count).expect("counts and lengths in an edit fit in 32 bits").to_le_bytes(),
+    );
 }
 
 fn push_key(out: &mut Vec<u8>, key: &[u8]) {

@@ -78,7 +78,11 @@ fn what_can_be_read_of_a_damaged_table_is_kept_and_its_file_is_moved() {
     db.compact_range::<str>(..).unwrap();
     assert_eq!(newer(&everything(&db).unwrap()), kept);
     drop(db);
-    assert_eq!(newer(&everything(&without(&disk, &table)).unwrap()), kept, "quarantining is idempotent");
+    assert_eq!(
+        newer(&everything(&without(&disk, &table)).unwrap()),
+        kept,
+        "quarantining is idempotent"
+    );
 }
 
 #[test]

@@ -183,7 +183,10 @@ fn assert_most_are_noticed(noticed_of: &[(String, u64, u64)]) {
         } else if path.ends_with("CURRENT") {
             assert_eq!(noticed, turned);
         } else if path.contains("MANIFEST") {
-            assert!(*noticed > turned * 8 / 10, "{path}: {noticed} of {turned} flips were detected");
+            assert!(
+                *noticed > turned * 8 / 10,
+                "{path}: {noticed} of {turned} flips were detected"
+            );
         }
     }
     assert!(tables >= 3, "there are tables in use");

@@ -29,9 +29,9 @@ use trial::trial;
 use watch::{Activity, Seen};
 
 fn variable(name: &str) -> Option<u64> {
-    std::env::var(name)
-        .ok()
-        .map(|value| value.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {value}")))
+    std::env::var(name).ok().map(|value| {
+        value.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {value}"))
+    })
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn everything_happens_in_the_workloads() {
             let path = call.path.to_string_lossy();
             let in_copy = path.starts_with("copy");
             let what = match (call.operation, call.activity) {
-                (Operation::Rename, _) if path.ends_with(".log") => "a log is used again",
+                (Operation::Rename, _) if path.ends_with(".log") => "a WAL segment is recycled",
                 (Operation::Create, Activity::Ingest) if path.ends_with(".log") => {
                     "an ingestion starts a WAL segment"
                 }
@@ -90,7 +90,9 @@ fn everything_happens_in_the_workloads() {
                 }
                 (Operation::Link, Activity::Checkpoint) if in_copy => "a table is copied",
                 (Operation::Remove, _) if path.ends_with(".table") => "a table is removed",
-                (Operation::Remove, Activity::Open) if path.ends_with(".log") => "a WAL segment is removed",
+                (Operation::Remove, Activity::Open) if path.ends_with(".log") => {
+                    "a WAL segment is removed"
+                }
                 (Operation::Write, Activity::DropRange) if path.contains("MANIFEST") => {
                     "a range is dropped"
                 }

@@ -181,7 +181,11 @@ fn what_is_in_memory_is_told_without_the_disk() {
     db.put("a0002", "second").unwrap();
     db.delete("a0004").unwrap();
     assert!(matches!(db.try_get("a0002").unwrap(), TryGet::Found(value) if value == "second"));
-    assert_eq!(db.try_get("a0004").unwrap(), TryGet::Absent, "the tombstone is newer than the table");
+    assert_eq!(
+        db.try_get("a0004").unwrap(),
+        TryGet::Absent,
+        "the tombstone is newer than the table"
+    );
     assert_eq!(db.get("a0005").unwrap().unwrap(), "first");
     assert!(
         matches!(db.try_get("a0005").unwrap(), TryGet::Found(value) if value == "first"),
@@ -268,7 +272,11 @@ fn a_dropped_range_is_gone_at_once_and_its_room_later() {
     assert_eq!((db.prefix("a").count(), db.prefix("b").count()), (100, 101));
     db.flush().unwrap();
     while db.run_one() {}
-    assert_eq!(db.metrics().dropped_ranges, 0, "a dropped range without remaining entries is removed");
+    assert_eq!(
+        db.metrics().dropped_ranges,
+        0,
+        "a dropped range without remaining entries is removed"
+    );
     assert_eq!(db.metrics().levels.iter().map(|level| level.entries).sum::<u64>(), 201);
     db.drop_range::<str>(..).unwrap();
     assert!(everything(&db).unwrap().is_empty());

@@ -192,11 +192,7 @@ impl<'a> Recovery<'a> {
         if begins.is_some_and(|begins| begins.is_used)
             && next.is_some_and(|next| recovered.last_sequence >= next)
         {
-            return Err(Error::corruption(
-                &path,
-                0,
-                "the WAL segment overlaps the next one",
-            ));
+            return Err(Error::corruption(&path, 0, "the WAL segment overlaps the next one"));
         }
         if self.last > before {
             self.logs.push(number);

@@ -124,5 +124,8 @@ fn what_is_read_at_once_is_what_the_file_holds() {
     if file.read_exact_at_once(&mut some, 7000) {
         assert_eq!(some, bytes[7000..12_000]);
     }
-    assert!(!file.read_exact_at_once(&mut some, 19_000), "the read extends past the end of the file");
+    assert!(
+        !file.read_exact_at_once(&mut some, 19_000),
+        "the read extends past the end of the file"
+    );
 }

@@ -124,7 +124,10 @@ impl User {
             return Err("the recovered batches differ from the written ones".to_owned());
         }
         if last < self.acknowledged {
-            return Err(format!("recovered up to {last}, but {} was acknowledged", self.acknowledged));
+            return Err(format!(
+                "recovered up to {last}, but {} was acknowledged",
+                self.acknowledged
+            ));
         }
         Ok(())
     }

@@ -179,12 +179,18 @@ fn whole_frames_that_make_no_sense_are_corruption() {
     assert_eq!(what(&[good, (second, &[0, 1, b'l'])]), Ok(2));
     for first in [1, 3] {
         let result = what(&[good, (FrameHeader { first, ..frame }, &[0, 1, b'l'])]);
-        assert_eq!(result, Err((88, "a frame's sequence number does not follow the previous frame")));
+        assert_eq!(
+            result,
+            Err((88, "a frame's sequence number does not follow the previous frame"))
+        );
     }
     let third = FrameHeader { first: 3, ..frame };
     let claims = FrameHeader { synced_upto: 1, ..second };
     let result = what(&[good, (claims, &[0, 1, b'l']), (third, &[0, 1, b'm'])]);
-    assert_eq!(result, Err((136, "a frame's durable sequence number is lower than the previous frame's")));
+    assert_eq!(
+        result,
+        Err((136, "a frame's durable sequence number is lower than the previous frame's"))
+    );
     assert_eq!(
         what(&[good, (second, &[7, 1, b'l'])]),
         Err((128, "an operation has an unknown kind"))

@@ -34,7 +34,8 @@ fn speed_of_appending_and_recovering() {
         let seconds = start.elapsed().as_secs_f64();
         let (rate, bytes) = (RECORDS as f64 / seconds / 1e6, writer.bytes() >> 20);
         println!(
-            "append, {group} frames per write, {name} segment: {rate:.2} M frames/s, {bytes} MiB in {seconds:.3} s"
+            "append, {group} frames per write, {name} segment: {rate:.2} M frames/s, {bytes} MiB \
+             in {seconds:.3} s"
         );
         let start = Instant::now();
         writer.sync().unwrap();

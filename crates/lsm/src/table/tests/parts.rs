@@ -110,8 +110,8 @@ fn separators_find_what_a_linear_search_finds() {
         keys.dedup();
         let mut encoder = SeparatorEncoder::default();
         keys.iter().for_each(|(key, trailer)| encoder.push(key, trailer.0, &[]));
-        let decoded =
-            separators::decode(&encoder.finish(), |_| Ok(())).unwrap_or_else(|_| panic!("the separators are valid"));
+        let decoded = separators::decode(&encoder.finish(), |_| Ok(()))
+            .unwrap_or_else(|_| panic!("the separators are valid"));
         assert_eq!(decoded.len(), keys.len());
         for _ in 0..100 {
             let mut target =

@@ -179,7 +179,11 @@ impl Checker<'_> {
         };
         let found = self.read(&db, random)?;
         if !copy.made && !named {
-            return if found.is_empty() { Ok(()) } else { Err("a partial checkpoint is visible".into()) };
+            return if found.is_empty() {
+                Ok(())
+            } else {
+                Err("a partial checkpoint is visible".into())
+            };
         }
         if found != copy.state {
             return Err("the checkpoint has the wrong contents".into());
@@ -212,7 +216,8 @@ fn no_files_too_many(image: &SimDisk, db: &Db, most_logs: usize) -> Result<(), S
     let manifests = count(|name| name.starts_with("MANIFEST-"));
     if there != tables || !(1..=most_logs).contains(&logs) || (manifests, others) != (1, 3) {
         return Err(format!(
-            "expected {tables} tables, WAL segments, a manifest, CURRENT and LOCK, but found {names:?}"
+            "expected {tables} tables, WAL segments, a manifest, CURRENT and LOCK, but found \
+             {names:?}"
         ));
     }
     Ok(())

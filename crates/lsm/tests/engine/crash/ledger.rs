@@ -110,7 +110,8 @@ impl Ledger {
         let mark =
             |model: &Model| model.get(MARK).map(|mark| String::from_utf8_lossy(mark).into_owned());
         Err(format!(
-            "found {} of {} keys with mark {:?}, which is not a state between mark {:?} plus {least} changes and mark {:?}",
+            "found {} of {} keys with mark {:?}, which is not a state between mark {:?} plus \
+             {least} changes and mark {:?}",
             found.len(),
             state.len(),
             mark(found),

@@ -94,9 +94,7 @@ fn crash_everywhere(mend: Mend, seed: u64, lie: Option<Lie>) -> Result<u64, Stri
         match found(&repaired.crash(again)) {
             Ok(found) if found == expected => {}
             Ok(_) => {
-                return Err(format!(
-                    "seed {seed}: a crash after the repair changed the data"
-                ));
+                return Err(format!("seed {seed}: a crash after the repair changed the data"));
             }
             Err(error) => return Err(format!("seed {seed}, a crash after the repair: {error}")),
         }

@@ -14,7 +14,8 @@ fn is_found_out(syncs: &[(&str, Lie)]) {
     let silent: Observer = std::sync::Arc::new(|_| {});
     for (what, lie) in syncs {
         let noticed = (1..=TRIALS).find_map(|seed| trial(seed, Some(*lie), &silent).err());
-        let noticed = noticed.unwrap_or_else(|| panic!("skipping the sync of {what} went undetected"));
+        let noticed =
+            noticed.unwrap_or_else(|| panic!("skipping the sync of {what} went undetected"));
         println!("{what}: {noticed}");
     }
 }
@@ -118,7 +119,9 @@ mod long {
                     && at.activity == Activity::Write
                     && right_after_writing_another(at)
             }),
-            ("the WAL segment after an earlier one", |at| is_log(at) && !at.first && after_another(at)),
+            ("the WAL segment after an earlier one", |at| {
+                is_log(at) && !at.first && after_another(at)
+            }),
             ("the WAL on request (db/commit, sync_log)", |at| {
                 is_log(at) && at.activity == Activity::Sync
             }),

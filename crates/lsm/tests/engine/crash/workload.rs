@@ -248,7 +248,13 @@ impl Work<'_> {
             dir
         };
         self.durable(Activity::Checkpoint, |db| db.checkpoint(&dir))?;
-        self.ledger.lock().unwrap().copies.last_mut().expect("the checkpoint was recorded above").made = true;
+        self.ledger
+            .lock()
+            .unwrap()
+            .copies
+            .last_mut()
+            .expect("the checkpoint was recorded above")
+            .made = true;
         Ok(())
     }
 
