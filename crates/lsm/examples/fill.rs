@@ -55,9 +55,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             continue;
         }
         reads(&db, entries)?;
-        let began = Instant::now();
+        let started = Instant::now();
         db.compact_range::<[u8]>(..)?;
-        println!("full compaction: {:.1} s; {}", began.elapsed().as_secs_f64(), written(&db));
+        println!("full compaction: {:.1} s; {}", started.elapsed().as_secs_f64(), written(&db));
         reads(&db, entries)?;
     }
     let _ = std::fs::remove_dir_all(&dir);
@@ -74,13 +74,13 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     fill(&db, 800_000, 1, Durability::Never)?;
     db.close()?;
     drop(db);
-    let began = Instant::now();
+    let started = Instant::now();
     let db = Db::open(&dir, options)?;
     assert!(db.get(key(1))?.is_some());
     println!(
         "open with {} MiB of WAL, until the first get: {:.0} ms",
         (800_000 * (KEY + VALUE + 44)) >> 20,
-        1e3 * began.elapsed().as_secs_f64()
+        1e3 * started.elapsed().as_secs_f64()
     );
     Ok(())
 }
@@ -150,9 +150,9 @@ fn in_threads(threads: u64, work: &(impl Fn(u64) -> Result<()> + Sync)) -> Resul
 }
 
 fn timed(work: impl FnOnce() -> Result<()>) -> Result<Duration> {
-    let began = Instant::now();
+    let started = Instant::now();
     work()?;
-    Ok(began.elapsed())
+    Ok(started.elapsed())
 }
 
 fn report(what: &str, count: u64, time: Duration) {

@@ -9,14 +9,14 @@ fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO).as_secs()
 }
 
-fn has_ended(value: &[u8]) -> bool {
+fn has_expired(value: &[u8]) -> bool {
     value.first_chunk().is_some_and(|end| u64::from_be_bytes(*end) <= now())
 }
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let dir = tempfile::tempdir()?;
     let filter =
-        |_: &[u8], value: &[u8]| if has_ended(value) { Decision::Remove } else { Decision::Keep };
+        |_: &[u8], value: &[u8]| if has_expired(value) { Decision::Remove } else { Decision::Keep };
     let db = Db::at(dir.path().join("sessions")).compaction_filter(filter).open()?;
 
     for user in 0..10_u64 {

@@ -91,7 +91,7 @@ impl Batch {
         if value.len() > MAX_VALUE {
             return Err(Error::Invalid("a value must be at most 1 GiB long"));
         }
-        self.make_room(key, 1 + 2 * MAX_VARINT + key.len() + value.len())?;
+        self.reserve(key, 1 + 2 * MAX_VARINT + key.len() + value.len())?;
         self.ops.push(Kind::Put as u8);
         push_varint(&mut self.ops, key.len() as u32);
         push_varint(&mut self.ops, value.len() as u32);
@@ -106,7 +106,7 @@ impl Batch {
     /// # Errors
     /// Same as [`Self::put`].
     pub fn delete(&mut self, key: &[u8]) -> Result<()> {
-        self.make_room(key, 1 + MAX_VARINT + key.len())?;
+        self.reserve(key, 1 + MAX_VARINT + key.len())?;
         self.ops.push(Kind::Delete as u8);
         push_varint(&mut self.ops, key.len() as u32);
         self.ops.extend_from_slice(key);
@@ -148,7 +148,7 @@ impl Batch {
     }
 
     /// Checks the size limits and reserves `bytes` of additional capacity.
-    fn make_room(&mut self, key: &[u8], bytes: usize) -> Result<()> {
+    fn reserve(&mut self, key: &[u8], bytes: usize) -> Result<()> {
         if key.is_empty() || key.len() > MAX_KEY {
             return Err(Error::Invalid("a key must be 1 byte to 64 KiB long"));
         }
@@ -276,19 +276,19 @@ impl FusedIterator for Ops<'_> {}
 /// consumed.
 #[inline]
 fn split_op<'a>(rest: &mut &'a [u8]) -> Result<(Kind, &'a [u8], &'a [u8]), &'static str> {
-    let (&kind, behind) = rest.split_first().ok_or("a batch ends before its last operation")?;
-    *rest = behind;
+    let (&kind, tail) = rest.split_first().ok_or("a batch ends before its last operation")?;
+    *rest = tail;
     let kind = Kind::from_byte(kind).ok_or("an operation has an unknown kind")?;
     let key_len = split_varint(rest)?;
     let value_len = if kind == Kind::Put { split_varint(rest)? } else { 0 };
     if !(1..=MAX_KEY).contains(&key_len) {
         return Err("a key is empty or too long");
     }
-    let (key, behind) =
+    let (key, tail) =
         rest.split_at_checked(key_len).ok_or("a key extends past the end of its batch")?;
-    let (value, behind) =
-        behind.split_at_checked(value_len).ok_or("a value extends past the end of its batch")?;
-    *rest = behind;
+    let (value, tail) =
+        tail.split_at_checked(value_len).ok_or("a value extends past the end of its batch")?;
+    *rest = tail;
     Ok((kind, key, value))
 }
 
@@ -304,10 +304,10 @@ fn push_varint(into: &mut Vec<u8>, mut number: u32) {
 #[inline]
 fn split_varint(rest: &mut &[u8]) -> Result<usize, &'static str> {
     let mut number = 0;
-    for (place, byte) in rest.iter().take(MAX_VARINT).enumerate() {
-        number |= u64::from(byte & 0x7f) << (7 * place);
+    for (index, byte) in rest.iter().take(MAX_VARINT).enumerate() {
+        number |= u64::from(byte & 0x7f) << (7 * index);
         if *byte < 0x80 {
-            *rest = &rest[place + 1..];
+            *rest = &rest[index + 1..];
             return u32::try_from(number)
                 .map(|number| number as usize)
                 .map_err(|_| "a length does not fit in 32 bits");

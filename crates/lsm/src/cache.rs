@@ -55,7 +55,7 @@ pub(crate) trait BlockCache: Send + Sync {
     /// Offers an entry to the cache, which may admit it and evict others.
     fn insert(&self, file: u64, offset: u64, cached: Cached);
     /// Returns whether `bytes` more would fit without an eviction.
-    fn has_room(&self, bytes: usize) -> bool;
+    fn has_space(&self, bytes: usize) -> bool;
     /// Removes an entry of a file that will not be read again.
     fn remove(&self, file: u64, offset: u64);
     /// Returns the bytes in use, including pinned memory.

@@ -11,4 +11,4 @@ mod survivors;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use survivors::{Gone, Rules, survivors};
+pub(crate) use survivors::{Discarded, Rules, survivors};

@@ -115,7 +115,7 @@ impl Builder {
     /// revert to an older value, or reappear after a delete. Use this only if you have another copy
     /// of the data, and resync from it before trusting any key.
     pub fn set_aside(mut self, tables: impl IntoIterator<Item = PathBuf>) -> Self {
-        self.opening.aside.extend(tables);
+        self.opening.quarantine.extend(tables);
         self
     }
 
@@ -180,7 +180,7 @@ impl Db {
                 options,
                 runner: Runner::Threads,
                 filter: None,
-                aside: Vec::new(),
+                quarantine: Vec::new(),
                 on_failure: None,
                 on_group: None,
             },
@@ -191,8 +191,8 @@ impl Db {
         let db = Self { owner: Arc::new(Owner { engine, threads: Threads::default() }) };
         let engine = &db.owner.engine;
         if engine.runner == Runner::Threads {
-            let spawn = |name: &str, life: Box<dyn FnOnce() + Send>| {
-                let spawned = db.owner.threads.spawn(name, life);
+            let spawn = |name: &str, body: Box<dyn FnOnce() + Send>| {
+                let spawned = db.owner.threads.spawn(name, body);
                 spawned.map_err(|error| Error::io("start a thread for", &engine.dir, error))
             };
             let writer = engine.clone();
@@ -415,7 +415,7 @@ impl Db {
     /// Returns [`Metrics::cache_bytes`] without the cost of collecting the other metrics.
     #[must_use]
     pub fn cache_bytes(&self) -> u64 {
-        self.engine().home.cache.weight()
+        self.engine().env.cache.weight()
     }
 
     /// Runs one unit of background work, and returns whether there was any. Intended for
@@ -460,7 +460,7 @@ impl Owner {
         self.threads.join();
         // Also wait for flushes and compactions on callers' threads, because they delete WAL
         // segments.
-        engine.jobs.wait_for_rest(|| engine.health.is_poisoned());
+        engine.jobs.wait_until_idle(|| engine.health.is_poisoned());
         let sealed = sealed.and_then(|()| engine.lock_manifest().seal());
         if sealed.is_ok() {
             // Files that cannot be deleted now are deleted on the next open.

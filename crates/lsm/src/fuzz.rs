@@ -16,7 +16,7 @@ use crate::key::{self, Kind};
 use crate::log;
 use crate::table::{self, Reach, Table};
 use crate::version::manifest::{self, Manifest};
-use crate::version::{Edit, File, Home, Version};
+use crate::version::{Edit, File, TableEnv, Version};
 use crate::{Db, Options, Runner, names};
 
 mod forge;
@@ -83,14 +83,15 @@ pub fn log_segment(bytes: &[u8]) -> bool {
     };
     let (taken, _) = (recover(0), recover(5));
     assert!(length <= 2 * bytes.len(), "recovered data must not exceed the input");
-    let begins = log::beginning(&disk, &path, NUMBER);
-    if let (Ok(traces), Ok(Some(begins))) = (log::traces(&disk, &path, NUMBER), begins) {
+    let start = log::segment_start(&disk, &path, NUMBER);
+    if let (Ok(frame_summary), Ok(Some(start))) = (log::frame_summary(&disk, &path, NUMBER), start)
+    {
         assert_eq!(
-            traces.bytes > 0,
-            begins.is_used,
+            frame_summary.bytes > 0,
+            start.is_used,
             "both scans must agree on whether there are frames"
         );
-        assert!(traces.bytes <= bytes.len() as u64, "frames must lie within the file");
+        assert!(frame_summary.bytes <= bytes.len() as u64, "frames must lie within the file");
     }
     taken
 }
@@ -149,10 +150,10 @@ pub fn manifest_file(bytes: &[u8]) -> bool {
         (&names::manifest(dir, NUMBER), bytes),
     ]);
     let Ok(Some(edits)) = manifest::read(&disk, dir) else { return false };
-    let home = Home::new(Arc::new(disk), dir, Arc::new(LruCache::new(0)));
+    let env = TableEnv::new(Arc::new(disk), dir, Arc::new(LruCache::new(0)));
     let mut version = Version::empty();
     for (_, edit) in &edits.edits {
-        let Ok(next) = version.apply(edit, |meta| File::new(meta.clone(), &home)) else {
+        let Ok(next) = version.apply(edit, |meta| File::new(meta.clone(), &env)) else {
             return false;
         };
         version = next;

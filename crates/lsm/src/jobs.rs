@@ -10,11 +10,11 @@ use crate::compaction::pick::Pick;
 
 mod threads;
 
-pub(crate) use threads::{Threads, stand_back};
+pub(crate) use threads::{Threads, lower_priority};
 
 /// Idle workers poll at this interval, because a reader may have released the last reference to
 /// obsolete tables without waking them.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How background work is run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl Jobs {
         self.flush_waits.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn flush_began(&self) {
+    pub(crate) fn on_flush_started(&self) {
         self.flush_waits.store(false, Ordering::Relaxed);
     }
 
@@ -118,7 +118,7 @@ impl Jobs {
 
     /// Waits until no job is running, or until `is_unknown` reports that the job state is
     /// unreliable. No job may start in the meantime.
-    pub(crate) fn wait_for_rest(&self, is_unknown: impl Fn() -> bool) {
+    pub(crate) fn wait_until_idle(&self, is_unknown: impl Fn() -> bool) {
         let mut state = self.state();
         while (state.flushing || !state.busy.is_empty()) && !is_unknown() {
             state = self.progress.wait(state).unwrap_or_else(PoisonError::into_inner);
@@ -152,7 +152,7 @@ impl Jobs {
                 match next(&mut state) {
                     Some(job) => break job,
                     None => {
-                        let waited = self.work.wait_timeout(state, LOOK_AGAIN);
+                        let waited = self.work.wait_timeout(state, POLL_INTERVAL);
                         state = waited.unwrap_or_else(PoisonError::into_inner).0;
                     }
                 }
@@ -168,12 +168,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_closes_waits_for_those_who_do_a_job_themselves() {
+    fn close_waits_for_jobs_on_caller_threads() {
         let jobs = Arc::new(Jobs::default());
         jobs.state().flushing = true;
         jobs.close();
         let other = Arc::clone(&jobs);
-        let closing = std::thread::spawn(move || other.wait_for_rest(|| false));
+        let closing = std::thread::spawn(move || other.wait_until_idle(|| false));
         std::thread::sleep(Duration::from_millis(50));
         assert!(!closing.is_finished());
         jobs.finish(|state| state.flushing = false);

@@ -54,7 +54,7 @@ mod tests;
 pub(crate) use older::Older;
 #[cfg(test)]
 pub(crate) use reader::Recovered;
-pub(crate) use reader::{Beginning, End, Traces, beginning, recover, traces};
+pub(crate) use reader::{End, FrameSummary, SegmentStart, frame_summary, recover, segment_start};
 pub(crate) use writer::{Segment, Writer};
 
 use crate::key::Sequence;

@@ -30,7 +30,7 @@ use tree::Tree;
 use crate::key::{self, Kind, Sequence};
 
 /// A lookup that would skip more newer versions of its key than this uses the tree instead.
-const MOST_PASSED: usize = 256;
+const MAX_SKIPPED_VERSIONS: usize = 256;
 
 /// An in-memory write buffer. Internally, records have the lifetime `'static`, which stands for the
 /// lifetime of the arena: no reference is handed out for longer than the memtable is borrowed.
@@ -56,11 +56,11 @@ pub(crate) struct MemtableWriter<'a> {
 impl Memtable {
     #[cfg(test)]
     pub(crate) fn new() -> Self {
-        Self::with_room(64 << 10)
+        Self::with_capacity(64 << 10)
     }
 
     /// Creates a memtable with an expected size of `bytes`.
-    pub(crate) fn with_room(bytes: usize) -> Self {
+    pub(crate) fn with_capacity(bytes: usize) -> Self {
         Self {
             arena: Mutex::new(Arena::new(bytes)),
             last: Link::default(),
@@ -97,8 +97,9 @@ impl Memtable {
     ) -> Option<(Sequence, Kind, &[u8])> {
         let trailer = key::trailer(at_or_below, Kind::Put);
         let mut versions = self.index.versions(user_key).enumerate();
-        let (_, mut record) = versions
-            .find(|(passed, record)| record.key().1 <= trailer || *passed == MOST_PASSED)?;
+        let (_, mut record) = versions.find(|(passed, record)| {
+            record.key().1 <= trailer || *passed == MAX_SKIPPED_VERSIONS
+        })?;
         if record.key().1 > trailer {
             self.tree.catch_up(&self.last);
             record = self.tree.find(Target { key: user_key, trailer })?;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::compaction::Gone;
+use crate::compaction::Discarded;
 use crate::options::LEVELS;
 
 /// Database metrics: counters since it was opened, and current gauges.
@@ -143,12 +143,12 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
-    pub(crate) fn add_gone(&self, gone: Gone) {
-        self.hidden.add(gone.hidden);
-        self.tombstones.add(gone.tombstones);
-        self.dropped.add(gone.dropped);
-        self.filtered.add(gone.filtered);
-        self.replaced.add(gone.replaced);
+    pub(crate) fn add_discarded(&self, discarded: Discarded) {
+        self.hidden.add(discarded.hidden);
+        self.tombstones.add(discarded.tombstones);
+        self.dropped.add(discarded.dropped);
+        self.filtered.add(discarded.filtered);
+        self.replaced.add(discarded.replaced);
     }
 
     /// Returns the counters as `Metrics`. The caller fills in the gauges.

@@ -60,13 +60,13 @@ impl FileName {
 
 /// An upper bound on file numbers that counting from 1 never reaches. Files with such numbers are
 /// not ours.
-pub(crate) const END_OF_NUMBERS: u64 = 1 << 62;
+pub(crate) const FILE_NUMBER_LIMIT: u64 = 1 << 62;
 
 /// Accepts only the canonical form of a number: digits, zero-padded to six.
 fn parse_number(digits: &str) -> Option<u64> {
     let plain = digits.len() >= 6 && digits.bytes().all(|byte| byte.is_ascii_digit());
     let number = plain.then(|| digits.parse().ok())??;
-    (format!("{number:06}") == digits && number < END_OF_NUMBERS).then_some(number)
+    (format!("{number:06}") == digits && number < FILE_NUMBER_LIMIT).then_some(number)
 }
 
 pub(crate) fn current(dir: &Path) -> PathBuf {
@@ -98,7 +98,7 @@ pub(crate) fn table(dir: &Path, number: u64) -> PathBuf {
 }
 
 /// Returns the quarantine directory.
-pub(crate) fn damaged(dir: &Path) -> PathBuf {
+pub(crate) fn quarantine_dir(dir: &Path) -> PathBuf {
     dir.join("damaged")
 }
 
@@ -107,9 +107,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_says_what_the_file_is() {
+    fn file_names_round_trip() {
         let dir = Path::new("");
-        for number in [1, 999_999, 1_000_000, END_OF_NUMBERS - 1] {
+        for number in [1, 999_999, 1_000_000, FILE_NUMBER_LIMIT - 1] {
             let name = |path: PathBuf| FileName::parse(path.to_str().unwrap());
             assert_eq!(name(log(dir, number)), Some(FileName::Log(number)));
             assert_eq!(name(table(dir, number)), Some(FileName::Table(number)));

@@ -33,8 +33,8 @@
 
 mod block;
 mod builder;
+mod corruption;
 mod cursor;
-mod damage;
 mod directory;
 mod filter;
 mod footer;

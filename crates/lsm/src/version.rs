@@ -20,7 +20,7 @@ mod tests;
 
 pub(crate) use dropped::Dropped;
 pub(crate) use edit::Edit;
-pub(crate) use file::{File, FileMeta, Home};
+pub(crate) use file::{File, FileMeta, TableEnv};
 
 /// Tables of one level.
 pub(crate) type Level = Arc<[Arc<File>]>;

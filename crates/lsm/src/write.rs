@@ -52,11 +52,11 @@ pub(crate) trait Commit {
     /// Commits a group, and returns the sequence number before its first operation.
     fn commit(&self, group: &[Request]) -> Result<Sequence>;
     /// Called after the writers of the last group have been notified.
-    fn told(&self);
+    fn on_group_complete(&self);
     /// Returns the current time, or `None` if the clock must not be read.
     fn time(&self) -> Option<Instant>;
     /// Runs timed work that is due, and returns the delay until the next call. `None` means that
-    /// there is none until [`rouse`](Queue::rouse) is called.
+    /// there is none until [`wake`](Queue::wake) is called.
     fn tick(&self) -> Option<Duration>;
 }
 
@@ -73,16 +73,16 @@ struct State {
     /// The thread that is committing groups.
     leader: Option<ThreadId>,
     /// Whether the WAL thread has a pending wakeup.
-    roused: bool,
+    woken: bool,
     closed: bool,
 }
 
 /// A guard for group commit leadership, which is handed over on drop.
-struct Lead<'a> {
+struct LeaderGuard<'a> {
     queue: &'a Queue,
 }
 
-impl Drop for Lead<'_> {
+impl Drop for LeaderGuard<'_> {
     fn drop(&mut self) {
         self.queue.hand_over();
     }
@@ -107,10 +107,10 @@ impl Queue {
         }
         state.leader = Some(thread::current().id());
         drop(state);
-        let lead = Lead { queue: self };
+        let lead = LeaderGuard { queue: self };
         let own = [Request { batch, durability, since: commit.time(), done: None }];
         let result = commit.commit(&own).map(|before| before + own[0].batch.len() as u64);
-        commit.told();
+        commit.on_group_complete();
         lead.serve(commit, if durability == Durability::Always { 0 } else { ROUNDS });
         result
     }
@@ -128,8 +128,8 @@ impl Queue {
             return Err(closed());
         }
         let done = self.push(&mut state, commit, batch, durability, callback);
-        if state.leader.is_none() && !state.roused {
-            state.roused = true;
+        if state.leader.is_none() && !state.woken {
+            state.woken = true;
             // Unlock first, or the WAL thread would preempt this one only to block on the lock.
             drop(state);
             self.idle.notify_one();
@@ -149,13 +149,13 @@ impl Queue {
         if state.leader.is_none() && !done.is_done() {
             state.leader = Some(thread::current().id());
             drop(state);
-            Lead { queue: self }.serve(commit, ROUNDS);
+            LeaderGuard { queue: self }.serve(commit, ROUNDS);
         } else {
             // Register under the queue lock, which the leader holds when it looks for a successor.
-            done.stage().waits = Some(thread::current().id());
+            done.stage().waiter = Some(thread::current().id());
             drop(state);
             if done.wait_or_lead(soon) {
-                Lead { queue: self }.serve(commit, ROUNDS);
+                LeaderGuard { queue: self }.serve(commit, ROUNDS);
             }
         }
         done.result().expect("the leader has committed the whole queue")
@@ -169,7 +169,7 @@ impl Queue {
         }
         state.leader = Some(thread::current().id());
         drop(state);
-        Lead { queue: self }.serve(commit, ROUNDS);
+        LeaderGuard { queue: self }.serve(commit, ROUNDS);
         true
     }
 
@@ -199,7 +199,7 @@ impl Queue {
             // An active leader checks for remaining work itself, and wakes this thread if there is
             // any.
             let has_work = |state: &State| state.leader.is_none() && !state.pending.is_empty();
-            if !has_work(&state) && !state.closed && !state.roused {
+            if !has_work(&state) && !state.closed && !state.woken {
                 state = match again {
                     Some(time) => {
                         self.idle
@@ -210,11 +210,11 @@ impl Queue {
                     None => self.idle.wait(state).unwrap_or_else(PoisonError::into_inner),
                 };
             }
-            state.roused = false;
+            state.woken = false;
             if has_work(&state) {
                 state.leader = Some(thread::current().id());
                 drop(state);
-                Lead { queue: self }.serve(commit, ROUNDS);
+                LeaderGuard { queue: self }.serve(commit, ROUNDS);
             } else if state.closed {
                 return;
             }
@@ -222,8 +222,8 @@ impl Queue {
     }
 
     /// Wakes the WAL thread to check for timed work.
-    pub(crate) fn rouse(&self) {
-        self.state().roused = true;
+    pub(crate) fn wake(&self) {
+        self.state().woken = true;
         self.idle.notify_one();
     }
 
@@ -244,14 +244,14 @@ impl Queue {
     /// Passes leadership to a writer that is waiting in the queue, or else to the WAL thread.
     fn hand_over(&self) {
         let mut state = self.state();
-        state.leader = state.pending.iter().find_map(|request| request.done.as_ref()?.appoint());
+        state.leader = state.pending.iter().find_map(|request| request.done.as_ref()?.promote());
         if state.leader.is_some() {
             return;
         }
         if state.closed {
             self.idle.notify_all();
-        } else if !state.pending.is_empty() && !state.roused {
-            state.roused = true;
+        } else if !state.pending.is_empty() && !state.woken {
+            state.woken = true;
             self.idle.notify_one();
         }
     }
@@ -261,7 +261,7 @@ impl Queue {
     }
 }
 
-impl Lead<'_> {
+impl LeaderGuard<'_> {
     /// Commits up to `rounds` groups, stopping early when the queue is empty or after a synced
     /// group.
     fn serve(self, commit: &impl Commit, rounds: usize) {
@@ -283,7 +283,7 @@ impl Lead<'_> {
                     group.iter_mut().for_each(|request| request.complete(Err(error.clone())))
                 }
             }
-            commit.told();
+            commit.on_group_complete();
             if synced {
                 break;
             }

@@ -49,7 +49,7 @@ struct Input {
     operations: Vec<Operation>,
 }
 
-struct Life {
+struct Harness {
     disk: SimDisk,
     options: Options,
     db: Db,
@@ -72,7 +72,7 @@ fn open(disk: &SimDisk, dir: &Path, options: &Options) -> Db {
         .expect("the database opens after any crash")
 }
 
-impl Life {
+impl Harness {
     fn state(&self) -> &Model {
         self.states.last().expect("there is a durable state")
     }
@@ -224,11 +224,11 @@ libfuzzer_sys::fuzz_target!(|input: Input| {
         .l0_stop(8);
     let disk = SimDisk::new(1);
     let db = open(&disk, Path::new("db"), &options);
-    let mut life =
-        Life { disk, options, db, states: vec![Model::new()], snapshot: None, copies: 0 };
+    let mut harness =
+        Harness { disk, options, db, states: vec![Model::new()], snapshot: None, copies: 0 };
     for operation in input.operations {
-        life.perform(operation).expect("the disk has no faults");
+        harness.perform(operation).expect("the disk has no faults");
     }
-    assert_eq!(all(&life.db), *life.state());
-    life.db.verify().expect("the tables are intact");
+    assert_eq!(all(&harness.db), *harness.state());
+    harness.db.verify().expect("the tables are intact");
 });

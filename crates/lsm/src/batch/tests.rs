@@ -33,7 +33,7 @@ fn written() -> impl Strategy<Value = Vec<Written>> {
 
 proptest! {
     #[test]
-    fn what_is_put_in_comes_out_in_order(written in written()) {
+    fn operations_round_trip_in_order(written in written()) {
         let batch = batch_of(&written);
         prop_assert_eq!(listed(&batch), &written[..]);
         prop_assert_eq!((batch.len(), batch.is_empty()), (written.len(), written.is_empty()));
@@ -58,7 +58,7 @@ proptest! {
 }
 
 #[test]
-fn the_encoding_stays_what_it_is() {
+fn the_encoding_is_stable() {
     let mut batch = Batch::with_capacity(100);
     batch.put(b"key", &[7; 200]).unwrap();
     batch.delete(b"k").unwrap();
@@ -124,7 +124,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn the_largest_values_are_taken_and_larger_ones_are_not() {
+    fn values_over_the_size_limit_are_rejected() {
         let value = vec![0; MAX_VALUE + 1];
         let mut batch = Batch::new();
         assert!(matches!(

@@ -85,7 +85,7 @@ impl BlockCache for LruCache {
         self.entries().insert((file, offset), cached);
     }
 
-    fn has_room(&self, bytes: usize) -> bool {
+    fn has_space(&self, bytes: usize) -> bool {
         let entries = self.entries();
         entries.weight + bytes as u64 <= entries.capacity
     }
@@ -103,7 +103,7 @@ impl BlockCache for LruCache {
     }
 
     fn unpin(&self, bytes: u64) {
-        self.pins.give_back(bytes);
+        self.pins.release(bytes);
     }
 
     fn reads(&self) -> &Arc<Reads> {

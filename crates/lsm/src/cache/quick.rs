@@ -68,7 +68,7 @@ impl BlockCache for QuickCache {
         self.entries.insert((file, offset), cached);
     }
 
-    fn has_room(&self, bytes: usize) -> bool {
+    fn has_space(&self, bytes: usize) -> bool {
         self.entries.weight() + bytes as u64 <= self.offered_bytes
     }
 
@@ -85,7 +85,7 @@ impl BlockCache for QuickCache {
     }
 
     fn unpin(&self, bytes: u64) {
-        self.pins.give_back(bytes);
+        self.pins.release(bytes);
     }
 
     fn reads(&self) -> &Arc<Reads> {

@@ -7,7 +7,7 @@ use super::*;
 use crate::table::tests::some_block;
 
 #[test]
-fn the_least_recently_used_goes_first() {
+fn the_least_recently_used_entry_is_evicted() {
     let weight = Cached::Block(some_block(4000)).weight() as u64;
     // One eighth is reserved for pinned memory.
     let cache = LruCache::new(weight * 3 * 8 / 7 + 8);
@@ -27,7 +27,7 @@ fn the_least_recently_used_goes_first() {
 }
 
 #[test]
-fn what_is_larger_than_the_cache_is_not_held() {
+fn an_entry_larger_than_the_cache_is_not_admitted() {
     let cache = LruCache::new(1000);
     cache.insert(1, 0, Cached::Block(some_block(4000)));
     assert_eq!(cache.weight(), 0);

@@ -19,7 +19,7 @@ struct Reserved {
 impl Busy {
     /// Returns whether a compaction of user keys `first..=last` between `levels` would conflict
     /// with a running one.
-    pub(crate) fn meets(&self, levels: [usize; 2], first: &[u8], last: &[u8]) -> bool {
+    pub(crate) fn conflicts(&self, levels: [usize; 2], first: &[u8], last: &[u8]) -> bool {
         self.ranges.iter().any(|reserved| {
             let same_level = reserved.levels.iter().any(|level| levels.contains(level));
             // L0 tables are compacted together, so only one L0 compaction runs at a time.
@@ -30,9 +30,9 @@ impl Busy {
 
     /// Reserves the range of a compaction and returns the reservation ID.
     pub(crate) fn reserve(&mut self, pick: &Pick) -> u64 {
-        let (first, last) = pick.hull();
+        let (first, last) = pick.key_range();
         debug_assert!(
-            !self.meets([pick.level, pick.output], first, last),
+            !self.conflicts([pick.level, pick.output], first, last),
             "a picked compaction must not conflict with a running one"
         );
         self.reserve_together(pick)
@@ -41,7 +41,7 @@ impl Busy {
     /// Reserves one of several picks that form a single operation, and may therefore overlap each
     /// other.
     pub(crate) fn reserve_together(&mut self, pick: &Pick) -> u64 {
-        let (levels, (first, last)) = ([pick.level, pick.output], pick.hull());
+        let (levels, (first, last)) = ([pick.level, pick.output], pick.key_range());
         self.last += 1;
         self.ranges.push(Reserved {
             id: self.last,

@@ -10,7 +10,7 @@ use crate::table::{TableBuilder, TableMeta};
 use crate::version::{File, FileMeta};
 
 /// Limits at which the output is split into tables.
-pub(crate) struct Cuts<'a> {
+pub(crate) struct SplitLimits<'a> {
     /// Target table size.
     pub(crate) table_bytes: u64,
     /// The tables of the level below, in key order. An output table may overlap `overlap` bytes of
@@ -23,7 +23,7 @@ pub(crate) struct Cuts<'a> {
 
 /// Writes a sequence of output tables.
 pub(crate) struct Outputs<'a, B: FnMut() -> Result<(u64, TableBuilder)>> {
-    cuts: Cuts<'a>,
+    splits: SplitLimits<'a>,
     /// Creates a table with a new file number.
     begin: B,
     current: Option<(u64, TableBuilder)>,
@@ -37,9 +37,9 @@ pub(crate) struct Outputs<'a, B: FnMut() -> Result<(u64, TableBuilder)>> {
 }
 
 impl<'a, B: FnMut() -> Result<(u64, TableBuilder)>> Outputs<'a, B> {
-    pub(crate) fn new(cuts: Cuts<'a>, begin: B) -> Self {
+    pub(crate) fn new(splits: SplitLimits<'a>, begin: B) -> Self {
         Self {
-            cuts,
+            splits,
             begin,
             current: None,
             last: Vec::new(),
@@ -54,14 +54,14 @@ impl<'a, B: FnMut() -> Result<(u64, TableBuilder)>> Outputs<'a, B> {
         let (user_key, _) = key::split(internal);
         if self.last != user_key {
             while let Some(file) =
-                self.cuts.below.get(self.passed).filter(|file| file.meta.last() < user_key)
+                self.splits.below.get(self.passed).filter(|file| file.meta.last() < user_key)
             {
                 self.overlapped += file.meta.size;
                 self.passed += 1;
             }
-            let full = |table: &TableBuilder| table.size() >= self.cuts.table_bytes;
+            let full = |table: &TableBuilder| table.size() >= self.splits.table_bytes;
             if self.current.as_ref().is_some_and(|(_, table)| full(table))
-                || self.overlapped > self.cuts.overlap
+                || self.overlapped > self.splits.overlap
             {
                 self.close()?;
             }
@@ -85,7 +85,7 @@ impl<'a, B: FnMut() -> Result<(u64, TableBuilder)>> Outputs<'a, B> {
 
     fn close(&mut self) -> Result<()> {
         if let Some((number, table)) = self.current.take() {
-            self.done.push(file_meta(number, table.finish()?, self.cuts.cleaned));
+            self.done.push(file_meta(number, table.finish()?, self.splits.cleaned));
         }
         Ok(())
     }

@@ -86,7 +86,7 @@ pub(crate) struct Pick {
     /// Tables one level below `output` that overlap `inputs` or `next`, in key order.
     pub(crate) grandparents: Vec<Arc<File>>,
     /// Whether the only purpose is to reclaim space.
-    pub(crate) is_to_shrink: bool,
+    pub(crate) reclaims_space: bool,
 }
 
 impl Pick {
@@ -96,13 +96,13 @@ impl Pick {
     }
 
     /// Returns the smallest and largest user key of the inputs.
-    pub(crate) fn hull(&self) -> (&[u8], &[u8]) {
-        hull(self.files()).expect("a compaction has tables")
+    pub(crate) fn key_range(&self) -> (&[u8], &[u8]) {
+        key_range(self.files()).expect("a compaction has tables")
     }
 }
 
 /// Returns the smallest and largest user key of `files`.
-fn hull<'a>(files: impl Iterator<Item = &'a Arc<File>>) -> Option<(&'a [u8], &'a [u8])> {
+fn key_range<'a>(files: impl Iterator<Item = &'a Arc<File>>) -> Option<(&'a [u8], &'a [u8])> {
     files
         .map(|file| (file.meta.first(), file.meta.last()))
         .reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
@@ -122,7 +122,7 @@ pub(crate) fn pick(version: &Version, limits: &Limits, busy: &Busy) -> Option<Pi
     let chosen = chosen.or_else(|| pick_hidden(version, busy));
     chosen.or_else(|| {
         let pick = limits.shrinks.then(|| pick_shrinking(version, limits, busy)).flatten();
-        pick.map(|pick| Pick { is_to_shrink: true, ..pick })
+        pick.map(|pick| Pick { reclaims_space: true, ..pick })
     })
 }
 
@@ -187,10 +187,10 @@ fn downward(
     output: usize,
     inputs: Vec<Arc<File>>,
 ) -> Option<Pick> {
-    let (first, last) = hull(inputs.iter())?;
+    let (first, last) = key_range(inputs.iter())?;
     let next: Vec<_> = version.overlapping(output, first, last).cloned().collect();
-    let (first, last) = hull(inputs.iter().chain(&next)).expect("there are inputs");
-    if busy.meets([level, output], first, last) {
+    let (first, last) = key_range(inputs.iter().chain(&next)).expect("there are inputs");
+    if busy.conflicts([level, output], first, last) {
         return None;
     }
     let grandparents: Vec<_> = match output + 1 {
@@ -202,7 +202,7 @@ fn downward(
         inputs.iter().any(|file| version.dropped.iter().any(|range| hides(range, &file.meta)));
     let moves = next.is_empty() && inputs.len() == 1 && overlap <= limits.overlap() && !hidden;
     let action = if moves { Action::Move } else { Action::Merge };
-    Some(Pick { action, level, output, inputs, next, grandparents, is_to_shrink: false })
+    Some(Pick { action, level, output, inputs, next, grandparents, reclaims_space: false })
 }
 
 /// Picks a table with entries in a dropped range.
@@ -212,7 +212,7 @@ fn pick_hidden(version: &Version, busy: &Busy) -> Option<Pick> {
     }
     let hidden = |file: &File| version.dropped.iter().any(|range| hides(range, &file.meta));
     let free = |(level, file): &(usize, &Arc<File>)| {
-        !busy.meets([*level; 2], file.meta.first(), file.meta.last())
+        !busy.conflicts([*level; 2], file.meta.first(), file.meta.last())
     };
     let (level, file) = version.files().filter(|(_, file)| hidden(file)).find(free)?;
     Some(rewrite(level, file.clone()))
@@ -242,7 +242,7 @@ fn shrinks(version: &Version, level: usize, files: &[Arc<File>]) -> bool {
             (size + file.meta.size, entries + file.meta.entries)
         })
     };
-    let Some((first, last)) = hull(files.iter()) else { return false };
+    let Some((first, last)) = key_range(files.iter()) else { return false };
     let below = (level + 1..LEVELS).map(|below| sum(&mut version.overlapping(below, first, last)));
     let Some((size_below, entries_below)) = below.into_iter().find(|it| it.1 > 0) else {
         return false;
@@ -256,7 +256,7 @@ fn shrinks(version: &Version, level: usize, files: &[Arc<File>]) -> bool {
 /// Builds a compaction that rewrites one table within its level.
 pub(crate) fn rewrite(level: usize, file: Arc<File>) -> Pick {
     let (action, inputs, next, grandparents) = (Action::Rewrite, vec![file], vec![], vec![]);
-    Pick { action, level, output: level, inputs, next, grandparents, is_to_shrink: false }
+    Pick { action, level, output: level, inputs, next, grandparents, reclaims_space: false }
 }
 
 /// Builds a compaction of all tables in `level` that overlap a user key range, into the next level
@@ -269,7 +269,7 @@ pub(crate) fn pick_range(
     level: usize,
     first: &[u8],
     last: Option<&[u8]>,
-) -> Option<Result<Pick, Meets>> {
+) -> Option<Result<Pick, Conflict>> {
     let wanted = |file: &&Arc<File>| {
         file.meta.last() >= first && last.is_none_or(|last| file.meta.first() <= last)
     };
@@ -282,9 +282,9 @@ pub(crate) fn pick_range(
     }
     let output = (level + 1).max(limits.base);
     let pick = downward(version, limits, busy, level, output, inputs);
-    Some(pick.ok_or(Meets))
+    Some(pick.ok_or(Conflict))
 }
 
 /// The compaction conflicts with a running one.
 #[derive(Debug)]
-pub(crate) struct Meets;
+pub(crate) struct Conflict;

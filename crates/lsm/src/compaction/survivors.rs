@@ -22,7 +22,7 @@ pub(crate) struct Rules<'a> {
 
 /// Counts of discarded entries, by reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Gone {
+pub(crate) struct Discarded {
     pub(crate) hidden: u64,
     pub(crate) tombstones: u64,
     pub(crate) dropped: u64,
@@ -38,8 +38,8 @@ pub(crate) fn survivors(
     rules: &Rules<'_>,
     mut lowest: impl FnMut(&[u8]) -> bool,
     mut each: impl FnMut(&[u8], &[u8]) -> Result<()>,
-) -> Result<Gone> {
-    let mut gone = Gone::default();
+) -> Result<Discarded> {
+    let mut discarded = Discarded::default();
     let mut current: Vec<u8> = Vec::new();
     let mut tombstone: Vec<u8> = Vec::new();
     // Index of the oldest snapshot that can see the previous version of the current key.
@@ -57,9 +57,9 @@ pub(crate) fn survivors(
         let viewer = rules.snapshots.partition_point(|snapshot| *snapshot < sequence);
         let oldest = viewer == 0;
         if seen == Some(viewer) && viewer < rules.snapshots.len() {
-            gone.hidden += 1;
+            discarded.hidden += 1;
         } else if covered(rules.dropped, user_key, sequence) {
-            gone.dropped += 1;
+            discarded.dropped += 1;
         } else {
             seen = Some(viewer);
             let decision = match rules.filter {
@@ -72,11 +72,11 @@ pub(crate) fn survivors(
             };
             match decision {
                 Decision::Keep if kind == Kind::Delete && oldest && lowest(user_key) => {
-                    gone.tombstones += 1
+                    discarded.tombstones += 1
                 }
                 Decision::Keep => each(internal, value)?,
                 Decision::Remove => {
-                    gone.filtered += 1;
+                    discarded.filtered += 1;
                     if !(oldest && lowest(user_key)) {
                         tombstone.clear();
                         key::encode(user_key, sequence, Kind::Delete, &mut tombstone);
@@ -89,12 +89,12 @@ pub(crate) fn survivors(
                     ));
                 }
                 Decision::Replace(value) => {
-                    gone.replaced += 1;
+                    discarded.replaced += 1;
                     each(internal, &value)?;
                 }
             }
         }
         cursor.next()?;
     }
-    Ok(gone)
+    Ok(discarded)
 }

@@ -12,10 +12,10 @@ use crate::disk::sim::{SimDisk, random::Random};
 use crate::key::{self, Kind, Sequence};
 use crate::memtable::Memtable;
 use crate::options::{LAST_LEVEL, LEVELS, Options};
-use crate::version::{Dropped, Edit, File, FileMeta, Home, Version};
+use crate::version::{Dropped, Edit, File, FileMeta, TableEnv, Version};
 
-fn home() -> Arc<Home> {
-    Home::new(Arc::new(SimDisk::new(1)), Path::new(""), Arc::new(LruCache::new(0)))
+fn env() -> Arc<TableEnv> {
+    TableEnv::new(Arc::new(SimDisk::new(1)), Path::new(""), Arc::new(LruCache::new(0)))
 }
 
 fn meta(number: u64, first: u64, last: u64, size: u64) -> FileMeta {
@@ -39,9 +39,9 @@ fn meta(number: u64, first: u64, last: u64, size: u64) -> FileMeta {
 }
 
 fn version(files: &[(usize, FileMeta)]) -> Version {
-    let home = home();
+    let env = env();
     let edit = Edit { added: files.to_vec(), ..Edit::default() };
-    Version::empty().apply(&edit, |meta| File::new(meta.clone(), &home)).unwrap()
+    Version::empty().apply(&edit, |meta| File::new(meta.clone(), &env)).unwrap()
 }
 
 fn options() -> Options {
@@ -65,7 +65,7 @@ fn nothing_is_compacted_while_all_levels_are_small() {
 }
 
 #[test]
-fn deletions_go_down_by_themselves_to_what_they_delete() {
+fn tombstones_are_pushed_down_automatically() {
     let deletions = |number, entries| FileMeta { entries, ..meta(number, 0, 9, 900) };
     let below = (LAST_LEVEL, meta(9, 0, 9, 9_000));
     let picked = |files: &[(usize, FileMeta)]| {
@@ -85,7 +85,7 @@ fn deletions_go_down_by_themselves_to_what_they_delete() {
 }
 
 #[test]
-fn flushed_tables_go_together_into_the_first_level_in_use() {
+fn l0_is_compacted_into_the_base_level() {
     let flushed = (1..=4).map(|number| (0, meta(number, number, number + 2, 100)));
     let all: Vec<_> = flushed
         .chain([(LAST_LEVEL, meta(9, 3, 4, 100)), (LAST_LEVEL, meta(10, 7, 9, 100))])
@@ -107,7 +107,7 @@ fn flushed_tables_go_together_into_the_first_level_in_use() {
 }
 
 #[test]
-fn the_table_with_the_least_to_rewrite_is_taken() {
+fn the_table_with_the_smallest_overlap_ratio_is_picked() {
     let files = [
         (5, meta(1, 0, 9, 5_000)),
         (5, meta(2, 20, 29, 5_000)),
@@ -132,7 +132,7 @@ fn the_table_with_the_least_to_rewrite_is_taken() {
 }
 
 #[test]
-fn a_table_that_overlaps_nothing_is_moved_unless_something_in_it_is_hidden() {
+fn a_trivial_move_requires_no_overlap_and_no_dropped_entries() {
     let files = [(5, meta(1, 0, 9, 11_000)), (LAST_LEVEL, meta(11, 20, 29, 50_000))];
     let mut version = version(&files);
     let limits = Limits::new(&options(), &version);
@@ -143,7 +143,7 @@ fn a_table_that_overlaps_nothing_is_moved_unless_something_in_it_is_hidden() {
 }
 
 #[test]
-fn what_a_dropped_range_hides_is_rewritten_when_there_is_time() {
+fn tables_with_dropped_entries_are_rewritten_when_idle() {
     let mut version =
         version(&[(LAST_LEVEL, meta(1, 0, 9, 100)), (LAST_LEVEL, meta(20, 20, 29, 100))]);
     version.dropped = [Dropped { id: 1, start: Box::from(*b"0005"), end: None, upto: 7 }].into();
@@ -161,11 +161,11 @@ fn what_a_dropped_range_hides_is_rewritten_when_there_is_time() {
 /// Simulates concurrent compactions on metadata alone until none is due, checking the invariants at
 /// each step.
 #[test]
-fn compactions_that_run_at_once_never_meet_and_come_to_an_end() {
+fn concurrent_compactions_never_conflict_and_terminate() {
     for seed in 0..200 {
         let mut random = Random::new(seed, 1);
-        let home = home();
-        let file = |meta: &FileMeta| File::new(meta.clone(), &home);
+        let env = env();
+        let file = |meta: &FileMeta| File::new(meta.clone(), &env);
         let (mut version, mut number) = (Version::empty(), 0);
         let (mut busy, mut running): (Busy, Vec<(u64, Pick)>) = Default::default();
         let mut steps = 0;
@@ -208,7 +208,7 @@ fn compactions_that_run_at_once_never_meet_and_come_to_an_end() {
                     }
                 };
                 if done.action != Action::Move {
-                    let (first, last) = done.hull();
+                    let (first, last) = done.key_range();
                     whole.smallest = [first, &[0; 8]].concat().into();
                     whole.largest = [last, &[0; 8]].concat().into();
                 }
@@ -228,7 +228,7 @@ fn compactions_that_run_at_once_never_meet_and_come_to_an_end() {
 
 /// Every snapshot must see the same values before and after a compaction.
 #[test]
-fn what_survives_looks_the_same_to_every_snapshot() {
+fn compaction_preserves_every_snapshot() {
     for seed in 0..500 {
         let mut random = Random::new(seed, 2);
         let memtable = Arc::new(Memtable::new());
@@ -273,12 +273,13 @@ fn what_survives_looks_the_same_to_every_snapshot() {
             left.insert((key.to_vec(), trailer >> 8), put.then(|| value.to_vec()));
             Ok(())
         };
-        let gone = survivors(&mut cursor, &rules, |_| lowest, each).unwrap();
+        let discarded = survivors(&mut cursor, &rules, |_| lowest, each).unwrap();
         // An entry that the filter removed may remain as a tombstone.
-        let others = gone.hidden + gone.dropped + gone.tombstones + left.len() as u64;
+        let others =
+            discarded.hidden + discarded.dropped + discarded.tombstones + left.len() as u64;
         assert!(
-            others <= 60 && others + gone.filtered >= 60,
-            "seed {seed}: {gone:?}, {} are left",
+            others <= 60 && others + discarded.filtered >= 60,
+            "seed {seed}: {discarded:?}, {} are left",
             left.len()
         );
         type Versions = BTreeMap<(Vec<u8>, Sequence), Option<Vec<u8>>>;
@@ -304,7 +305,7 @@ fn what_survives_looks_the_same_to_every_snapshot() {
 }
 
 #[test]
-fn levels_are_counted_from_where_there_is_something() {
+fn the_base_level_is_the_highest_non_empty_level() {
     let version = version(&[(2, meta(1, 0, 9, 100))]);
     let limits = Limits::new(&options(), &version);
     assert_eq!(limits.base, 2, "newer data must not end up below older data");

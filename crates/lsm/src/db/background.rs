@@ -6,13 +6,13 @@ use std::time::Instant;
 use super::engine::{Engine, lock};
 use super::read::cursors;
 use super::read::views::Sealed;
-use crate::compaction::outputs::{Cuts, Outputs};
+use crate::compaction::outputs::{Outputs, SplitLimits};
 use crate::compaction::pick::{Action, Pick, pick};
 use crate::compaction::{Rules, survivors};
 use crate::cursor::Cursor;
 use crate::error::{Error, Result};
 use crate::iter::MergeCursor;
-use crate::jobs::{Job, Runner, State, stand_back};
+use crate::jobs::{Job, Runner, State, lower_priority};
 use crate::key::Sequence;
 use crate::names;
 use crate::options::LEVELS;
@@ -21,9 +21,9 @@ use crate::version::{FileMeta, Version};
 
 /// Once obsolete tables exceed this size, deleting them takes priority over compaction. Otherwise a
 /// compaction backlog could fill the disk with them.
-const MOST_GARBAGE: u64 = 4 << 20;
+const MAX_OBSOLETE_BYTES: u64 = 4 << 20;
 /// A compaction checks for shutdown, pending flushes and its rate limit at this interval.
-const ENTRIES_BETWEEN_LOOKS: u32 = 128;
+const ENTRIES_PER_PAUSE: u32 = 128;
 
 impl Engine {
     /// Claims the most urgent job that is not already running.
@@ -34,11 +34,11 @@ impl Engine {
         let view = self.views.load();
         if !state.flushing && !view.sealed.is_empty() {
             state.flushing = true;
-            self.jobs.flush_began();
+            self.jobs.on_flush_started();
             return Some(Job::Flush);
         }
-        let garbage = self.home.garbage_bytes();
-        if garbage > MOST_GARBAGE {
+        let garbage = self.env.garbage_bytes();
+        if garbage > MAX_OBSOLETE_BYTES {
             return Some(Job::Clean);
         }
         if let Some(pick) = pick(&view.version, &self.limits(&view.version), &state.busy) {
@@ -51,9 +51,9 @@ impl Engine {
     /// The main loop of a worker thread.
     pub(crate) fn work(&self) {
         /// Poisons the database if the worker panics, so that no thread waits for it forever.
-        struct Alarm<'a>(&'a Engine);
+        struct PanicGuard<'a>(&'a Engine);
 
-        impl Drop for Alarm<'_> {
+        impl Drop for PanicGuard<'_> {
             fn drop(&mut self) {
                 if std::thread::panicking() {
                     self.0.poison(&Error::Poisoned("a background thread panicked".into()));
@@ -61,8 +61,8 @@ impl Engine {
             }
         }
 
-        let _alarm = Alarm(self);
-        stand_back();
+        let _panic_guard = PanicGuard(self);
+        lower_priority();
         self.jobs.serve(|state| self.next_job(state), |job| self.perform(job));
     }
 
@@ -102,7 +102,7 @@ impl Engine {
                 self.jobs.wait_for_more(finished);
             } else if pending() {
                 state.flushing = true;
-                self.jobs.flush_began();
+                self.jobs.on_flush_started();
                 drop(state);
                 self.flush_oldest().inspect_err(|error| self.poison(error))?;
             }
@@ -139,11 +139,12 @@ impl Engine {
     }
 
     fn flush(&self, sealed: &Sealed) -> Result<()> {
-        let (began, bytes) = (self.now(), sealed.memtable.bytes() as u64);
+        let (started_at, bytes) = (self.now(), sealed.memtable.bytes() as u64);
         let version = self.views.load().version.clone();
         let mut cursor = sealed.memtable.sorted();
-        let cuts = Cuts { table_bytes: u64::MAX, below: &[], overlap: u64::MAX, cleaned: 0 };
-        let tables = self.write_tables(&mut cursor, &version, 0, cuts, |_| false, |_| Ok(()))?;
+        let splits =
+            SplitLimits { table_bytes: u64::MAX, below: &[], overlap: u64::MAX, cleaned: 0 };
+        let tables = self.write_tables(&mut cursor, &version, 0, splits, |_| false, |_| Ok(()))?;
         self.counters.flushes.add(1);
         self.install(
             |_, edit| {
@@ -152,20 +153,20 @@ impl Engine {
             },
             Some(sealed),
         )?;
-        self.note_drained(began, bytes);
+        self.note_drained(started_at, bytes);
         self.retire_logs(sealed.next_log)
     }
 
     /// Runs a compaction and releases its reservation.
     pub(crate) fn compact(&self, pick: &Pick, reservation: u64) -> Result<()> {
-        let began = self.now();
+        let started_at = self.now();
         let compacted = match pick.action {
             Action::Move => self.move_down(pick),
             Action::Merge | Action::Rewrite => self.merge(pick),
         };
         self.jobs.finish(|state| state.busy.release(reservation));
         if pick.level == 0 && compacted.is_ok() {
-            self.note_drained(began, pick.inputs.iter().map(|file| file.meta.size).sum());
+            self.note_drained(started_at, pick.inputs.iter().map(|file| file.meta.size).sum());
         }
         compacted
     }
@@ -196,22 +197,26 @@ impl Engine {
         let limits = self.limits(&version);
         let below: &[_] = &pick.grandparents;
         let cleaned = version.dropped.iter().map(|range| range.id).max().unwrap_or(0);
-        let cuts =
-            Cuts { table_bytes: limits.table_bytes, below, overlap: limits.overlap(), cleaned };
+        let splits = SplitLimits {
+            table_bytes: limits.table_bytes,
+            below,
+            overlap: limits.overlap(),
+            cleaned,
+        };
         let lowest = |key: &[u8]| {
             // When an L0 table is rewritten in place, other L0 tables may hold older versions.
             let beside = pick.level == 0 && pick.action == Action::Rewrite;
             !beside && (pick.output + 1..LEVELS).all(|level| version.holding(level, key).is_none())
         };
         let pause = |bytes| self.pause(bytes);
-        let tables = self.write_tables(&mut cursor, &version, pick.output, cuts, lowest, pause);
+        let tables = self.write_tables(&mut cursor, &version, pick.output, splits, lowest, pause);
         if matches!(tables, Err(Error::Invalid(NOT_ASCENDING))) {
             // An input is corrupt despite valid checksums. Verify the inputs to identify it.
             pick.files().try_for_each(|file| file.table()?.verify())?;
         }
         let tables = tables?;
         // Tombstones that pass through an empty level cannot reclaim space yet.
-        if pick.is_to_shrink && !pick.next.is_empty() {
+        if pick.reclaims_space && !pick.next.is_empty() {
             let before: u64 = pick.files().map(|file| file.meta.size).sum();
             let after: u64 = tables.iter().map(|meta| meta.size).sum();
             if after > before / 4 * 3 {
@@ -241,17 +246,18 @@ impl Engine {
         cursor: &mut dyn Cursor,
         version: &Version,
         level: usize,
-        cuts: Cuts<'_>,
+        splits: SplitLimits<'_>,
         lowest: impl FnMut(&[u8]) -> bool,
         pause: impl FnMut(u64) -> Result<()>,
     ) -> Result<Vec<FileMeta>> {
-        let mut begun = Vec::new();
-        let written = self.begin_tables(cursor, version, level, cuts, lowest, pause, &mut begun);
-        written.inspect_err(|_| self.remove_begun(&begun))
+        let mut created = Vec::new();
+        let written =
+            self.write_outputs(cursor, version, level, splits, lowest, pause, &mut created);
+        written.inspect_err(|_| self.remove_created(&created))
     }
 
     /// Deletes the outputs of a failed operation, since the disk may be full.
-    pub(crate) fn remove_begun(&self, tables: &[u64]) {
+    pub(crate) fn remove_created(&self, tables: &[u64]) {
         for number in tables {
             // Files that cannot be deleted now are deleted on the next open.
             let _ = self.disk.remove(&names::table(&self.dir, *number));
@@ -263,15 +269,15 @@ impl Engine {
         clippy::too_many_arguments,
         reason = "the arguments of `write_tables`, plus the list of created files"
     )]
-    fn begin_tables(
+    fn write_outputs(
         &self,
         cursor: &mut dyn Cursor,
         version: &Version,
         level: usize,
-        cuts: Cuts<'_>,
+        splits: SplitLimits<'_>,
         lowest: impl FnMut(&[u8]) -> bool,
         mut pause: impl FnMut(u64) -> Result<()>,
-        begun: &mut Vec<u64>,
+        created: &mut Vec<u64>,
     ) -> Result<Vec<FileMeta>> {
         let (snapshots, held) = self.snapshots.list();
         let rules = Rules {
@@ -281,25 +287,25 @@ impl Engine {
             filter: self.filter.as_deref(),
         };
         let options = self.table_options(version, level);
-        let mut outputs = Outputs::new(cuts, || {
+        let mut outputs = Outputs::new(splits, || {
             let number = self.new_number();
-            begun.push(number);
+            created.push(number);
             let path = names::table(&self.dir, number);
             let table = TableBuilder::new(&*self.disk, &path, number, options)?;
-            Ok((number, table.cached_by(self.home.cache.clone())))
+            Ok((number, table.cached_by(self.env.cache.clone())))
         });
         let (mut entries, mut bytes) = (0, 0);
         cursor.first()?;
-        let gone = survivors(cursor, &rules, lowest, |internal, value| {
+        let discarded = survivors(cursor, &rules, lowest, |internal, value| {
             entries += 1;
             bytes += (internal.len() + value.len()) as u64;
-            if entries == ENTRIES_BETWEEN_LOOKS {
+            if entries == ENTRIES_PER_PAUSE {
                 pause(bytes)?;
                 (entries, bytes) = (0, 0);
             }
             outputs.add(internal, value)
         })?;
-        self.counters.add_gone(gone);
+        self.counters.add_discarded(discarded);
         let tables = outputs.finish()?;
         self.counters.written[level].add(tables.iter().map(|meta| meta.size).sum());
         Ok(tables)
@@ -314,7 +320,7 @@ impl Engine {
             let mut state = self.jobs.state();
             if !state.flushing && !self.views.load().sealed.is_empty() {
                 state.flushing = true;
-                self.jobs.flush_began();
+                self.jobs.on_flush_started();
                 drop(state);
                 self.flush_oldest()?;
             }
@@ -333,9 +339,9 @@ impl Engine {
         (self.runner == Runner::Threads).then(Instant::now)
     }
 
-    fn note_drained(&self, began: Option<Instant>, bytes: u64) {
-        if let Some(began) = began {
-            self.pressures.drained(bytes, began.elapsed());
+    fn note_drained(&self, started_at: Option<Instant>, bytes: u64) {
+        if let Some(started_at) = started_at {
+            self.pressures.drained(bytes, started_at.elapsed());
         }
     }
 }

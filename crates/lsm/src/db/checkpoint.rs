@@ -31,6 +31,7 @@ impl Engine {
         if let Some(parent) = dir.parent() {
             disk.sync_dir(parent).map_err(|error| Error::io("sync", parent, error))?;
         }
-        Manifest::create(disk, dir, number, &whole, Self::manifest_room(&self.options)).map(|_| ())
+        Manifest::create(disk, dir, number, &whole, Self::manifest_headroom(&self.options))
+            .map(|_| ())
     }
 }

@@ -18,10 +18,10 @@ use crate::options::{Durability, Options, Pace};
 use crate::write::{Commit, Request};
 
 /// Write delays accumulate until they reach this duration, which is worth a sleep.
-const LEAST_SLEEP: Duration = Duration::from_millis(1);
+const MIN_SLEEP: Duration = Duration::from_millis(1);
 
 /// Maximum preallocation step for a WAL segment.
-const SEGMENT_ROOM: u64 = 8 << 20;
+const MAX_PREALLOCATION: u64 = 8 << 20;
 
 /// The state that the group commit leader holds exclusively.
 pub(crate) struct Log {
@@ -29,7 +29,7 @@ pub(crate) struct Log {
     /// The active memtable.
     pub(crate) memtable: Arc<Memtable>,
     /// Accumulated write delay that has not been slept yet.
-    owed: Duration,
+    pending_delay: Duration,
 }
 
 /// Timings of one group commit. See [`Builder::on_group`](super::Builder::on_group).
@@ -48,7 +48,7 @@ pub struct GroupTimes {
 
 impl Log {
     pub(crate) fn new(writer: Writer, memtable: Arc<Memtable>) -> Self {
-        Self { writer, memtable, owed: Duration::ZERO }
+        Self { writer, memtable, pending_delay: Duration::ZERO }
     }
 }
 
@@ -59,7 +59,7 @@ impl Commit for Engine {
         self.commit_group(&mut log, group).inspect_err(|error| self.poison(error))
     }
 
-    fn told(&self) {
+    fn on_group_complete(&self) {
         if let Some(on_group) = &self.on_group {
             // `None` if the commit failed.
             let times = lock(&self.group_times).take();
@@ -90,8 +90,8 @@ impl Engine {
     fn commit_group(&self, log: &mut Log, group: &[Request]) -> Result<Sequence> {
         let bytes = group.iter().map(|request| request.batch.bytes()).sum::<usize>();
         let operations = group.iter().map(|request| request.batch.len() as u64).sum();
-        let begun = self.time();
-        self.make_room(log, bytes)?;
+        let started = self.time();
+        self.wait_for_capacity(log, bytes)?;
         let taken = self.time();
         let before = log.writer.last_sequence();
         let last = log.writer.append(before + 1, group.iter().map(|request| &request.batch))?;
@@ -108,7 +108,7 @@ impl Engine {
         };
         let times = GroupTimes {
             operations,
-            waited: since(group.first().and_then(|request| request.since), begun),
+            waited: since(group.first().and_then(|request| request.since), started),
             written: since(taken, written),
             synced: is_synced.then(|| since(written, self.time())),
         };
@@ -130,7 +130,7 @@ impl Engine {
     }
 
     /// Seals the memtable if it is full, and stalls while background work is too far behind.
-    fn make_room(&self, log: &mut Log, bytes: usize) -> Result<()> {
+    fn wait_for_capacity(&self, log: &mut Log, bytes: usize) -> Result<()> {
         let mut stopped = false;
         loop {
             let full =
@@ -174,18 +174,18 @@ impl Engine {
         if due.is_none() {
             *due = Some(Instant::now() + self.options.sync_interval);
             drop(due);
-            self.queue.rouse();
+            self.queue.wake();
         }
     }
 
     /// Adds to the accumulated write delay, and sleeps once that is long enough.
     fn delay(&self, log: &mut Log, delay: Duration) {
-        log.owed += delay;
-        if self.runner == Runner::Threads && log.owed >= LEAST_SLEEP {
+        log.pending_delay += delay;
+        if self.runner == Runner::Threads && log.pending_delay >= MIN_SLEEP {
             self.counters.delays.add(1);
-            self.counters.delayed_nanos.add(log.owed.as_nanos() as u64);
-            std::thread::sleep(log.owed);
-            log.owed = Duration::ZERO;
+            self.counters.delayed_nanos.add(log.pending_delay.as_nanos() as u64);
+            std::thread::sleep(log.pending_delay);
+            log.pending_delay = Duration::ZERO;
         }
     }
 
@@ -196,12 +196,12 @@ impl Engine {
             Runner::Threads => {
                 let sealed = self.views.load().sealed.len();
                 let now = || self.views.load().sealed.len();
-                let goes_on = || self.pace(memtable_bytes, bytes) != Pace::Wait;
+                let can_proceed = || self.pace(memtable_bytes, bytes) != Pace::Wait;
                 // Regardless of pacing, a full memtable must wait until it can be sealed.
                 let full = memtable_bytes >= self.options.memtable_bytes;
                 let is_over = || match full {
                     true => now() + 1 < self.options.memtables,
-                    false => now() < sealed || goes_on(),
+                    false => now() < sealed || can_proceed(),
                 };
                 self.jobs.wait_until(|| self.health.is_poisoned() || is_over());
                 !self.jobs.is_closing()
@@ -217,8 +217,8 @@ impl Engine {
         if log.memtable.is_empty() {
             return Ok(());
         }
-        self.begin_segment(log)?;
-        let memtable = Arc::new(Memtable::with_room(self.options.memtable_bytes));
+        self.rotate_segment(log)?;
+        let memtable = Arc::new(Memtable::with_capacity(self.options.memtable_bytes));
         let full = std::mem::replace(&mut log.memtable, memtable.clone());
         let (last, next_log) = (log.writer.last_sequence(), log.writer.number());
         assert_eq!(
@@ -243,14 +243,14 @@ impl Engine {
     }
 
     /// Rotates to a new WAL segment.
-    fn begin_segment(&self, log: &mut Log) -> Result<()> {
+    fn rotate_segment(&self, log: &mut Log) -> Result<()> {
         let number = self.new_number();
         let (path, spare) = (names::log(&self.dir, number), lock(&self.spare).take());
         let segment = Segment {
             path: &path,
             number,
             recycle: spare.as_deref(),
-            room: Self::segment_room(&self.options),
+            preallocate: Self::segment_preallocation(&self.options),
         };
         log.writer.rotate(&*self.disk, segment)?;
         lock(&self.logs).push(number);
@@ -259,8 +259,8 @@ impl Engine {
 
     /// Returns the initial size and growth step of a WAL segment. Recovery reads each segment to
     /// its end, so segments should not be much larger than necessary.
-    pub(crate) fn segment_room(options: &Options) -> u64 {
-        (options.memtable_bytes as u64).min(SEGMENT_ROOM)
+    pub(crate) fn segment_preallocation(options: &Options) -> u64 {
+        (options.memtable_bytes as u64).min(MAX_PREALLOCATION)
     }
 
     /// Replaces the current view.

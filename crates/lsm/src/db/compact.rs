@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use super::engine::Engine;
 use crate::compaction::busy::Busy;
-use crate::compaction::pick::{Meets, Pick, pick_range, rewrite};
+use crate::compaction::pick::{Conflict, Pick, pick_range, rewrite};
 use crate::error::{Error, Result};
 use crate::iter::{EdgeKind, Edges};
 use crate::options::LEVELS;
@@ -35,8 +35,8 @@ impl Engine {
             let wanted =
                 |file: &File| file.meta.number < newest && overlaps(file) && shrinks(version, file);
             let (level, file) = version.files().find(|(_, file)| wanted(file))?;
-            let meets = busy.meets([level; 2], file.meta.first(), file.meta.last());
-            Some(if meets { Err(Meets) } else { Ok(rewrite(level, Arc::clone(file))) })
+            let conflicts = busy.conflicts([level; 2], file.meta.first(), file.meta.last());
+            Some(if conflicts { Err(Conflict) } else { Ok(rewrite(level, Arc::clone(file))) })
         };
         while self.compact_when_free(rewrite_one)? {}
         Ok(())
@@ -46,7 +46,7 @@ impl Engine {
     /// run.
     fn compact_when_free(
         &self,
-        choose: impl Fn(&Version, &Busy) -> Option<Result<Pick, Meets>>,
+        choose: impl Fn(&Version, &Busy) -> Option<Result<Pick, Conflict>>,
     ) -> Result<bool> {
         loop {
             self.health.check()?;
@@ -64,7 +64,7 @@ impl Engine {
                     })?;
                     return Ok(true);
                 }
-                Some(Err(Meets)) => {
+                Some(Err(Conflict)) => {
                     drop(state);
                     self.jobs.wait_for_more(finished);
                     if self.jobs.is_closing() {

@@ -26,7 +26,7 @@ impl Engine {
             let (first, last) = (file.meta.first(), file.meta.last());
             if range.contains(first)
                 && range.contains(last)
-                && !state.busy.meets([level; 2], first, last)
+                && !state.busy.conflicts([level; 2], first, last)
             {
                 picks.push(rewrite(level, file.clone()));
             }

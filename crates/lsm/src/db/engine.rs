@@ -21,7 +21,7 @@ use crate::log::Older;
 use crate::metrics::Counters;
 use crate::options::{Options, TokenBucket};
 use crate::version::manifest::Manifest;
-use crate::version::{Home, Version};
+use crate::version::{TableEnv, Version};
 use crate::write::Queue;
 
 /// Callback that receives the timings of each group commit.
@@ -36,7 +36,7 @@ pub(crate) struct Engine {
     pub(crate) filter: Option<Arc<dyn CompactionFilter>>,
     /// When the database was opened, or `None` if the clock must not be read.
     pub(crate) started: Option<Instant>,
-    pub(crate) home: Arc<Home>,
+    pub(crate) env: Arc<TableEnv>,
     pub(crate) queue: Queue,
     pub(crate) log: Mutex<Log>,
     pub(crate) on_group: Option<OnGroup>,
@@ -76,7 +76,7 @@ impl Engine {
     }
 
     /// Returns how many bytes of edits a manifest can hold before it is rewritten.
-    pub(crate) fn manifest_room(options: &Options) -> u64 {
+    pub(crate) fn manifest_headroom(options: &Options) -> u64 {
         (options.memtable_bytes as u64).min(1 << 20)
     }
 

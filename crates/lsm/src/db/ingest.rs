@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::engine::{Engine, lock};
 use super::read::cursors;
-use crate::compaction::outputs::{Cuts, Outputs, file_meta};
+use crate::compaction::outputs::{Outputs, SplitLimits, file_meta};
 use crate::compaction::pick::rewrite;
 use crate::error::{Error, Result};
 use crate::key::{self, Kind, Sequence};
@@ -74,18 +74,18 @@ impl IngestWriter {
         let Some((number, table)) = self.staged.take() else {
             return Ok(engine.snapshots.visible());
         };
-        let finished = table.finish().inspect_err(|_| engine.remove_begun(&[number]))?;
-        let staged = File::new(file_meta(number, finished, 0), &engine.home);
+        let finished = table.finish().inspect_err(|_| engine.remove_created(&[number]))?;
+        let staged = File::new(file_meta(number, finished, 0), &engine.env);
         // The staging table is deleted once its entries have been copied to the final tables.
         staged.remove();
-        engine.take_in(&staged)
+        engine.install_staged(&staged)
     }
 }
 
 impl Drop for IngestWriter {
     fn drop(&mut self) {
         if let Some((number, _)) = &self.staged {
-            self.engine.remove_begun(&[*number]);
+            self.engine.remove_created(&[*number]);
         }
     }
 }
@@ -97,7 +97,7 @@ impl fmt::Debug for IngestWriter {
 }
 
 impl Engine {
-    fn take_in(&self, staged: &Arc<File>) -> Result<Sequence> {
+    fn install_staged(&self, staged: &Arc<File>) -> Result<Sequence> {
         let mut log = self.lock_log();
         self.check()?;
         self.seal(&mut log).inspect_err(|error| self.poison(error))?;
@@ -107,16 +107,17 @@ impl Engine {
         let pick = rewrite(LAST_LEVEL, staged.clone());
         let (level, reservation) = {
             let (mut state, view) = (self.jobs.state(), self.views.load());
-            let (first, last) = pick.hull();
+            let (first, last) = pick.key_range();
             let alone = (0..LEVELS)
                 .all(|level| view.version.overlapping(level, first, last).next().is_none());
-            let free = alone && !(0..LEVELS).any(|level| state.busy.meets([level; 2], first, last));
+            let free =
+                alone && !(0..LEVELS).any(|level| state.busy.conflicts([level; 2], first, last));
             let reservation = free.then(|| state.busy.reserve(&pick));
             (if free { LAST_LEVEL } else { 0 }, reservation)
         };
-        let mut begun = Vec::new();
-        let written = self.write_staged(staged, level, sequence, &mut begun);
-        let written = written.inspect_err(|_| self.remove_begun(&begun));
+        let mut created = Vec::new();
+        let written = self.write_staged(staged, level, sequence, &mut created);
+        let written = written.inspect_err(|_| self.remove_created(&created));
         let taken = written.and_then(|tables| {
             self.install(
                 |_, edit| {
@@ -136,8 +137,12 @@ impl Engine {
         // writes are durable.
         let number = self.new_number();
         let path = names::log(&self.dir, number);
-        let segment =
-            Segment { path: &path, number, recycle: None, room: Self::segment_room(&self.options) };
+        let segment = Segment {
+            path: &path,
+            number,
+            recycle: None,
+            preallocate: Self::segment_preallocation(&self.options),
+        };
         log.writer
             .restart(&*self.disk, segment, sequence + 1)
             .inspect_err(|error| self.poison(error))?;
@@ -154,19 +159,19 @@ impl Engine {
         staged: &Arc<File>,
         level: usize,
         sequence: Sequence,
-        begun: &mut Vec<u64>,
+        created: &mut Vec<u64>,
     ) -> Result<Vec<FileMeta>> {
         let version = self.views.load().version.clone();
         let options = self.table_options(&version, level);
-        let cuts = Cuts {
+        let splits = SplitLimits {
             table_bytes: self.options.target_file_bytes,
             below: &[],
             overlap: u64::MAX,
             cleaned: 0,
         };
-        let mut outputs = Outputs::new(cuts, || {
+        let mut outputs = Outputs::new(splits, || {
             let number = self.new_number();
-            begun.push(number);
+            created.push(number);
             let path = names::table(&self.dir, number);
             Ok((number, TableBuilder::new(&*self.disk, &path, number, options)?))
         });

@@ -78,7 +78,7 @@ impl Engine {
         let file = |meta: &FileMeta| {
             let moved = edit.removed.iter().any(|(_, number)| *number == meta.number);
             let same = version.files().find(|(_, file)| moved && file.meta.number == meta.number);
-            same.map_or_else(|| File::new(meta.clone(), &self.home), |(_, file)| file.clone())
+            same.map_or_else(|| File::new(meta.clone(), &self.env), |(_, file)| file.clone())
         };
         version.apply(edit, file).expect("an edit applies to the version it was built for")
     }
@@ -92,7 +92,7 @@ impl Engine {
             &self.dir,
             number,
             &whole,
-            Self::manifest_room(&self.options),
+            Self::manifest_headroom(&self.options),
         )?;
         let old = std::mem::replace(manifest, next);
         self.delete(&names::manifest(&self.dir, old.number()))
@@ -105,7 +105,7 @@ impl Engine {
 
     /// Deletes obsolete tables, and returns whether there were any.
     pub(crate) fn clean(&self) -> Result<bool> {
-        let garbage = self.home.take_garbage();
+        let garbage = self.env.take_garbage();
         for number in &garbage {
             self.delete(&names::table(&self.dir, *number))?;
         }
@@ -119,7 +119,7 @@ impl Engine {
         while logs.first().is_some_and(|number| *number < below) {
             let number = logs.remove(0);
             let path = names::log(&self.dir, number);
-            let is_synced = !self.older.take_out(number);
+            let is_synced = !self.older.remove(number);
             match &mut *lock(&self.spare) {
                 spare @ None if is_synced => *spare = Some(path),
                 _ => self.delete(&path)?,

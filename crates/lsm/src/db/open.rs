@@ -16,7 +16,7 @@ use super::engine::{Engine, OnGroup};
 use super::health::{Health, OnFailure};
 use super::read::snapshots::Snapshots;
 use super::read::views::{Sealed, View, Views};
-use super::repair::aside;
+use super::repair::quarantine;
 use crate::batch::BatchView;
 use crate::cache::{BlockCache, LruCache, QuickCache};
 use crate::compaction::filter::CompactionFilter;
@@ -29,7 +29,7 @@ use crate::memtable::Memtable;
 use crate::names::{self, FileName};
 use crate::options::{Options, TokenBucket};
 use crate::version::manifest::{self, Manifest};
-use crate::version::{Edit, File, Home, Version};
+use crate::version::{Edit, File, TableEnv, Version};
 
 /// Parameters for opening a database.
 pub(crate) struct Opening {
@@ -39,7 +39,7 @@ pub(crate) struct Opening {
     pub(crate) runner: Runner,
     pub(crate) filter: Option<Arc<dyn CompactionFilter>>,
     /// Tables to quarantine if they are corrupt.
-    pub(crate) aside: Vec<PathBuf>,
+    pub(crate) quarantine: Vec<PathBuf>,
     pub(crate) on_failure: Option<OnFailure>,
     pub(crate) on_group: Option<OnGroup>,
 }
@@ -55,20 +55,21 @@ struct Found {
 impl Engine {
     /// Opens a database, creating it if it does not exist.
     pub(crate) fn open(opening: Opening) -> Result<Arc<Self>> {
-        let Opening { disk, dir, options, runner, filter, aside, on_failure, on_group } = opening;
+        let Opening { disk, dir, options, runner, filter, quarantine, on_failure, on_group } =
+            opening;
         options.validate()?;
         let guard = lock_dir(&*disk, &dir)?;
         let cache: Arc<dyn BlockCache> = match runner {
             Runner::Threads => Arc::new(QuickCache::new(options.cache_bytes as u64)),
             Runner::Manual => Arc::new(LruCache::new(options.cache_bytes as u64)),
         };
-        let home = Home::new(disk.clone(), &dir, cache);
-        let aside = aside::numbers(&aside);
-        let found = find(&home, &aside)?;
+        let env = TableEnv::new(disk.clone(), &dir, cache);
+        let quarantine = quarantine::numbers(&quarantine);
+        let found = find(&env, &quarantine)?;
         let first_new = found.next_file;
-        let renewed = renew(&home, &options, found, &aside);
+        let renewed = renew(&env, &options, found, &quarantine);
         let Renewed { version, next_file, memtable, sealed, writer, manifest, logs, last, torn } =
-            renewed.inspect_err(|_| remove_begun(&home, first_new))?;
+            renewed.inspect_err(|_| remove_created(&env, first_new))?;
         let view =
             View { memtable: memtable.clone(), sealed: sealed.into(), version: Arc::new(version) };
         let engine = Self {
@@ -77,7 +78,7 @@ impl Engine {
             runner,
             filter,
             started: (runner == Runner::Threads).then(Instant::now),
-            home,
+            env,
             queue: Default::default(),
             older: writer.older(),
             log: Log::new(writer, memtable).into(),
@@ -122,22 +123,22 @@ struct Renewed {
 
 /// Replays the WAL, then starts a new WAL segment and a new manifest.
 fn renew(
-    home: &Arc<Home>,
+    env: &Arc<TableEnv>,
     options: &Options,
     Found { version, mut next_file, names }: Found,
-    aside: &BTreeSet<u64>,
+    quarantine: &BTreeSet<u64>,
 ) -> Result<Renewed> {
-    let (disk, dir) = (&*home.disk, &*home.dir);
-    let version = aside::set_aside(home, options, version, aside, &mut next_file)?;
-    let recovered = Recovery::new(home, options, &version, &mut next_file).run(&names)?;
+    let (disk, dir) = (&*env.disk, &*env.dir);
+    let version = quarantine::set_aside(env, options, version, quarantine, &mut next_file)?;
+    let recovered = Recovery::new(env, options, &version, &mut next_file).run(&names)?;
 
     // The tables are durable, as are the writes that exist only in the WAL. Creating the new
     // segment syncs the directory, which also makes the tables' names durable. The segment must
     // exist before the manifest refers to it, and is not used until then.
     let (log_number, manifest_number) = (next_file, next_file + 1);
     next_file += 2;
-    let (path, room) = (names::log(dir, log_number), Engine::segment_room(options));
-    let segment = Segment { path: &path, number: log_number, recycle: None, room };
+    let (path, preallocate) = (names::log(dir, log_number), Engine::segment_preallocation(options));
+    let segment = Segment { path: &path, number: log_number, recycle: None, preallocate };
     let writer = Writer::create(disk, segment, recovered.last + 1)?;
     let (memtable, sealed) = recovered.memtables(log_number, options);
     let Recovered { tables, flushed, mut logs, last, torn, .. } = recovered;
@@ -145,9 +146,9 @@ fn renew(
     let mut edit = Edit { next_file, log_number: first_log, flushed, ..Edit::default() };
     edit.added.extend(tables.into_iter().map(|meta| (0, meta)));
     let version =
-        version.apply(&edit, |meta| File::new(meta.clone(), home)).expect("recovered tables fit");
-    let (whole, room) = (version.whole(next_file), Engine::manifest_room(options));
-    let manifest = Manifest::create(disk, dir, manifest_number, &whole, room)?;
+        version.apply(&edit, |meta| File::new(meta.clone(), env)).expect("recovered tables fit");
+    let (whole, headroom) = (version.whole(next_file), Engine::manifest_headroom(options));
+    let manifest = Manifest::create(disk, dir, manifest_number, &whole, headroom)?;
     delete_leftovers(disk, dir, &names, &version, &logs)?;
     logs.push(log_number);
     Ok(Renewed { version, next_file, memtable, sealed, writer, manifest, logs, last, torn })
@@ -155,14 +156,14 @@ fn renew(
 
 /// Deletes the files that a failed open created, numbered `first` or higher, unless its manifest
 /// has already become current. Otherwise each retry on a full disk would need more space.
-fn remove_begun(home: &Home, first: u64) {
-    let (disk, dir) = (&*home.disk, &*home.dir);
+fn remove_created(env: &TableEnv, first: u64) {
+    let (disk, dir) = (&*env.disk, &*env.dir);
     let is_new = |name: FileName| name.number().is_some_and(|number| number >= first);
-    let in_force = manifest::read(disk, dir).map(|edits| {
+    let current_manifest = manifest::read(disk, dir).map(|edits| {
         let path = edits.map(|edits| edits.path);
         path.and_then(|path| FileName::parse(path.file_name()?.to_str()?))
     });
-    if in_force.is_ok_and(|manifest| !manifest.is_some_and(is_new)) {
+    if current_manifest.is_ok_and(|manifest| !manifest.is_some_and(is_new)) {
         for (name, _) in our_files(disk, dir).into_iter().flatten().filter(|it| is_new(it.1)) {
             let _ = disk.remove(&dir.join(name));
         }
@@ -192,15 +193,15 @@ pub(super) fn our_files(disk: &dyn Disk, dir: &Path) -> Result<Vec<(String, File
 
 /// Reads the manifest and checks that all the files it lists exist, except for the tables in
 /// `quarantine`.
-fn find(home: &Arc<Home>, aside: &BTreeSet<u64>) -> Result<Found> {
-    let (disk, dir) = (&*home.disk, &*home.dir);
+fn find(env: &Arc<TableEnv>, quarantine: &BTreeSet<u64>) -> Result<Found> {
+    let (disk, dir) = (&*env.disk, &*env.dir);
     let names = our_files(disk, dir)?;
     let mut next_file =
         names.iter().filter_map(|(_, name)| name.number()).max().map_or(1, |number| number + 1);
     let Some(edits) = manifest::read(disk, dir)? else {
         // A new database writes its manifest before its first table or batch.
         let data = |name: FileName| matches!(name, FileName::Table(_));
-        if names.iter().any(|(_, name)| data(*name)) || has_batches(home, &names)? {
+        if names.iter().any(|(_, name)| data(*name)) || has_batches(env, &names)? {
             return Err(Error::corruption(
                 &names::current(dir),
                 0,
@@ -211,14 +212,14 @@ fn find(home: &Arc<Home>, aside: &BTreeSet<u64>) -> Result<Found> {
     };
     let mut version = Version::empty();
     for (offset, edit) in &edits.edits {
-        let next = version.apply(edit, |meta| File::new(meta.clone(), home));
+        let next = version.apply(edit, |meta| File::new(meta.clone(), env));
         version = next.map_err(|what| Error::corruption(&edits.path, *offset, what))?;
         next_file = next_file.max(edit.next_file);
     }
     let there: BTreeSet<FileName> = names.iter().map(|(_, name)| *name).collect();
     for (_, file) in version.files() {
         let number = file.meta.number;
-        if !there.contains(&FileName::Table(number)) && !aside.contains(&number) {
+        if !there.contains(&FileName::Table(number)) && !quarantine.contains(&number) {
             return Err(Error::corruption(&file.path(), 0, "the table is missing"));
         }
     }
@@ -233,16 +234,16 @@ fn find(home: &Arc<Home>, aside: &BTreeSet<u64>) -> Result<Found> {
 }
 
 /// Returns whether any WAL segment contains a batch.
-fn has_batches(home: &Home, names: &[(String, FileName)]) -> Result<bool> {
+fn has_batches(env: &TableEnv, names: &[(String, FileName)]) -> Result<bool> {
     for (_, name) in names {
         if let FileName::Log(number) = name {
-            let path = names::log(&home.dir, *number);
+            let path = names::log(&env.dir, *number);
             let mut batches = 0_u64;
             let count = |_, _: BatchView<'_>| {
                 batches += 1;
                 Ok(())
             };
-            log::recover(&*home.disk, &path, *number, 0, count)?;
+            log::recover(&*env.disk, &path, *number, 0, count)?;
             if batches > 0 {
                 return Ok(true);
             }

@@ -10,9 +10,9 @@ use crate::compaction::pick::debt;
 use crate::options::{Pace, Pressure};
 
 /// Assumed background throughput in bytes per second, before the first measurement.
-const FIRST_GUESS: u64 = 64 << 20;
+const INITIAL_THROUGHPUT: u64 = 64 << 20;
 /// Lower bound for the throughput estimate, since a short sample may include a pause.
-const SLOWEST: u64 = 1 << 20;
+const MIN_THROUGHPUT: u64 = 1 << 20;
 
 /// The inputs to write throttling.
 pub(crate) struct Pressures {
@@ -28,7 +28,7 @@ impl Default for Pressures {
             flushed_tables: AtomicUsize::new(0),
             sealed_bytes: AtomicUsize::new(0),
             debt: AtomicU64::new(0),
-            drained_per_second: AtomicU64::new(FIRST_GUESS),
+            drained_per_second: AtomicU64::new(INITIAL_THROUGHPUT),
         }
     }
 }
@@ -42,7 +42,8 @@ impl Pressures {
     pub(crate) fn drained(&self, bytes: u64, time: Duration) {
         let rate = (bytes as f64 / time.as_secs_f64().max(1e-3)) as u64;
         let before = self.drained_per_second.load(Ordering::Relaxed);
-        self.drained_per_second.store(((3 * before + rate) / 4).max(SLOWEST), Ordering::Relaxed);
+        self.drained_per_second
+            .store(((3 * before + rate) / 4).max(MIN_THROUGHPUT), Ordering::Relaxed);
     }
 }
 

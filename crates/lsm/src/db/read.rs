@@ -135,7 +135,7 @@ impl Engine {
 
 /// Number of table lookups that are started together: enough for L0, if compaction keeps up, and
 /// one table from each of a few levels.
-const BEGUN_TOGETHER: usize = 8;
+const PARALLEL_LOOKUPS: usize = 8;
 
 /// Searches from the newest source to the oldest, and returns the first version found.
 fn find(view: &View, key: &[u8], at: Sequence, reach: Reach) -> Result<Lookup<Value>> {
@@ -160,12 +160,12 @@ fn find(view: &View, key: &[u8], at: Sequence, reach: Reach) -> Result<Lookup<Va
         flushed.chain((1..version.levels.len()).filter_map(|level| version.holding(level, key)));
     // An absent key is looked up in every table. Start the lookups together so that their cache
     // misses overlap.
-    let begun: [_; BEGUN_TOGETHER] = std::array::from_fn(|_| {
+    let started: [_; PARALLEL_LOOKUPS] = std::array::from_fn(|_| {
         let file = files.next()?;
         Some((file, file.opened().map(|table| table.search(key, hash, at))))
     });
-    for (file, begun) in begun.into_iter().flatten().chain(files.map(|file| (file, None))) {
-        let search = match begun {
+    for (file, started) in started.into_iter().flatten().chain(files.map(|file| (file, None))) {
+        let search = match started {
             Some(search) => search,
             None if reach != Reach::Disk && file.opened().is_none() => return Ok(Lookup::OnDisk),
             None => file.table()?.search(key, hash, at),

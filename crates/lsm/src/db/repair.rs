@@ -2,17 +2,17 @@
 //! as possible and rewritten to new tables under a new manifest. The old files are not touched
 //! until that is done; then they are quarantined or deleted.
 
-pub(super) mod aside;
+pub(super) mod quarantine;
 mod salvage;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use self::salvage::{Union, UntilDamage, behind_damage};
+use self::salvage::{Union, UntilCorruption, after_corruption};
 use super::open::{lock_dir, our_files};
 use super::tables::table_options;
 use crate::cache::LruCache;
-use crate::compaction::outputs::{Cuts, Outputs};
+use crate::compaction::outputs::{Outputs, SplitLimits};
 use crate::compaction::{Rules, survivors};
 use crate::cursor::Cursor;
 use crate::disk::{Disk, RealDisk};
@@ -24,7 +24,7 @@ use crate::names::{self, FileName};
 use crate::options::{LAST_LEVEL, Options};
 use crate::table::{Table, TableBuilder};
 use crate::version::manifest::{self, Manifest};
-use crate::version::{Edit, File, Home, Version};
+use crate::version::{Edit, File, TableEnv, Version};
 
 /// The result of a repair.
 #[derive(Clone, Debug, Default)]
@@ -66,16 +66,16 @@ pub fn repair_on(
     options.validate()?;
     let dir = dir.as_ref();
     let _guard = lock_dir(&*disk, dir)?;
-    let home = Home::new(disk, dir, Arc::new(LruCache::new(options.cache_bytes as u64)));
-    let names = our_files(&*home.disk, dir)?;
+    let env = TableEnv::new(disk, dir, Arc::new(LruCache::new(options.cache_bytes as u64)));
+    let names = our_files(&*env.disk, dir)?;
     let next_file =
         names.iter().filter_map(|(_, name)| name.number()).max().map_or(1, |number| number + 1);
     let salvage = Salvage {
-        home: &home,
+        env: &env,
         options,
         next_file,
         sources: Vec::new(),
-        damaged: Vec::new(),
+        corrupt: Vec::new(),
         last: 0,
         done: Repaired::default(),
     };
@@ -83,11 +83,11 @@ pub fn repair_on(
 }
 
 struct Salvage<'a> {
-    home: &'a Arc<Home>,
+    env: &'a Arc<TableEnv>,
     options: &'a Options,
     next_file: u64,
     sources: Vec<Box<dyn Cursor + Send>>,
-    damaged: Vec<PathBuf>,
+    corrupt: Vec<PathBuf>,
     /// The highest sequence number found.
     last: Sequence,
     done: Repaired,
@@ -127,24 +127,24 @@ impl Salvage<'_> {
             }
         }
         logs.sort_unstable();
-        let memtable = Arc::new(Memtable::with_room(self.options.memtable_bytes));
+        let memtable = Arc::new(Memtable::with_capacity(self.options.memtable_bytes));
         let mut whole = version.is_some();
         for (at, number) in logs.iter().enumerate() {
-            if whole && self.is_behind_lost_end(&logs[at..]) {
+            if whole && self.follows_torn_tail(&logs[at..]) {
                 break;
             }
             whole &= self.read_log(*number, needed_from, &memtable);
         }
         self.sources.push(Box::new(memtable.cursor()));
         self.write(version)?;
-        self.move_aside(names)?;
+        self.quarantine_files(names)?;
         Ok(self.done)
     }
 
     /// Returns the version from the manifest, or `None` if it cannot be read completely.
     fn version(&mut self) -> Option<Version> {
-        let disk = &*self.home.disk;
-        let edits = match manifest::read(disk, &self.home.dir) {
+        let disk = &*self.env.disk;
+        let edits = match manifest::read(disk, &self.env.dir) {
             Ok(edits) => edits?,
             Err(error) => {
                 self.done.problems.push(error);
@@ -154,7 +154,7 @@ impl Salvage<'_> {
         let mut version = Version::empty();
         for (offset, edit) in &edits.edits {
             self.next_file = self.next_file.max(edit.next_file);
-            match version.apply(edit, |meta| File::new(meta.clone(), self.home)) {
+            match version.apply(edit, |meta| File::new(meta.clone(), self.env)) {
                 Ok(next) => version = next,
                 Err(what) => {
                     self.done.problems.push(Error::corruption(&edits.path, *offset, what));
@@ -168,26 +168,26 @@ impl Salvage<'_> {
     /// Adds a table as a source. A corrupt table contributes the entries before its first
     /// corruption and after its last.
     fn read_table(&mut self, number: u64) {
-        let path = names::table(&self.home.dir, number);
-        let table = match Table::open(&*self.home.disk, &path, number, self.home.cache.clone()) {
+        let path = names::table(&self.env.dir, number);
+        let table = match Table::open(&*self.env.disk, &path, number, self.env.cache.clone()) {
             Ok(table) => table,
-            Err(error) => return self.give_up(path, error),
+            Err(error) => return self.mark_corrupt(path, error),
         };
         match table.verify() {
             Ok(()) => self.done.tables += 1,
             Err(error) => {
-                self.sources.push(Box::new(behind_damage(&table)));
-                self.give_up(path, error);
+                self.sources.push(Box::new(after_corruption(&table)));
+                self.mark_corrupt(path, error);
             }
         }
-        self.sources.push(Box::new(UntilDamage::of(&table)));
+        self.sources.push(Box::new(UntilCorruption::of(&table)));
     }
 
     /// Replays a WAL segment from sequence number `from`, up to its end or its first corruption.
     /// Returns whether it is intact.
     fn read_log(&mut self, number: u64, from: Sequence, memtable: &Memtable) -> bool {
-        let path = names::log(&self.home.dir, number);
-        let read = log::recover(&*self.home.disk, &path, number, 0, |first, batch| {
+        let path = names::log(&self.env.dir, number);
+        let read = log::recover(&*self.env.disk, &path, number, 0, |first, batch| {
             for (sequence, (kind, key, value)) in (first..).zip(batch.ops()) {
                 // A previously recovered segment may overlap the next one.
                 if sequence >= from
@@ -202,7 +202,7 @@ impl Salvage<'_> {
         });
         let whole = read.is_ok();
         if let Err(error) = read {
-            self.give_up(path, error);
+            self.mark_corrupt(path, error);
         }
         whole
     }
@@ -210,19 +210,21 @@ impl Salvage<'_> {
     /// Returns whether `logs` start after a gap that a crash left by losing an unsynced tail, by
     /// the same rule as recovery. This does not apply after a corrupt segment, where all remaining
     /// writes are salvaged.
-    fn is_behind_lost_end(&self, logs: &[u64]) -> bool {
-        let (disk, path) = (&*self.home.disk, |number| names::log(&self.home.dir, number));
-        let Ok(Some(begins)) = log::beginning(disk, &path(logs[0]), logs[0]) else { return false };
-        let nothing_durable = |number: &u64| {
-            log::traces(disk, &path(*number), *number)
-                .is_ok_and(|traces| traces.durable <= self.last)
+    fn follows_torn_tail(&self, logs: &[u64]) -> bool {
+        let (disk, path) = (&*self.env.disk, |number| names::log(&self.env.dir, number));
+        let Ok(Some(start)) = log::segment_start(disk, &path(logs[0]), logs[0]) else {
+            return false;
         };
-        begins.is_used && begins.first > self.last + 1 && logs.iter().all(nothing_durable)
+        let nothing_durable = |number: &u64| {
+            log::frame_summary(disk, &path(*number), *number)
+                .is_ok_and(|frame_summary| frame_summary.durable <= self.last)
+        };
+        start.is_used && start.first > self.last + 1 && logs.iter().all(nothing_durable)
     }
 
-    fn give_up(&mut self, path: PathBuf, error: Error) {
+    fn mark_corrupt(&mut self, path: PathBuf, error: Error) {
         self.done.problems.push(error);
-        self.damaged.push(path);
+        self.corrupt.push(path);
     }
 
     fn new_number(&mut self) -> u64 {
@@ -234,18 +236,18 @@ impl Salvage<'_> {
     fn write(&mut self, version: Option<Version>) -> Result<()> {
         let version = version.unwrap_or_else(Version::empty);
         let options = table_options(self.options, &version, LAST_LEVEL);
-        let (home, mut next_file) = (self.home.clone(), self.next_file);
-        let cuts = Cuts {
+        let (env, mut next_file) = (self.env.clone(), self.next_file);
+        let splits = SplitLimits {
             table_bytes: self.options.target_file_bytes,
             below: &[],
             overlap: u64::MAX,
             cleaned: 0,
         };
-        let mut outputs = Outputs::new(cuts, || {
+        let mut outputs = Outputs::new(splits, || {
             next_file += 1;
             let number = next_file - 1;
-            let path = names::table(&home.dir, number);
-            Ok((number, TableBuilder::new(&*home.disk, &path, number, options)?))
+            let path = names::table(&env.dir, number);
+            Ok((number, TableBuilder::new(&*env.disk, &path, number, options)?))
         });
         let mut union = Union::new(std::mem::take(&mut self.sources));
         union.first()?;
@@ -272,21 +274,22 @@ impl Salvage<'_> {
         let mut whole =
             Edit { next_file: number + 1, log_number: 0, flushed: self.last, ..Edit::default() };
         whole.added = tables.into_iter().map(|meta| (LAST_LEVEL, meta)).collect();
-        let (disk, dir) = (&*self.home.disk, &*self.home.dir);
+        let (disk, dir) = (&*self.env.disk, &*self.env.dir);
         Manifest::create(disk, dir, number, &whole, self.options.memtable_bytes as u64).map(|_| ())
     }
 
     /// Moves corrupt files to the quarantine directory, and deletes the other old files.
-    fn move_aside(&mut self, names: &[(String, FileName)]) -> Result<()> {
-        let (disk, dir) = (&*self.home.disk, &*self.home.dir);
-        let aside = names::damaged(dir);
-        if !self.damaged.is_empty() {
-            disk.create_dir(&aside).map_err(|error| Error::io("create", &aside, error))?;
+    fn quarantine_files(&mut self, names: &[(String, FileName)]) -> Result<()> {
+        let (disk, dir) = (&*self.env.disk, &*self.env.dir);
+        let quarantine = names::quarantine_dir(dir);
+        if !self.corrupt.is_empty() {
+            disk.create_dir(&quarantine)
+                .map_err(|error| Error::io("create", &quarantine, error))?;
         }
         for (name, parsed) in names {
             let path = dir.join(name);
-            if self.damaged.contains(&path) {
-                let to = aside.join(name);
+            if self.corrupt.contains(&path) {
+                let to = quarantine.join(name);
                 disk.rename(&path, &to).map_err(|error| Error::io("rename", &path, error))?;
                 self.done.quarantined.push(to);
             } else if matches!(

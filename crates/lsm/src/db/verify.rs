@@ -40,10 +40,10 @@ impl Engine {
 
     /// Verifies every table, continuing past corrupt ones.
     pub(crate) fn check_tables(&self, mut pace: impl FnMut(u64) -> bool) -> Result<Checked> {
-        let is_ended = Cell::new(false);
+        let is_cancelled = Cell::new(false);
         let mut pace = |bytes| {
-            is_ended.set(!pace(bytes));
-            if is_ended.get() { Err(Error::Invalid("the check was cancelled")) } else { Ok(()) }
+            is_cancelled.set(!pace(bytes));
+            if is_cancelled.get() { Err(Error::Invalid("the check was cancelled")) } else { Ok(()) }
         };
         let version = self.views.load().version.clone();
         let numbers: Vec<u64> = version.files().map(|(_, file)| file.meta.number).collect();
@@ -60,7 +60,7 @@ impl Engine {
                     checked.sound.bytes += file.meta.size;
                     checked.sound.entries += file.meta.entries;
                 }
-                Err(_) if is_ended.get() => break,
+                Err(_) if is_cancelled.get() => break,
                 Err(error) if error.damaged_table().is_some() => checked.damage.push(error),
                 Err(error) => return Err(error),
             }
@@ -81,10 +81,10 @@ impl Engine {
         let sealed: usize = view.sealed.iter().map(|sealed| sealed.memtable.bytes()).sum();
         metrics.memtable_bytes = (view.memtable.bytes() + sealed) as u64;
         metrics.sealed_memtables = view.sealed.len() as u64;
-        let reads = self.home.cache.reads().totals();
+        let reads = self.env.cache.reads().totals();
         (metrics.filter_hits, metrics.filter_misses) = (reads.filtered, reads.false_positives);
         (metrics.table_hits, metrics.block_reads) = (reads.found, reads.blocks);
-        metrics.cache_bytes = self.home.cache.weight();
+        metrics.cache_bytes = self.env.cache.weight();
         metrics.snapshots = self.snapshots.len() as u64;
         metrics.dropped_ranges = view.version.dropped.len() as u64;
         metrics.debt = self.pressures.debt();

@@ -91,7 +91,7 @@ impl DiskFile for RealFile {
     }
 
     fn read_exact_at_once(&self, buffer: &mut [u8], offset: u64) -> bool {
-        read_at_once(&self.file, buffer, offset)
+        read_nowait(&self.file, buffer, offset)
     }
 
     fn write_all_at(&self, parts: &[&[u8]], offset: u64) -> io::Result<()> {
@@ -108,7 +108,7 @@ impl DiskFile for RealFile {
     /// If the file system cannot preallocate, this only extends the file. A later write may then
     /// fail on a full disk, which is handled like any other error.
     fn allocate(&self, len: u64) -> io::Result<()> {
-        if self.len()? >= len { Ok(()) } else { set_aside(&self.file, len) }
+        if self.len()? >= len { Ok(()) } else { preallocate(&self.file, len) }
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
@@ -161,7 +161,7 @@ fn write_all(
 
 /// Reads from the page cache without blocking.
 #[cfg(any(target_os = "linux", target_os = "android"))]
-fn read_at_once(file: &File, buffer: &mut [u8], offset: u64) -> bool {
+fn read_nowait(file: &File, buffer: &mut [u8], offset: u64) -> bool {
     let wanted = buffer.len();
     let parts = &mut [io::IoSliceMut::new(buffer)];
     rustix::io::preadv2(file, parts, offset, rustix::io::ReadWriteFlags::NOWAIT) == Ok(wanted)
@@ -169,13 +169,13 @@ fn read_at_once(file: &File, buffer: &mut [u8], offset: u64) -> bool {
 
 /// Non-blocking reads are not supported on this platform.
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
-fn read_at_once(_file: &File, _buffer: &mut [u8], _offset: u64) -> bool {
+fn read_nowait(_file: &File, _buffer: &mut [u8], _offset: u64) -> bool {
     false
 }
 
 /// Extends a file to `len` bytes, preallocating its blocks if the file system supports that.
 #[cfg(any(target_os = "linux", target_os = "android", target_os = "freebsd"))]
-fn set_aside(file: &File, len: u64) -> io::Result<()> {
+fn preallocate(file: &File, len: u64) -> io::Result<()> {
     use rustix::fs::FallocateFlags;
     use rustix::io::Errno;
 
@@ -191,7 +191,7 @@ fn set_aside(file: &File, len: u64) -> io::Result<()> {
 
 /// Extends a file to `len` bytes.
 #[cfg(not(any(target_os = "linux", target_os = "android", target_os = "freebsd")))]
-fn set_aside(file: &File, len: u64) -> io::Result<()> {
+fn preallocate(file: &File, len: u64) -> io::Result<()> {
     file.set_len(len)
 }
 

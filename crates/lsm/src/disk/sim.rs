@@ -36,7 +36,7 @@ mod tests;
 
 use content::Content;
 pub use faults::{Call, Operation, SyncCall};
-use faults::{Fate, Faults};
+use faults::{Faults, Outcome};
 use file::{Inode, SimFile};
 use names::{DirId, Names};
 use random::Random;
@@ -242,10 +242,10 @@ impl SimDisk {
         act: impl FnOnce(&mut Machine) -> io::Result<T>,
     ) -> io::Result<T> {
         let mut machine = self.machine();
-        match machine.faults.judge(operation, path, 0, 0)? {
-            Fate::Done | Fate::Ignored => act(&mut machine),
-            Fate::Failed(kind) => Err(kind.into()),
-            Fate::Torn => {
+        match machine.faults.decide(operation, path, 0, 0)? {
+            Outcome::Done | Outcome::Ignored => act(&mut machine),
+            Outcome::Failed(kind) => Err(kind.into()),
+            Outcome::Torn => {
                 act(&mut machine)?;
                 Err(faults::crashed())
             }
@@ -262,7 +262,7 @@ impl Machine {
     }
 
     /// Returns `len`, capped at the length that the free space allows the file to reach.
-    fn room_for(&self, content: &Content, len: u64) -> u64 {
+    fn max_len(&self, content: &Content, len: u64) -> u64 {
         let free = self.faults.capacity.saturating_sub(self.used.load(Ordering::Relaxed));
         len.min(content.len().saturating_add(free))
     }
@@ -313,11 +313,11 @@ impl Disk for SimDisk {
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut machine = self.machine();
         let id = machine.names.dir(dir)?;
-        match machine.faults.judge(Operation::SyncDir, dir, 0, 0)? {
-            Fate::Done => machine.names.sync(id),
-            Fate::Ignored => {}
-            Fate::Failed(kind) => return Err(kind.into()),
-            Fate::Torn => {
+        match machine.faults.decide(Operation::SyncDir, dir, 0, 0)? {
+            Outcome::Done => machine.names.sync(id),
+            Outcome::Ignored => {}
+            Outcome::Failed(kind) => return Err(kind.into()),
+            Outcome::Torn => {
                 machine.interrupted = Some(Interrupted::SyncDir(id));
                 return Err(faults::crashed());
             }

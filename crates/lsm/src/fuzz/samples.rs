@@ -71,7 +71,7 @@ fn batch(count: u8) -> Batch {
 
 fn log() -> Vec<u8> {
     let (disk, path) = (SimDisk::new(1), names::log(Path::new(""), NUMBER));
-    let segment = Segment { path: &path, number: NUMBER, recycle: None, room: 64 };
+    let segment = Segment { path: &path, number: NUMBER, recycle: None, preallocate: 64 };
     let mut writer = Writer::create(&disk, segment, 1).expect(WORKS);
     for count in 1..6 {
         let last = writer.last_sequence();
@@ -86,8 +86,8 @@ fn log() -> Vec<u8> {
 
 /// Encodes three frames that follow `offset` earlier operations: a delete, an empty frame and two
 /// puts.
-fn log_frames(behind: u8) -> Vec<u8> {
-    let (first, second) = (behind + 1, behind + 2);
+fn log_frames(offset: u8) -> Vec<u8> {
+    let (first, second) = (offset + 1, offset + 2);
     let puts = [&[1, 1, 1][..], b"ab", &[1, 1, 2], b"bcd"].concat();
     let frames = [
         &[first, 0, 1, 3, 0, 1, b'k'][..],
@@ -95,7 +95,7 @@ fn log_frames(behind: u8) -> Vec<u8> {
         &[second, 1, 2, puts.len() as u8],
         &puts,
     ];
-    [&[behind, 0][..], &frames.concat()].concat()
+    [&[offset, 0][..], &frames.concat()].concat()
 }
 
 fn edit(number: u64) -> Edit {

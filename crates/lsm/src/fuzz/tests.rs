@@ -26,7 +26,7 @@ fn change(bytes: &mut Vec<u8>, random: &mut Random) {
 }
 
 #[test]
-fn valid_bytes_are_taken() {
+fn valid_inputs_are_accepted() {
     let samples = samples();
     for (name, target) in TARGETS {
         let of_target = samples.iter().filter(|(of, _)| *of == name);
@@ -38,23 +38,23 @@ fn valid_bytes_are_taken() {
 }
 
 #[test]
-fn no_bytes_are_too_much_for_a_decoder() {
+fn no_input_panics_a_decoder() {
     let samples = samples();
     for (name, target) in TARGETS {
         let of_target: Vec<_> = samples.iter().filter(|(of, _)| *of == name).collect();
-        let mut refused = 0;
+        let mut rejected = 0;
         for seed in 0..INPUTS {
             let random = &mut Random::new(seed, 0);
             let (_, sample) = of_target[random.below(of_target.len() as u64) as usize];
             let mut bytes = sample.clone();
             (0..1 + random.below(4)).for_each(|_| change(&mut bytes, random));
             let decoded = std::panic::catch_unwind(|| target(&bytes));
-            refused +=
+            rejected +=
                 u64::from(!decoded.unwrap_or_else(|_| panic!("{name}, seed {seed}: {bytes:02x?}")));
             let any: Vec<u8> = (0..random.below(200)).map(|_| random.next() as u8).collect();
             let decoded = std::panic::catch_unwind(|| target(&any));
             decoded.unwrap_or_else(|_| panic!("{name}, random input of seed {seed}: {any:02x?}"));
         }
-        assert!(refused > INPUTS / 20, "{name} rejects {refused} of {INPUTS} mutated inputs");
+        assert!(rejected > INPUTS / 20, "{name} rejects {rejected} of {INPUTS} mutated inputs");
     }
 }

@@ -40,7 +40,7 @@ impl<L: Level> LevelCursor<L> {
     fn go(
         &mut self,
         table: Option<usize>,
-        place: impl FnOnce(&mut L::Cursor) -> Result<()>,
+        reposition: impl FnOnce(&mut L::Cursor) -> Result<()>,
     ) -> Result<()> {
         self.at_entry = false;
         let Some(table) = table.filter(|table| *table < self.level.tables()) else { return Ok(()) };
@@ -49,7 +49,7 @@ impl<L: Level> LevelCursor<L> {
             self.open = Some((table, self.level.open(table)?));
         }
         let (_, cursor) = self.open.as_mut().expect("opened above");
-        place(cursor)?;
+        reposition(cursor)?;
         self.at_entry = cursor.entry().is_some();
         Ok(())
     }

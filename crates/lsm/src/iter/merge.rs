@@ -42,7 +42,7 @@ impl<C: Cursor> MergeCursor<C> {
     }
 
     /// Repositions all sources and rebuilds the heap, in O(sources) plus the cost of the moves.
-    fn place(
+    fn reposition(
         &mut self,
         direction: Direction,
         mut move_: impl FnMut(usize, &mut C) -> Result<()>,
@@ -68,7 +68,7 @@ impl<C: Cursor> MergeCursor<C> {
         let mut key = core::mem::take(&mut self.key);
         key.clear();
         key.extend_from_slice(entry_key(&self.sources[current]));
-        let turned = self.place(direction, |source, cursor| match direction {
+        let turned = self.reposition(direction, |source, cursor| match direction {
             _ if source == current => Ok(()),
             Direction::Forward => cursor.seek(&key),
             Direction::Backward => cursor.seek_before(&key),
@@ -118,19 +118,19 @@ impl<C: Cursor> MergeCursor<C> {
 
 impl<C: Cursor> Cursor for MergeCursor<C> {
     fn first(&mut self) -> Result<()> {
-        self.place(Direction::Forward, |_, cursor| cursor.first())
+        self.reposition(Direction::Forward, |_, cursor| cursor.first())
     }
 
     fn last(&mut self) -> Result<()> {
-        self.place(Direction::Backward, |_, cursor| cursor.last())
+        self.reposition(Direction::Backward, |_, cursor| cursor.last())
     }
 
     fn seek(&mut self, internal: &[u8]) -> Result<()> {
-        self.place(Direction::Forward, |_, cursor| cursor.seek(internal))
+        self.reposition(Direction::Forward, |_, cursor| cursor.seek(internal))
     }
 
     fn seek_before(&mut self, internal: &[u8]) -> Result<()> {
-        self.place(Direction::Backward, |_, cursor| cursor.seek_before(internal))
+        self.reposition(Direction::Backward, |_, cursor| cursor.seek_before(internal))
     }
 
     fn next(&mut self) -> Result<()> {

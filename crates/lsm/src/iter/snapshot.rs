@@ -16,9 +16,9 @@ const OLDEST: (Sequence, Kind) = (0, Kind::Delete);
 
 /// The position of the underlying cursor.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum CursorState {
     /// Unknown: the cursor must seek before use.
-    Anywhere,
+    Unpositioned,
     /// At or after the entry last yielded from the front.
     Front,
     /// Before the key last yielded from the back, or still among its newer versions.
@@ -36,8 +36,8 @@ pub(crate) struct SnapshotCursor<C, S> {
     snapshot: Sequence,
     whole: Edges,
     /// The part of the range that neither end has yielded yet.
-    left: Edges,
-    standing: Standing,
+    remaining: Edges,
+    state: CursorState,
     /// Buffer for the seek target.
     target: Vec<u8>,
     /// The value last yielded from the back. Its key is the upper bound of `remaining`.
@@ -54,9 +54,9 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
             cursor,
             skip,
             snapshot,
-            left: range.clone(),
+            remaining: range.clone(),
             whole: range,
-            standing: Standing::Anywhere,
+            state: CursorState::Unpositioned,
             target,
             value,
         }
@@ -76,7 +76,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
     /// Returns the next entry from the back, until the ends meet.
     pub(crate) fn next_back(&mut self) -> Result<Option<(&[u8], &[u8])>> {
         match self.retreat() {
-            Ok(true) => Ok(Some((&self.left.upper.key, &self.value))),
+            Ok(true) => Ok(Some((&self.remaining.upper.key, &self.value))),
             Ok(false) => Ok(None),
             Err(error) => self.fail(error),
         }
@@ -86,41 +86,41 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
     /// Entries yielded from the back are not repeated.
     pub(crate) fn seek(&mut self, user_key: &[u8]) {
         if self.whole.is_above_lower(user_key) {
-            self.left.lower.set(user_key, EdgeKind::Included);
+            self.remaining.lower.set(user_key, EdgeKind::Included);
         } else {
-            self.left.lower.clone_from(&self.whole.lower);
+            self.remaining.lower.clone_from(&self.whole.lower);
         }
-        self.forget_place();
+        self.invalidate_position();
     }
 
     /// Moves the back to the last key in the range at or before `user_key`, in either direction.
     /// Entries yielded from the front are not repeated.
     pub(crate) fn seek_back(&mut self, user_key: &[u8]) {
         if self.whole.is_below_upper(user_key) {
-            self.left.upper.set(user_key, EdgeKind::Included);
+            self.remaining.upper.set(user_key, EdgeKind::Included);
         } else {
-            self.left.upper.clone_from(&self.whole.upper);
+            self.remaining.upper.clone_from(&self.whole.upper);
         }
-        self.forget_place();
+        self.invalidate_position();
     }
 
-    fn forget_place(&mut self) {
-        if self.standing != Standing::Failed {
-            self.standing = Standing::Anywhere;
+    fn invalidate_position(&mut self) {
+        if self.state != CursorState::Failed {
+            self.state = CursorState::Unpositioned;
         }
     }
 
     fn fail<T>(&mut self, error: Error) -> Result<T> {
-        self.standing = Standing::Failed;
+        self.state = CursorState::Failed;
         Err(error)
     }
 
     /// Moves to the next visible entry from the front.
     fn advance(&mut self) -> Result<bool> {
-        match self.standing {
-            Standing::Failed => return Ok(false),
-            Standing::Front => {}
-            Standing::Anywhere | Standing::Back => self.place_front()?,
+        match self.state {
+            CursorState::Failed => return Ok(false),
+            CursorState::Front => {}
+            CursorState::Unpositioned | CursorState::Back => self.position_front()?,
         }
         let mut steps = 0;
         while let Some((internal, _)) = self.cursor.entry() {
@@ -128,14 +128,14 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
             let (sequence, kind) = parse(trailer)?;
             // The seek target if stepping takes too long: past a finished key, or the newest
             // visible version.
-            let behind = if !self.left.is_above_lower(user_key) {
+            let seek_trailer = if !self.remaining.is_above_lower(user_key) {
                 OLDEST
-            } else if !self.left.is_below_upper(user_key) {
+            } else if !self.remaining.is_below_upper(user_key) {
                 return Ok(false);
             } else if sequence > self.snapshot {
                 (self.snapshot, Kind::Put)
             } else {
-                self.left.lower.set(user_key, EdgeKind::Excluded);
+                self.remaining.lower.set(user_key, EdgeKind::Excluded);
                 steps = 0;
                 if kind == Kind::Put && !(self.skip)(user_key, sequence) {
                     return Ok(true);
@@ -147,7 +147,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
                 self.cursor.next()?;
             } else {
                 steps = 0;
-                encode(user_key, behind, &mut self.target);
+                encode(user_key, seek_trailer, &mut self.target);
                 self.cursor.seek(&self.target)?;
             }
         }
@@ -156,31 +156,31 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
 
     /// Finds the next visible entry from the back.
     fn retreat(&mut self) -> Result<bool> {
-        match self.standing {
-            Standing::Failed => return Ok(false),
-            Standing::Back => {}
-            Standing::Anywhere | Standing::Front => self.place_back()?,
+        match self.state {
+            CursorState::Failed => return Ok(false),
+            CursorState::Back => {}
+            CursorState::Unpositioned | CursorState::Front => self.position_back()?,
         }
         let mut steps = 0;
         while let Some((internal, _)) = self.cursor.entry() {
             let (user_key, _) = key::split(internal);
-            if !self.left.is_below_upper(user_key) {
+            if !self.remaining.is_below_upper(user_key) {
                 // A newer version of a key that is already finished.
                 if steps < STEPS {
                     steps += 1;
                     self.cursor.prev()?;
                 } else {
-                    self.place_back()?;
+                    self.position_back()?;
                 }
                 continue;
             }
-            if !self.left.is_above_lower(user_key) {
+            if !self.remaining.is_above_lower(user_key) {
                 return Ok(false);
             }
-            self.left.upper.set(user_key, EdgeKind::Excluded);
+            self.remaining.upper.set(user_key, EdgeKind::Excluded);
             steps = 0;
             if let Some((sequence, Kind::Put)) = self.newest_visible()?
-                && !(self.skip)(&self.left.upper.key, sequence)
+                && !(self.skip)(&self.remaining.upper.key, sequence)
             {
                 return Ok(true);
             }
@@ -191,7 +191,7 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
     /// Walks from the oldest version of the upper bound's key to the newest visible one, and saves
     /// its value.
     fn newest_visible(&mut self) -> Result<Option<(Sequence, Kind)>> {
-        let Edge { key, .. } = &self.left.upper;
+        let Edge { key, .. } = &self.remaining.upper;
         let mut newest = None;
         for _ in 0..STEPS {
             let Some((internal, value)) = self.cursor.entry() else { return Ok(newest) };
@@ -215,13 +215,13 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
             self.value.clear();
             self.value.extend_from_slice(value);
         }
-        self.place_back()?;
+        self.position_back()?;
         Ok(newest)
     }
 
-    fn place_front(&mut self) -> Result<()> {
-        self.standing = Standing::Front;
-        let Edge { key, kind } = &self.left.lower;
+    fn position_front(&mut self) -> Result<()> {
+        self.state = CursorState::Front;
+        let Edge { key, kind } = &self.remaining.lower;
         let trailer = match kind {
             EdgeKind::Open => return self.cursor.first(),
             EdgeKind::Included => (self.snapshot, Kind::Put),
@@ -231,9 +231,9 @@ impl<C: Cursor, S: Fn(&[u8], Sequence) -> bool> SnapshotCursor<C, S> {
         self.cursor.seek(&self.target)
     }
 
-    fn place_back(&mut self) -> Result<()> {
-        self.standing = Standing::Back;
-        let Edge { key, kind } = &self.left.upper;
+    fn position_back(&mut self) -> Result<()> {
+        self.state = CursorState::Back;
+        let Edge { key, kind } = &self.remaining.upper;
         let trailer = match kind {
             EdgeKind::Open => return self.cursor.last(),
             EdgeKind::Included => OLDEST,

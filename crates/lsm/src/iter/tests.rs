@@ -265,7 +265,7 @@ fn seen(
 }
 
 #[test]
-fn a_snapshot_is_seen_alike_from_both_ends() {
+fn a_snapshot_reads_the_same_from_both_ends() {
     for seed in 0..6000 {
         let mut random = Random(seed);
         let (versions, entries) = random_writes(&mut random);
@@ -383,7 +383,7 @@ fn no_sources_are_an_empty_range() {
 }
 
 #[test]
-fn an_error_is_given_once_and_ends_everything() {
+fn an_error_is_returned_once_and_ends_iteration() {
     let entries: Entries = (0..50u8).map(|at| put(&[at], 1, &[at])).collect();
     for fail_at in 1..200 {
         for forward in [true, false] {

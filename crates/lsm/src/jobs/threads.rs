@@ -8,8 +8,8 @@ use std::thread::{Builder, JoinHandle};
 pub(crate) struct Threads(Mutex<Vec<JoinHandle<()>>>);
 
 impl Threads {
-    pub(crate) fn spawn(&self, name: &str, life: impl FnOnce() + Send + 'static) -> io::Result<()> {
-        let thread = Builder::new().name(name.to_owned()).spawn(life)?;
+    pub(crate) fn spawn(&self, name: &str, body: impl FnOnce() + Send + 'static) -> io::Result<()> {
+        let thread = Builder::new().name(name.to_owned()).spawn(body)?;
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(thread);
         Ok(())
     }
@@ -30,7 +30,7 @@ impl Threads {
 /// otherwise repeatedly delay readers by whole time slices. Writers that outpace compaction are
 /// still throttled.
 #[cfg(target_os = "linux")]
-pub(crate) fn stand_back() {
+pub(crate) fn lower_priority() {
     /// The lowest priority is 19.
     const NICENESS: i32 = 10;
     // On Linux this affects only the calling thread. If it fails, the thread keeps its normal
@@ -40,4 +40,4 @@ pub(crate) fn stand_back() {
 
 /// Other platforms have no equally simple way to lower a thread's priority.
 #[cfg(not(target_os = "linux"))]
-pub(crate) fn stand_back() {}
+pub(crate) fn lower_priority() {}

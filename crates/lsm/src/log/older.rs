@@ -36,15 +36,15 @@ impl Older {
                 return Ok(());
             };
             file.sync().map_err(|error| Error::io("sync", &path, error))?;
-            self.take_out(number);
+            self.remove(number);
         }
     }
 
     /// Removes a segment. Returns `true` if it was present, that is, still unsynced.
-    pub(crate) fn take_out(&self, number: u64) -> bool {
+    pub(crate) fn remove(&self, number: u64) -> bool {
         let mut list = self.list();
-        let place = list.iter().position(|unsynced| unsynced.number == number);
-        place.map(|place| list.remove(place)).is_some()
+        let index = list.iter().position(|unsynced| unsynced.number == number);
+        index.map(|index| list.remove(index)).is_some()
     }
 
     fn list(&self) -> MutexGuard<'_, Vec<Unsynced>> {

@@ -15,7 +15,7 @@ use crate::key::Sequence;
 /// Read size in bytes.
 const CHUNK: u64 = 256 << 10;
 /// Minimum encoded size of an operation: a delete with a one-byte key.
-const LEAST_OPERATION: u64 = 3;
+const MIN_OPERATION_BYTES: u64 = 3;
 
 /// A summary of a recovered segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,7 +123,7 @@ pub(crate) fn recover(
 
 /// The start of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Beginning {
+pub(crate) struct SegmentStart {
     /// The sequence number of its first operation.
     pub(crate) first: Sequence,
     /// The header's claim that all writes up to this sequence number are durable. Only valid if
@@ -135,17 +135,22 @@ pub(crate) struct Beginning {
 }
 
 /// Reads the start of a segment. Returns `None` if a crash interrupted its creation.
-pub(crate) fn beginning(disk: &dyn Disk, path: &Path, number: u64) -> Result<Option<Beginning>> {
+pub(crate) fn segment_start(
+    disk: &dyn Disk,
+    path: &Path,
+    number: u64,
+) -> Result<Option<SegmentStart>> {
     let mut window = Window::open(disk, path)?;
     let Some(Header { first, synced_upto, .. }) = window.header(number)? else { return Ok(None) };
     // The first frame may be lost while a later one survives.
-    let is_used = window.search(HEADER as u64, number, |at, frame| can_be_at(at, frame, first))?;
-    Ok(Some(Beginning { first, synced_upto, is_used }))
+    let is_used =
+        window.search(HEADER as u64, number, |at, frame| is_plausible_at(at, frame, first))?;
+    Ok(Some(SegmentStart { first, synced_upto, is_used }))
 }
 
 /// A summary of the frames that survive in a segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Traces {
+pub(crate) struct FrameSummary {
     /// The frames claim that all writes up to this sequence number are durable. 0 if there are no
     /// frames.
     pub(crate) durable: Sequence,
@@ -155,28 +160,29 @@ pub(crate) struct Traces {
 
 /// Scans a segment that starts after a gap for frames at any offset, and collects their durability
 /// claims.
-pub(crate) fn traces(disk: &dyn Disk, path: &Path, number: u64) -> Result<Traces> {
+pub(crate) fn frame_summary(disk: &dyn Disk, path: &Path, number: u64) -> Result<FrameSummary> {
     let mut window = Window::open(disk, path)?;
     let Some(header) = window.header(number)? else {
-        return window.unfinished(number, 0).map(|_| Traces::default());
+        return window.unfinished(number, 0).map(|_| FrameSummary::default());
     };
-    let (len, mut traces) = (window.len, Traces::default());
+    let (len, mut frame_summary) = (window.len, FrameSummary::default());
     window.search(HEADER as u64, number, |at, frame| {
-        if can_be_at(at, frame, header.first) {
+        if is_plausible_at(at, frame, header.first) {
             // Each frame's claim includes the header's.
-            traces.durable = traces.durable.max(frame.synced_upto);
-            traces.bytes = traces.bytes.max((at + frame_len(frame)).min(len) - HEADER as u64);
+            frame_summary.durable = frame_summary.durable.max(frame.synced_upto);
+            frame_summary.bytes =
+                frame_summary.bytes.max((at + frame_len(frame)).min(len) - HEADER as u64);
         }
         false
     })?;
-    Ok(traces)
+    Ok(frame_summary)
 }
 
 /// Returns whether `frame` is plausible at offset `at` in a segment that starts at `first`: the
 /// skipped operations must fit in the preceding bytes. This rejects data that only looks like a
 /// frame.
-fn can_be_at(at: u64, frame: FrameHeader, first: Sequence) -> bool {
-    frame.first >= first && frame.first - first <= (at - HEADER as u64) / LEAST_OPERATION
+fn is_plausible_at(at: u64, frame: FrameHeader, first: Sequence) -> bool {
+    frame.first >= first && frame.first - first <= (at - HEADER as u64) / MIN_OPERATION_BYTES
 }
 
 fn frame_len(frame: FrameHeader) -> u64 {
@@ -281,7 +287,7 @@ impl<'a> Window<'a> {
         self.search(from, number, |at, frame| {
             // The skipped operations must fit in the bytes in between. This rejects data that only
             // looks like a frame.
-            if frame.first >= next && frame.first - next <= (at - from) / LEAST_OPERATION {
+            if frame.first >= next && frame.first - next <= (at - from) / MIN_OPERATION_BYTES {
                 remains.upto = remains.upto.max(Some((at + frame_len(frame)).min(len)));
                 remains.durable |= frame.synced_upto >= next;
             }
@@ -296,30 +302,30 @@ impl<'a> Window<'a> {
         &mut self,
         from: u64,
         number: u64,
-        mut is_it: impl FnMut(u64, FrameHeader) -> bool,
+        mut matches: impl FnMut(u64, FrameHeader) -> bool,
     ) -> Result<bool> {
         let mut at = from;
         while at.saturating_add(FRAME_HEADER as u64) <= self.len {
             let step = (self.len - at).min(CHUNK) as usize;
             let Some(bytes) = self.get(at, step)? else { break };
             // Headers that cross the end of the chunk are checked with the next chunk.
-            let places = (step - FRAME_HEADER) / ALIGNMENT + 1;
-            let numbers = bytes[NUMBER_AT..].chunks_exact(ALIGNMENT).take(places);
-            for (place, candidate) in numbers.enumerate() {
+            let slots = (step - FRAME_HEADER) / ALIGNMENT + 1;
+            let numbers = bytes[NUMBER_AT..].chunks_exact(ALIGNMENT).take(slots);
+            for (slot, candidate) in numbers.enumerate() {
                 if u64_at(candidate, 0) == number {
-                    let bytes = &bytes[place * ALIGNMENT..][..FRAME_HEADER];
-                    let offset = at + (place * ALIGNMENT) as u64;
+                    let bytes = &bytes[slot * ALIGNMENT..][..FRAME_HEADER];
+                    let offset = at + (slot * ALIGNMENT) as u64;
                     let frame = FrameHeader::decode(
                         bytes.try_into().expect("it has that length"),
                         offset,
                         number,
                     );
-                    if frame.is_some_and(|frame| is_it(offset, frame)) {
+                    if frame.is_some_and(|frame| matches(offset, frame)) {
                         return Ok(true);
                     }
                 }
             }
-            at += (places * ALIGNMENT) as u64;
+            at += (slots * ALIGNMENT) as u64;
         }
         Ok(false)
     }

@@ -1,7 +1,7 @@
 //! Round-trip tests for the WAL, and tests that it distinguishes corruption from a torn tail.
 
+mod corruption;
 mod crash;
-mod damage;
 mod speed;
 
 use std::path::{Path, PathBuf};
@@ -24,7 +24,7 @@ fn ops_of(batch: BatchView<'_>) -> Ops {
 }
 
 fn segment(path: &Path, number: u64) -> Segment<'_> {
-    Segment { path, number, recycle: None, room: 4096 }
+    Segment { path, number, recycle: None, preallocate: 4096 }
 }
 
 fn random_batch(random: &mut Random, most_bytes: u64) -> Batch {
@@ -110,11 +110,11 @@ fn batches_of_every_size_are_read_back() {
                 end: End::Clean
             }
         );
-        let begins = Beginning { first: 100, synced_upto: 99, is_used: true };
-        assert_eq!(beginning(disk, &path, 9).unwrap(), Some(begins));
+        let start = SegmentStart { first: 100, synced_upto: 99, is_used: true };
+        assert_eq!(segment_start(disk, &path, 9).unwrap(), Some(start));
         assert_eq!(
-            traces(disk, &path, 9).unwrap(),
-            Traces { durable, bytes: upto - HEADER as u64 }
+            frame_summary(disk, &path, 9).unwrap(),
+            FrameSummary { durable, bytes: upto - HEADER as u64 }
         );
         assert!(upto <= disk.open(&path).unwrap().len().unwrap());
         assert_eq!((writer.number(), writer.path()), (9, &*path));
@@ -134,7 +134,7 @@ fn an_empty_batch_leaves_no_trace() {
 }
 
 #[test]
-fn a_sync_is_made_only_if_there_is_something_to_sync() {
+fn syncing_a_clean_segment_is_a_no_op() {
     let (disk, path) = (SimDisk::new(1), Path::new("log"));
     let mut writer = Writer::create(&disk, segment(path, 1), 1).unwrap();
     let syncs = disk.syncs();
@@ -149,7 +149,7 @@ fn a_sync_is_made_only_if_there_is_something_to_sync() {
 fn a_group_of_small_batches_is_one_write() {
     let (disk, path) = (SimDisk::new(1), Path::new("log"));
     let mut writer =
-        Writer::create(&disk, Segment { room: 1 << 20, ..segment(path, 1) }, 1).unwrap();
+        Writer::create(&disk, Segment { preallocate: 1 << 20, ..segment(path, 1) }, 1).unwrap();
     let calls = disk.calls();
     let batches: Vec<Batch> = (0..64u8).map(|number| put(&[number], &[number; 128])).collect();
     writer.append(1, &batches).unwrap();
@@ -157,7 +157,7 @@ fn a_group_of_small_batches_is_one_write() {
 }
 
 #[test]
-fn a_segment_is_synced_when_the_next_one_is_and_before_it() {
+fn a_sync_covers_earlier_segments_first() {
     let disk = SimDisk::new(1);
     let paths = [Path::new("1"), Path::new("2"), Path::new("3")];
     let mut writer = Writer::create(&disk, segment(paths[0], 1), 1).unwrap();
@@ -174,30 +174,30 @@ fn a_segment_is_synced_when_the_next_one_is_and_before_it() {
         let disk = disk.crash(seed);
         for (number, path) in (1..).zip(paths) {
             // The header is durable, but the frame may not be.
-            let begins = beginning(&disk, path, number).unwrap().unwrap();
-            assert_eq!((begins.first, begins.synced_upto), (number, 0));
+            let start = segment_start(&disk, path, number).unwrap().unwrap();
+            assert_eq!((start.first, start.synced_upto), (number, 0));
             let last = read(&disk, path, number, 0).unwrap().1.last_sequence;
-            assert_eq!(last, number - u64::from(!begins.is_used));
-            *if begins.is_used { &mut held } else { &mut lost } += 1;
+            assert_eq!(last, number - u64::from(!start.is_used));
+            *if start.is_used { &mut held } else { &mut lost } += 1;
         }
     }
     assert!(lost > 10 && held > 10, "{lost} frames are lost, {held} are not");
     // The first segment is already obsolete, and the second is not.
     let syncs = disk.syncs();
-    assert!(writer.older().take_out(1) && !writer.older().take_out(1));
+    assert!(writer.older().remove(1) && !writer.older().remove(1));
     assert_eq!((writer.sync().unwrap(), writer.synced_upto()), (3, 3));
     assert_eq!(disk.syncs(), syncs + 2);
-    assert!(!writer.older().take_out(2), "the segment was synced");
+    assert!(!writer.older().remove(2), "the segment was synced");
     for seed in 0..50 {
         assert_eq!(read(&disk.crash(seed), paths[1], 2, 2).unwrap().1.last_sequence, 2);
         assert_eq!(read(&disk.crash(seed), paths[2], 3, 3).unwrap().1.last_sequence, 3);
     }
     writer.append(4, [&put(b"k", b"x")]).unwrap();
-    assert_eq!(traces(&disk, paths[2], 3).unwrap().durable, 3);
+    assert_eq!(frame_summary(&disk, paths[2], 3).unwrap().durable, 3);
 }
 
 #[test]
-fn what_is_known_to_be_durable_is_missed() {
+fn a_missing_durable_write_is_corruption() {
     let (disk, path) = (SimDisk::new(1), Path::new("log"));
     let mut writer = Writer::create(&disk, segment(path, 1), 1).unwrap();
     writer.append(1, [&put(b"k", b"v")]).unwrap();
@@ -216,28 +216,32 @@ fn what_is_known_to_be_durable_is_missed() {
 }
 
 #[test]
-fn a_lost_first_frame_does_not_hide_those_behind_it() {
+fn a_lost_first_frame_does_not_hide_later_ones() {
     let (disk, path) = (SimDisk::new(1), Path::new("log"));
     let mut writer = Writer::create(&disk, segment(path, 1), 5).unwrap();
-    let unused = beginning(&disk, path, 1).unwrap();
-    assert_eq!(unused, Some(Beginning { first: 5, synced_upto: 4, is_used: false }));
-    assert_eq!(traces(&disk, path, 1).unwrap(), Traces::default(), "a header alone claims nothing");
+    let unused = segment_start(&disk, path, 1).unwrap();
+    assert_eq!(unused, Some(SegmentStart { first: 5, synced_upto: 4, is_used: false }));
+    assert_eq!(
+        frame_summary(&disk, path, 1).unwrap(),
+        FrameSummary::default(),
+        "a header alone claims nothing"
+    );
     assert_eq!(read(&disk, path, 1, 0).unwrap().1.durable, 0);
     let first = writer.bytes();
     writer.append(5, [&put(b"k", b"v"), &put(b"k", b"w")]).unwrap();
     disk.flip_bit(path, first, 0).unwrap();
-    assert!(beginning(&disk, path, 1).unwrap().unwrap().is_used);
-    let found = traces(&disk, path, 1).unwrap();
-    assert_eq!(found, Traces { durable: 4, bytes: writer.bytes() - HEADER as u64 });
+    assert!(segment_start(&disk, path, 1).unwrap().unwrap().is_used);
+    let found = frame_summary(&disk, path, 1).unwrap();
+    assert_eq!(found, FrameSummary { durable: 4, bytes: writer.bytes() - HEADER as u64 });
     assert_eq!(read(&disk, path, 1, 0).unwrap().1.durable, 4);
     // The claim of a corrupt header is unknown.
     disk.flip_bit(path, 20, 0).unwrap();
-    assert!(traces(&disk, path, 1).is_err());
+    assert!(frame_summary(&disk, path, 1).is_err());
 }
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_recycled_segment_is_written_without_reading_what_it_held() {
+fn writing_a_recycled_segment_does_not_read_stale_pages() {
     const BYTES: u64 = 1 << 20;
     let read_from_disks = || -> Option<u64> {
         let counts = std::fs::read_to_string("/proc/thread-self/io").ok()?;
@@ -266,7 +270,7 @@ fn a_recycled_segment_is_written_without_reading_what_it_held() {
 }
 
 #[test]
-fn a_recycled_segment_holds_only_what_was_written_since() {
+fn a_recycled_segment_yields_no_stale_frames() {
     let disk = SimDisk::new(1);
     let (old, new) = (Path::new("old"), Path::new("new"));
     // Both segments use the same frame lengths, so a stale frame directly follows each new one.
@@ -297,7 +301,7 @@ fn a_recycled_segment_holds_only_what_was_written_since() {
 }
 
 #[test]
-fn a_log_that_was_not_ready_is_empty() {
+fn a_partly_created_segment_is_empty() {
     let disk = SimDisk::new(1);
     let path = Path::new("log");
     disk.create(path).unwrap();
@@ -306,13 +310,13 @@ fn a_log_that_was_not_ready_is_empty() {
     assert_eq!(read(&disk, path, 1, 0).unwrap().1, empty);
     disk.open(path).unwrap().allocate(5000).unwrap();
     assert_eq!(read(&disk, path, 1, 0).unwrap().1, empty);
-    assert_eq!(beginning(&disk, path, 1).unwrap(), None);
+    assert_eq!(segment_start(&disk, path, 1).unwrap(), None);
     assert!(read(&disk, path, 1, 1).is_err(), "the segment is known to have held a write");
     assert!(matches!(read(&disk, Path::new("none"), 1, 0), Err(Error::Io { action: "open", .. })));
 }
 
 #[test]
-fn a_sealed_log_notices_damage_to_its_last_batch() {
+fn a_sealed_wal_detects_corruption_of_its_last_batch() {
     let (disk, path) = (SimDisk::new(1), Path::new("log"));
     let mut writer = Writer::create(&disk, segment(path, 1), 1).unwrap();
     let last = writer.bytes();
@@ -333,7 +337,7 @@ fn a_sealed_log_notices_damage_to_its_last_batch() {
 }
 
 #[test]
-fn a_frame_in_a_value_is_not_taken_for_one() {
+fn a_frame_embedded_in_a_value_is_ignored() {
     let (disk, path) = (SimDisk::new(1), Path::new("log"));
     let mut writer = Writer::create(&disk, segment(path, 1), 1).unwrap();
     writer.append(1, [&put(b"k", b"v")]).unwrap();

@@ -18,13 +18,13 @@ use crate::key::{LAST_SEQUENCE, Sequence};
 const COPY_BELOW: usize = 4 << 10;
 /// Number of zero bytes written ahead of the last frame. This spares most syncs a file system
 /// metadata update for newly used blocks, which takes about as long as writing the data.
-const AHEAD: usize = 64 << 10;
-static ZEROS: [u8; AHEAD] = [0; AHEAD];
+const WRITE_AHEAD_BYTES: usize = 64 << 10;
+static ZEROS: [u8; WRITE_AHEAD_BYTES] = [0; WRITE_AHEAD_BYTES];
 /// The page size of most file systems.
 const PAGE: u64 = 4 << 10;
 
 /// The staging buffer is shrunk to this capacity after each group.
-const KEPT_ROOM: usize = 1 << 20;
+const MAX_STAGING_CAPACITY: usize = 1 << 20;
 
 /// Parameters for creating a WAL segment.
 #[derive(Clone, Copy, Debug)]
@@ -37,7 +37,7 @@ pub(crate) struct Segment<'a> {
     /// a crash. It should also be synced, or syncing the new header has to write back its old data.
     pub(crate) recycle: Option<&'a Path>,
     /// Number of bytes to preallocate, initially and each time the segment grows.
-    pub(crate) room: u64,
+    pub(crate) preallocate: u64,
 }
 
 /// Writes the active WAL segment.
@@ -49,7 +49,7 @@ pub(crate) struct Writer {
     offset: u64,
     /// The file length. It grows in steps of `preallocate`.
     allocated: u64,
-    room: u64,
+    preallocate: u64,
     /// End of the region that has been written, with frames or zeros.
     used: u64,
     /// End of the stale data of a recycled segment.
@@ -73,19 +73,19 @@ impl Writer {
     /// Creates the first segment, starting at sequence number `first`. All earlier writes must be
     /// durable. On return, the segment and its directory entry are durable.
     pub(crate) fn create(disk: &dyn Disk, segment: Segment<'_>, first: Sequence) -> Result<Self> {
-        Self::begin(disk, segment, first, first.saturating_sub(1), Arc::default())
+        Self::create_segment(disk, segment, first, first.saturating_sub(1), Arc::default())
     }
 
     /// Creates a segment. All writes up to `synced` are durable, and later ones are in the `older`
     /// segments.
-    fn begin(
+    fn create_segment(
         disk: &dyn Disk,
         segment: Segment<'_>,
         first: Sequence,
         synced: Sequence,
         older: Arc<Older>,
     ) -> Result<Self> {
-        let Segment { path, number, recycle, room } = segment;
+        let Segment { path, number, recycle, preallocate } = segment;
         assert!(number > 0, "a segment number must not be zero");
         assert!(
             (1..=LAST_SEQUENCE).contains(&first),
@@ -108,7 +108,7 @@ impl Writer {
             path: path.to_owned(),
             number,
             offset: HEADER as u64,
-            room: room.max(1),
+            preallocate: preallocate.max(1),
             next: first,
             synced,
             dirty: false,
@@ -117,7 +117,7 @@ impl Writer {
             staged: Vec::new(),
         };
         writer
-            .allocate_for(room.max(HEADER as u64))
+            .allocate_for(preallocate.max(HEADER as u64))
             .map_err(|error| Error::io("allocate", path, error))?;
         let header = Header { number, first, synced_upto: synced }.encode();
         writer.file.write_all_at(&[&header], 0).map_err(|error| Error::io("write", path, error))?;
@@ -134,7 +134,7 @@ impl Writer {
         if self.dirty {
             self.older.add(self.number, &self.path, self.file.clone());
         }
-        self.go_on(disk, segment, self.next, self.synced)
+        self.switch_segment(disk, segment, self.next, self.synced)
     }
 
     /// Switches to a new segment that starts at `first`, which may skip sequence numbers. All
@@ -147,17 +147,17 @@ impl Writer {
     ) -> Result<()> {
         self.check()?;
         assert!(first >= self.next, "sequence numbers must not be reused");
-        self.go_on(disk, segment, first, first - 1)
+        self.switch_segment(disk, segment, first, first - 1)
     }
 
-    fn go_on(
+    fn switch_segment(
         &mut self,
         disk: &dyn Disk,
         segment: Segment<'_>,
         first: Sequence,
         synced: Sequence,
     ) -> Result<()> {
-        match Self::begin(disk, segment, first, synced, self.older.clone()) {
+        match Self::create_segment(disk, segment, first, synced, self.older.clone()) {
             Ok(mut next) => {
                 next.staged = core::mem::take(&mut self.staged);
                 next.is_synced = self.is_synced;
@@ -267,8 +267,8 @@ impl Writer {
             group.staged.extend_from_slice(&[0; FRAME_HEADER]);
             group.staged.extend_from_slice(ops);
             group.staged.extend_from_slice(padding);
-            let (place, copied) = group.staged[at..].split_at_mut(FRAME_HEADER);
-            place.copy_from_slice(&header(crc32fast::hash(copied)));
+            let (slot, copied) = group.staged[at..].split_at_mut(FRAME_HEADER);
+            slot.copy_from_slice(&header(crc32fast::hash(copied)));
         } else {
             let mut hasher = crc32fast::Hasher::new();
             hasher.update(ops);
@@ -301,15 +301,15 @@ impl Writer {
         }
         self.staged = group.staged;
         self.staged.clear();
-        self.staged.shrink_to(KEPT_ROOM);
+        self.staged.shrink_to(MAX_STAGING_CAPACITY);
         Ok(())
     }
 
     /// Writes zeros after a group that ends at `end`, if that will speed up later syncs.
     fn write_ahead(&mut self, end: u64) -> io::Result<()> {
-        let room = usize::try_from(self.allocated - end).unwrap_or(usize::MAX);
-        if self.is_synced && end > self.used && room > 0 {
-            let zeros = &ZEROS[..AHEAD.min(room)];
+        let preallocate = usize::try_from(self.allocated - end).unwrap_or(usize::MAX);
+        if self.is_synced && end > self.used && preallocate > 0 {
+            let zeros = &ZEROS[..WRITE_AHEAD_BYTES.min(preallocate)];
             self.file.write_all_at(&[zeros], end)?;
             self.used = end + zeros.len() as u64;
         }
@@ -330,7 +330,7 @@ impl Writer {
     /// would have to persist its length too.
     fn allocate_for(&mut self, len: u64) -> io::Result<()> {
         if len > self.allocated {
-            let len = len.next_multiple_of(self.room);
+            let len = len.next_multiple_of(self.preallocate);
             self.file.allocate(len)?;
             self.allocated = len;
         }

@@ -11,7 +11,7 @@ const SMALLEST_CHUNK: usize = 4 << 10;
 const LARGEST_CHUNK: usize = 2 << 20;
 /// A chunk counts in full even if it is barely used. Chunks are limited to this fraction (1/n) of
 /// the expected arena size to bound the waste.
-const LOST_PART: usize = 8;
+const MAX_WASTE_DIVISOR: usize = 8;
 
 /// A bump allocator.
 pub(super) struct Arena {
@@ -35,8 +35,8 @@ unsafe impl Send for Arena {}
 
 impl Arena {
     /// Creates an arena with an expected total size of `capacity` bytes.
-    pub(super) fn new(room: usize) -> Self {
-        let most = (room / LOST_PART).clamp(SMALLEST_CHUNK, LARGEST_CHUNK);
+    pub(super) fn new(capacity: usize) -> Self {
+        let most = (capacity / MAX_WASTE_DIVISOR).clamp(SMALLEST_CHUNK, LARGEST_CHUNK);
         Self {
             chunks: Vec::new(),
             free: NonNull::dangling(),
@@ -104,7 +104,7 @@ impl Arena {
         let chunk = unsafe { alloc(layout) };
         let chunk = NonNull::new(chunk).unwrap_or_else(|| handle_alloc_error(layout));
         if bytes == LARGEST_CHUNK {
-            want_large_page(chunk);
+            advise_huge_page(chunk);
         }
         self.chunks.push((chunk, layout));
         self.bytes += bytes;
@@ -114,7 +114,7 @@ impl Arena {
 
 /// Requests a huge page for a chunk. With normal pages, each step of a search in a large memtable
 /// is a TLB miss. Failure is harmless on systems without huge pages.
-fn want_large_page(chunk: NonNull<u8>) {
+fn advise_huge_page(chunk: NonNull<u8>) {
     #[cfg(target_os = "linux")]
     {
         use rustix::mm::{Advice, madvise};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Memtable;
 use super::node::Target;
-use super::tree::{Place, Tree};
+use super::tree::{Position, Tree};
 use crate::cursor::Cursor;
 use crate::error::Result;
 use crate::key;
@@ -14,7 +14,7 @@ use crate::key;
 pub(crate) struct MemtableCursor {
     memtable: Arc<Memtable>,
     /// Points into `memtable`, which is never replaced.
-    place: Option<Place<'static>>,
+    pos: Option<Position<'static>>,
 }
 
 impl Memtable {
@@ -22,21 +22,21 @@ impl Memtable {
     /// cursor was created.
     pub(crate) fn cursor(self: &Arc<Self>) -> MemtableCursor {
         self.tree.catch_up(&self.last);
-        MemtableCursor { memtable: Arc::clone(self), place: None }
+        MemtableCursor { memtable: Arc::clone(self), pos: None }
     }
 }
 
 impl MemtableCursor {
     fn go(
         &mut self,
-        place: impl for<'a> FnOnce(&'a Tree, Option<Place<'a>>) -> Option<Place<'a>>,
+        pos: impl for<'a> FnOnce(&'a Tree, Option<Position<'a>>) -> Option<Position<'a>>,
     ) -> Result<()> {
-        let place = place(&self.memtable.tree, self.place);
+        let pos = pos(&self.memtable.tree, self.pos);
         // SAFETY: the tree lives as long as the memtable, which `self` keeps alive, and the
         // references that `entry` returns do not outlive the borrow of `self`.
         #[expect(unsafe_code, reason = "the cursor owns both the tree and a position in it")]
-        let place = place.map(|place| unsafe { place.detached() });
-        self.place = place;
+        let pos = pos.map(|pos| unsafe { pos.detached() });
+        self.pos = pos;
         Ok(())
     }
 }
@@ -61,14 +61,14 @@ impl Cursor for MemtableCursor {
     }
 
     fn next(&mut self) -> Result<()> {
-        self.go(|tree, place| tree.next(place.expect("the cursor is at an entry")))
+        self.go(|tree, pos| tree.next(pos.expect("the cursor is at an entry")))
     }
 
     fn prev(&mut self) -> Result<()> {
-        self.go(|tree, place| tree.prev(place.expect("the cursor is at an entry")))
+        self.go(|tree, pos| tree.prev(pos.expect("the cursor is at an entry")))
     }
 
     fn entry(&self) -> Option<(&[u8], &[u8])> {
-        self.place.map(|place| place.record().parts())
+        self.pos.map(|pos| pos.record().parts())
     }
 }

@@ -12,7 +12,7 @@ use super::record::{Link, Record};
 
 /// The index has one bucket for this many bytes of memtable.
 const BYTES_PER_BUCKET: usize = 256;
-const FEWEST: usize = 16;
+const MIN_BUCKETS: usize = 16;
 
 /// A hash index over the keys of a memtable.
 pub(super) struct Index {
@@ -23,8 +23,8 @@ pub(super) struct Index {
 
 impl Index {
     /// Creates an index for a memtable of `capacity` bytes.
-    pub(super) fn new(room: usize) -> Self {
-        let buckets = (room / BYTES_PER_BUCKET).max(FEWEST).next_power_of_two();
+    pub(super) fn new(capacity: usize) -> Self {
+        let buckets = (capacity / BYTES_PER_BUCKET).max(MIN_BUCKETS).next_power_of_two();
         Self {
             buckets: (0..buckets).map(|_| Link::default()).collect(),
             hasher: RandomState::new(),

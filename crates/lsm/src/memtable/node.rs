@@ -41,7 +41,7 @@ impl Target<'_> {
     }
 
     /// Returns whether the target sorts after `record`.
-    pub(super) fn is_behind(self, record: Record<'_>) -> bool {
+    pub(super) fn is_after(self, record: Record<'_>) -> bool {
         self.compare(record) == Greater
     }
 
@@ -75,13 +75,10 @@ impl Order {
         let count = self.count();
         assert!(position <= count && count < SLOTS, "the node must have a free slot");
         let slots = self.0 & ((1 << COUNT_AT) - 1);
-        let (before, behind) =
+        let (before, after) =
             (slots & ((1 << (4 * position)) - 1), slots >> (4 * position) << (4 * position));
         Self(
-            before
-                | (count as u64) << (4 * position)
-                | behind << 4
-                | (count as u64 + 1) << COUNT_AT,
+            before | (count as u64) << (4 * position) | after << 4 | (count as u64 + 1) << COUNT_AT,
         )
     }
 }
@@ -198,7 +195,7 @@ impl<'a> Node<'a> {
         }
         while equal > 0 {
             let middle = less + equal / 2;
-            if self.item(order, middle).low().is_none_or(|low| target.is_behind(low)) {
+            if self.item(order, middle).low().is_none_or(|low| target.is_after(low)) {
                 equal -= middle + 1 - less;
                 less = middle + 1;
             } else {

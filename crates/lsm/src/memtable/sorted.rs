@@ -46,16 +46,16 @@ impl<'a> Sorted<'a> {
 }
 
 /// Sorts entries whose zero-padded keys share their first `shared` bytes.
-fn sort(entries: &mut [(u64, Record<'_>)], alike: usize) {
-    if entries.len() <= FEW || alike >= BYTES_AS_NUMBERS {
+fn sort(entries: &mut [(u64, Record<'_>)], shared: usize) {
+    if entries.len() <= FEW || shared >= BYTES_AS_NUMBERS {
         return entries.sort_unstable_by(|(_, a), (_, b)| key::compare(a.parts().0, b.parts().0));
     }
     for (number, record) in &mut *entries {
-        *number = prefix(record.key().0.get(alike..).unwrap_or_default());
+        *number = prefix(record.key().0.get(shared..).unwrap_or_default());
     }
     entries.sort_unstable_by_key(|(number, _)| *number);
     for equal in entries.chunk_by_mut(|(a, _), (b, _)| a == b) {
-        sort(equal, alike + size_of::<u64>());
+        sort(equal, shared + size_of::<u64>());
     }
 }
 

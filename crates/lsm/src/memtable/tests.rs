@@ -177,7 +177,7 @@ fn ascending_and_descending_loads_come_out_in_order() {
 }
 
 #[test]
-fn a_tree_takes_what_is_counted_for_it_and_less_in_an_ascending_load() {
+fn tree_memory_matches_the_estimate_and_is_lower_for_ascending_keys() {
     let (ascending, random) = (Memtable::new(), Memtable::new());
     let mut state = 1;
     for at in 0..100_000 / SCALE {
@@ -214,7 +214,7 @@ fn a_small_memtable_takes_little_memory_and_a_large_value_no_more_than_itself() 
 }
 
 #[test]
-fn limits_of_keys_are_no_limits_here() {
+fn the_memtable_has_no_key_length_limits() {
     let memtable = Arc::new(Memtable::new());
     let (long, longer) = (vec![7; 64 << 10], vec![7; (64 << 10) + 1]);
     for (sequence, key) in
@@ -242,7 +242,7 @@ fn a_second_writer_is_a_bug() {
 
 /// A reader sees all published entries, complete and in order, while other threads split nodes.
 #[test]
-fn readers_see_all_that_was_published_while_the_writer_writes() {
+fn readers_see_all_published_entries_during_writes() {
     let total = 200_000 / (SCALE * 4).max(1);
     for ascending in [false, true] {
         let memtable = Arc::new(Memtable::new());
@@ -290,7 +290,7 @@ fn readers_see_all_that_was_published_while_the_writer_writes() {
 /// Uses many small trees, so that readers often traverse a node during its split. Fails if
 /// `Tree::leaf` does not recheck the order, or if the left half is installed before the right half.
 #[test]
-fn a_read_finds_what_was_published_while_nodes_split() {
+fn a_read_finds_published_entries_during_node_splits() {
     for round in 0..300 / SCALE {
         let memtable = Arc::new(Memtable::new());
         let published = Arc::new(AtomicU64::new(0));
@@ -336,7 +336,7 @@ fn a_read_finds_what_was_published_while_nodes_split() {
 #[test]
 fn a_read_finds_its_version_while_the_keys_of_its_bucket_are_overwritten() {
     const KEYS: u64 = 100;
-    let (memtable, published) = (Memtable::with_room(0), AtomicU64::new(0));
+    let (memtable, published) = (Memtable::with_capacity(0), AtomicU64::new(0));
     let total = 300_000 / SCALE;
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -362,7 +362,7 @@ fn writes_flushes_and_reads_of_recent_versions_leave_the_tree_alone() {
     for sequence in 1..=1000 {
         memtable.insert(b"key", sequence, Kind::Put, b"");
     }
-    let recent = 1000 - MOST_PASSED as u64;
+    let recent = 1000 - MAX_SKIPPED_VERSIONS as u64;
     assert_eq!(memtable.get(b"key", recent).unwrap().0, recent);
     assert_eq!(memtable.get_recent(b"key", 1).unwrap().0, 1);
     assert_eq!(memtable.sorted().records().count(), 1000);
@@ -429,7 +429,7 @@ fn memtable_speed() {
         let (mut first, mut second) = (at, !at);
         [mix(&mut first).to_be_bytes(), mix(&mut second).to_be_bytes()].concat()
     };
-    let memtable = Arc::new(Memtable::with_room(64 << 20));
+    let memtable = Arc::new(Memtable::with_capacity(64 << 20));
     let start = cpu_time();
     let mut count = 0;
     while memtable.bytes() < 64 << 20 {

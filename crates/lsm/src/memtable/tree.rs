@@ -39,13 +39,13 @@ pub(super) const BYTES_PER_ENTRY: usize = 56;
 
 /// The position of an entry in the tree.
 #[derive(Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct Position<'a> {
     leaf: &'a Node<'a>,
     order: Order,
     position: usize,
 }
 
-impl<'a> Place<'a> {
+impl<'a> Position<'a> {
     /// Returns the entry at this position.
     pub(super) fn record(self) -> Record<'a> {
         match self.leaf.item(self.order, self.position) {
@@ -59,9 +59,9 @@ impl<'a> Place<'a> {
     /// # Safety
     /// The tree must outlive the returned position and all references obtained through it.
     #[expect(unsafe_code, reason = "lets a cursor own both the tree and a position in it")]
-    pub(super) unsafe fn detached(self) -> Place<'static> {
+    pub(super) unsafe fn detached(self) -> Position<'static> {
         // SAFETY: the types differ only in their lifetime, which the caller guarantees.
-        unsafe { std::mem::transmute::<Place<'a>, Place<'static>>(self) }
+        unsafe { std::mem::transmute::<Position<'a>, Position<'static>>(self) }
     }
 }
 
@@ -103,8 +103,8 @@ type Path = [Option<(&'static Node<'static>, usize)>; LEVELS];
 
 impl Tree {
     /// Creates a tree with an expected size of `capacity` bytes.
-    pub(super) fn new(room: usize) -> Self {
-        let mut arena = Arena::new(room);
+    pub(super) fn new(capacity: usize) -> Self {
+        let mut arena = Arena::new(capacity);
         let root = allocate(&mut arena, Node::new(0, &[], None, None));
         let root = AtomicPtr::new(std::ptr::from_ref(root).cast_mut());
         Self {
@@ -138,25 +138,25 @@ impl Tree {
         self.grown.load(Ordering::Relaxed)
     }
 
-    pub(super) fn first(&self) -> Option<Place<'_>> {
+    pub(super) fn first(&self) -> Option<Position<'_>> {
         let leaf = self.leaf(|_, _| 0);
         let order = leaf.order();
-        (order.count() > 0).then_some(Place { leaf, order, position: 0 })
+        (order.count() > 0).then_some(Position { leaf, order, position: 0 })
     }
 
-    pub(super) fn last(&self) -> Option<Place<'_>> {
+    pub(super) fn last(&self) -> Option<Position<'_>> {
         let leaf = self.leaf(|_, order| order.count() - 1);
         let order = leaf.order();
-        Some(Place { leaf, order, position: order.count().checked_sub(1)? })
+        Some(Position { leaf, order, position: order.count().checked_sub(1)? })
     }
 
     /// Returns the first entry at or after an internal key.
-    pub(super) fn seek(&self, target: Target<'_>) -> Option<Place<'_>> {
+    pub(super) fn seek(&self, target: Target<'_>) -> Option<Position<'_>> {
         let leaf = self.leaf(|node, order| child_before(node, order, target.after()));
         let order = leaf.order();
         let position = leaf.before(order, target);
         if position < order.count() {
-            return Some(Place { leaf, order, position });
+            return Some(Position { leaf, order, position });
         }
         self.at_high(leaf)
     }
@@ -167,37 +167,37 @@ impl Tree {
         let order = leaf.order();
         let position = leaf.before(order, target);
         if position < order.count() {
-            return Some(Place { leaf, order, position }.record());
+            return Some(Position { leaf, order, position }.record());
         }
         leaf.high()
     }
 
     /// Returns the last entry before an internal key.
-    pub(super) fn seek_before(&self, target: Target<'_>) -> Option<Place<'_>> {
+    pub(super) fn seek_before(&self, target: Target<'_>) -> Option<Position<'_>> {
         let leaf = self.leaf(|node, order| child_before(node, order, target));
         let order = leaf.order();
-        Some(Place { leaf, order, position: leaf.before(order, target).checked_sub(1)? })
+        Some(Position { leaf, order, position: leaf.before(order, target).checked_sub(1)? })
     }
 
     /// Returns the next position.
-    pub(super) fn next<'a>(&'a self, place: Place<'a>) -> Option<Place<'a>> {
-        if place.position + 1 < place.order.count() {
-            return Some(Place { position: place.position + 1, ..place });
+    pub(super) fn next<'a>(&'a self, pos: Position<'a>) -> Option<Position<'a>> {
+        if pos.position + 1 < pos.order.count() {
+            return Some(Position { position: pos.position + 1, ..pos });
         }
-        self.at_high(place.leaf)
+        self.at_high(pos.leaf)
     }
 
     /// Returns the previous position.
-    pub(super) fn prev<'a>(&'a self, place: Place<'a>) -> Option<Place<'a>> {
-        if place.position > 0 {
-            return Some(Place { position: place.position - 1, ..place });
+    pub(super) fn prev<'a>(&'a self, pos: Position<'a>) -> Option<Position<'a>> {
+        if pos.position > 0 {
+            return Some(Position { position: pos.position - 1, ..pos });
         }
-        let (key, trailer) = place.leaf.low()?.key();
+        let (key, trailer) = pos.leaf.low()?.key();
         self.seek_before(Target { key, trailer })
     }
 
     /// Returns the first entry after a leaf.
-    fn at_high<'a>(&'a self, leaf: &Node<'a>) -> Option<Place<'a>> {
+    fn at_high<'a>(&'a self, leaf: &Node<'a>) -> Option<Position<'a>> {
         let (key, trailer) = leaf.high()?.key();
         self.seek(Target { key, trailer })
     }
@@ -229,10 +229,10 @@ impl Writer {
         let Self { arena, last } = self;
         let (key, trailer) = record.key();
         let target = Target { key, trailer };
-        let before = last.as_ref().filter(|last| target.is_behind(last.record));
+        let before = last.as_ref().filter(|last| target.is_after(last.record));
         let near = before.and_then(|last| last.spot?.in_leaf(target));
         let spot = near.unwrap_or_else(|| Spot::find(root, target));
-        let ascending = before.is_some_and(|last| spot.is_behind(last.record));
+        let ascending = before.is_some_and(|last| spot.is_after(last.record));
         *last = Some(Last { record, spot: Some(spot) });
         let Spot { path, leaf, position } = spot;
         let (mut node, mut position, mut item, mut left) =
@@ -290,7 +290,7 @@ impl Spot {
     }
 
     /// Returns whether this point immediately follows `record`.
-    fn is_behind(self, record: Record<'_>) -> bool {
+    fn is_after(self, record: Record<'_>) -> bool {
         let before = self
             .position
             .checked_sub(1)

@@ -95,7 +95,7 @@ fn each_limit_is_checked_and_named() {
 }
 
 #[test]
-fn levels_follow_the_last_one() {
+fn level_targets_scale_with_the_last_level() {
     let targets = |bytes| Options::default().level_targets(bytes);
     let of = |base: usize, sizes: &[u64]| {
         let mut bytes = [0; LEVELS];
@@ -188,7 +188,7 @@ fn delay(pace: Pace) -> f64 {
 }
 
 #[test]
-fn writers_slow_down_smoothly_and_settle_at_the_speed_of_the_background() {
+fn throttling_is_smooth_and_converges_on_background_throughput() {
     let options = Options::default();
     let drained = 10_000_000;
     let write = 100_000;

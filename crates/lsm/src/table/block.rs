@@ -30,7 +30,7 @@ mod cursor;
 pub(super) use builder::BlockBuilder;
 pub(super) use cursor::BlockCursor;
 
-use super::damage::{Checked, Damage};
+use super::corruption::{Checked, Corruption};
 use super::slot::Uses;
 use super::{hash, varint};
 use crate::key::{self, Kind};
@@ -47,7 +47,7 @@ const AMBIGUOUS: u8 = 254;
 /// Maximum number of restart points that buckets can address.
 const MAX_INDEXED_RESTARTS: usize = 254;
 
-const MALFORMED: Damage = Damage("an entry of a block is malformed");
+const MALFORMED: Corruption = Corruption("an entry of a block is malformed");
 
 /// A data block in memory.
 ///
@@ -80,23 +80,23 @@ struct RawKey {
 impl Block {
     /// Locates the sections of a block, without decoding its entries.
     pub(super) fn parse(bytes: Vec<u8>) -> Checked<Self> {
-        let damage = Damage("the section sizes of a block are inconsistent");
-        let tail: &[u8; TAIL] = bytes.last_chunk().ok_or(damage)?;
+        let corruption = Corruption("the section sizes of a block are inconsistent");
+        let tail: &[u8; TAIL] = bytes.last_chunk().ok_or(corruption)?;
         let number = |from: usize, to: usize| {
             tail[from..to].iter().rev().fold(0_u64, |number, byte| number << 8 | u64::from(*byte))
         };
         let (keys, count, smallest_tag) = (number(0, 4), number(4, 8), number(8, 16));
         let (tag_width, interval, buckets) = (number(16, 17), number(17, 19), number(19, 21));
         if count == 0 || interval == 0 || tag_width > 8 {
-            return Err(damage);
+            return Err(corruption);
         }
-        let before = |end: u64, len: u64| end.checked_sub(len).ok_or(damage);
+        let before = |end: u64, len: u64| end.checked_sub(len).ok_or(corruption);
         let restarts_at =
             before((bytes.len() - TAIL) as u64, count.div_ceil(interval) * RESTART as u64)?;
         let buckets_at = before(restarts_at, buckets)?;
         let tags_at = before(buckets_at, count * tag_width)?;
         if u32::try_from(bytes.len()).is_err() || keys > tags_at {
-            return Err(damage);
+            return Err(corruption);
         }
         Ok(Self {
             bytes,
@@ -204,8 +204,9 @@ impl Block {
         let at = self.restarts as usize + RESTART * restart as usize;
         let bytes: Option<&[u8; RESTART]> =
             if restart < self.restart_count() { self.bytes[at..].first_chunk() } else { None };
-        let both =
-            u64::from_le_bytes(*bytes.ok_or(Damage("a block's restart point is out of range"))?);
+        let both = u64::from_le_bytes(
+            *bytes.ok_or(Corruption("a block's restart point is out of range"))?,
+        );
         Ok((both as u32 as usize, (both >> 32) as usize))
     }
 
@@ -246,7 +247,7 @@ impl Block {
         let (sequence, kind) = (tag >> 2, Kind::from_byte(tag as u8 & 3));
         match kind {
             Some(kind) if sequence <= key::LAST_SEQUENCE => Ok(key::trailer(sequence, kind)),
-            _ => Err(Damage("an entry has an invalid sequence number or kind")),
+            _ => Err(Corruption("an entry has an invalid sequence number or kind")),
         }
     }
 

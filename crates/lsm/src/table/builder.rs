@@ -28,7 +28,7 @@ const SYNC_BYTES: u64 = 2 << 20;
 const PARTITION_BYTES: usize = 16 << 10;
 
 /// The cache's free space is checked once for this many blocks.
-const BLOCKS_AT_ONCE: u64 = 16;
+const BLOCKS_PER_CACHE_CHECK: u64 = 16;
 
 /// The error message for entries that are not in strictly ascending order.
 pub(crate) const NOT_ASCENDING: &str = "table entries must be added in strictly ascending order";
@@ -40,7 +40,7 @@ pub(crate) struct TableBuilder {
     options: TableOptions,
     /// Receives the new blocks while it has free space.
     cache: Option<Arc<dyn BlockCache>>,
-    cache_has_room: bool,
+    cache_has_space: bool,
     partition_bytes: usize,
     block: BlockBuilder,
     /// The internal key of the last entry, or empty before the first. `last_hash` is the hash of
@@ -97,7 +97,7 @@ impl TableBuilder {
             framer: Framer::new(number, options.compression),
             options,
             cache: None,
-            cache_has_room: false,
+            cache_has_space: false,
             partition_bytes: PARTITION_BYTES,
             block: BlockBuilder::new(options.restart_interval),
             last: Vec::new(),
@@ -226,11 +226,11 @@ impl TableBuilder {
         self.block.finish();
         let handle = self.output.frame(&mut self.framer, self.block.bytes())?;
         if let Some(cache) = &self.cache {
-            if self.properties.blocks.is_multiple_of(BLOCKS_AT_ONCE) {
-                let bytes = BLOCKS_AT_ONCE as usize * self.options.block_bytes;
-                self.cache_has_room = cache.has_room(bytes);
+            if self.properties.blocks.is_multiple_of(BLOCKS_PER_CACHE_CHECK) {
+                let bytes = BLOCKS_PER_CACHE_CHECK as usize * self.options.block_bytes;
+                self.cache_has_space = cache.has_space(bytes);
             }
-            if self.cache_has_room {
+            if self.cache_has_space {
                 let block = Block::parse(self.block.bytes().to_vec());
                 let block = Arc::new(block.expect("a newly built block is valid"));
                 cache.insert(self.output.number, handle.offset, Cached::Block(block));

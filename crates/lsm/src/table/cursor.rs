@@ -12,8 +12,8 @@ use crate::error::Result;
 use crate::key;
 
 /// The initial and maximum readahead size in bytes.
-const LEAST_AHEAD: usize = 16 << 10;
-const MOST_AHEAD: usize = 256 << 10;
+const MIN_READAHEAD: usize = 16 << 10;
+const MAX_READAHEAD: usize = 256 << 10;
 /// Number of sequential block reads after which readahead starts.
 const SCAN: u32 = 2;
 
@@ -26,11 +26,11 @@ pub(crate) struct TableCursor {
     entries: BlockCursor,
     /// Whether blocks read from disk are added to the cache.
     caching: bool,
-    ahead: Ahead,
+    ahead: Readahead,
 }
 
 /// The readahead buffer and state.
-struct Ahead {
+struct Readahead {
     bytes: Vec<u8>,
     offset: u64,
     /// The offset at which the next sequential block starts. `run` counts the sequential blocks so
@@ -43,8 +43,8 @@ struct Ahead {
 
 impl TableCursor {
     pub(super) fn new(table: Table, caching: bool) -> Self {
-        let (run, window) = if caching { (0, LEAST_AHEAD) } else { (SCAN, MOST_AHEAD) };
-        let ahead = Ahead { bytes: Vec::new(), offset: 0, expected: 0, run, window };
+        let (run, window) = if caching { (0, MIN_READAHEAD) } else { (SCAN, MAX_READAHEAD) };
+        let ahead = Readahead { bytes: Vec::new(), offset: 0, expected: 0, run, window };
         Self { table, partition: None, block: 0, entries: BlockCursor::default(), caching, ahead }
     }
 
@@ -88,13 +88,13 @@ impl TableCursor {
     /// Moves within the block.
     fn step(
         &mut self,
-        step: impl FnOnce(&mut BlockCursor) -> Result<(), super::damage::Damage>,
+        step: impl FnOnce(&mut BlockCursor) -> Result<(), super::corruption::Corruption>,
     ) -> Result<()> {
-        step(&mut self.entries).or_else(|damage| {
+        step(&mut self.entries).or_else(|corruption| {
             self.entries.leave();
             let (_, partition) =
                 self.partition.as_ref().expect("a cursor at an entry is in a partition");
-            self.table.0.layout.source.check(partition.handle(self.block).offset, Err(damage))
+            self.table.0.layout.source.check(partition.handle(self.block).offset, Err(corruption))
         })
     }
 
@@ -212,14 +212,14 @@ impl Cursor for TableCursor {
     }
 }
 
-impl Ahead {
+impl Readahead {
     /// Records a block access, and returns whether the access pattern is sequential.
     fn follows(&mut self, handle: Handle) -> bool {
         let scanned = self.run >= SCAN;
         if handle.offset == self.expected {
             self.run = self.run.saturating_add(1);
         } else if self.expected != 0 {
-            (self.run, self.window) = (0, LEAST_AHEAD);
+            (self.run, self.window) = (0, MIN_READAHEAD);
         }
         self.expected = handle.end();
         scanned && self.run >= SCAN
@@ -234,7 +234,7 @@ impl Ahead {
             let len = self.window.max(handle.frame_bytes()).min(left);
             self.bytes = layout.source.read(handle.offset, len)?;
             self.offset = handle.offset;
-            self.window = (self.window * 2).min(MOST_AHEAD);
+            self.window = (self.window * 2).min(MAX_READAHEAD);
         }
         let start = (handle.offset - self.offset) as usize;
         layout

@@ -3,25 +3,25 @@
 
 use core::ops::Range;
 
-use super::damage::{Checked, Damage};
+use super::corruption::{Checked, Corruption};
 use super::frame::{Handle, TRAILER};
 use super::separators::{self, SeparatorEncoder, Separators};
 
 /// The partitions of a table. There is at least one.
 pub(super) struct Directory {
     pub(super) separators: Separators,
-    pub(super) places: Box<[Place]>,
+    pub(super) locations: Box<[PartitionLocation]>,
 }
 
 /// The location of a partition. The filter immediately precedes the index.
 #[derive(Clone, Debug)]
-pub(super) struct Place {
+pub(super) struct PartitionLocation {
     pub(super) data: Range<u64>,
     pub(super) filter: Option<Handle>,
     pub(super) index: Handle,
 }
 
-impl Place {
+impl PartitionLocation {
     /// Returns the byte range of the filter and index together.
     pub(super) fn range(&self) -> Range<u64> {
         self.filter.unwrap_or(self.index).offset..self.index.end()
@@ -45,8 +45,8 @@ impl Directory {
     /// `data_end..end`.
     pub(super) fn decode(bytes: &[u8], data_end: u64, end: u64) -> Checked<Self> {
         let (mut data, mut meta) = (0_u64, data_end);
-        let mut places = Vec::new();
-        let outside = Damage("a partition lies outside its section");
+        let mut locations = Vec::new();
+        let outside = Corruption("a partition lies outside its section");
         let separators = separators::decode(bytes, |numbers| {
             let (data_len, filter_len, index_len) =
                 (numbers.number()?, numbers.number32()?, numbers.number32()?);
@@ -61,12 +61,16 @@ impl Directory {
                 Ok(handle)
             };
             let filter = if filter_len == 0 { None } else { Some(frame(filter_len)?) };
-            places.push(Place { data: start..data, filter, index: frame(index_len)? });
+            locations.push(PartitionLocation {
+                data: start..data,
+                filter,
+                index: frame(index_len)?,
+            });
             Ok(())
         })?;
         if (data, meta) != (data_end, end) {
-            return Err(Damage("the partitions do not fill their sections"));
+            return Err(Corruption("the partitions do not fill their sections"));
         }
-        Ok(Self { separators, places: places.into() })
+        Ok(Self { separators, locations: locations.into() })
     }
 }

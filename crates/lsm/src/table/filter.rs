@@ -2,7 +2,7 @@
 //! cache miss (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters",
 //! 2007). Filters operate on key hashes.
 
-use super::damage::{Checked, Damage};
+use super::corruption::{Checked, Corruption};
 use super::hash;
 use super::prefetch::prefetch;
 
@@ -71,12 +71,12 @@ impl Filter {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Checked<Self> {
-        let damage = Damage("a filter is malformed");
-        let ([probes], lines) = bytes.split_first_chunk::<HEADER>().ok_or(damage)?;
+        let corruption = Corruption("a filter is malformed");
+        let ([probes], lines) = bytes.split_first_chunk::<HEADER>().ok_or(corruption)?;
         let (lines, rest) = lines.as_chunks::<{ LINE / 8 }>();
         let whole = rest.is_empty() && !lines.is_empty() && u32::try_from(lines.len()).is_ok();
         if !whole || !(1..=MAX_PROBES).contains(&u32::from(*probes)) {
-            return Err(damage);
+            return Err(corruption);
         }
         let line = |bytes: &[u8; LINE / 8]| {
             let (words, _) = bytes.as_chunks::<8>();

@@ -7,7 +7,7 @@
 //!
 //! The checksum covers all other fields of the footer, and is salted like a frame's.
 
-use super::damage::{Checked, Damage, OTHER_FORMAT};
+use super::corruption::{Checked, Corruption, OTHER_FORMAT};
 use super::frame::{self, Handle};
 
 /// Length of the footer in bytes.
@@ -47,11 +47,11 @@ impl Footer {
     /// Decodes a footer, checking that its sections are contiguous and end at the footer.
     pub(super) fn decode(bytes: &[u8; FOOTER], file: u64, offset: u64) -> Checked<Self> {
         if number(bytes, 40, 8) != MAGIC {
-            return Err(Damage("the file does not end with the table magic number"));
+            return Err(Corruption("the file does not end with the table magic number"));
         }
         let version = number(bytes, 36, 4);
         if checksum(bytes, file, offset) != number(bytes, 32, 4) as u32 {
-            return Err(Damage("the checksum of the footer does not match"));
+            return Err(Corruption("the checksum of the footer does not match"));
         }
         if version != u64::from(VERSION) {
             return Err(OTHER_FORMAT);
@@ -69,7 +69,7 @@ impl Footer {
         if fits {
             Ok(footer)
         } else {
-            Err(Damage("the section offsets of a table are inconsistent"))
+            Err(Corruption("the section offsets of a table are inconsistent"))
         }
     }
 }

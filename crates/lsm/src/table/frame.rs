@@ -8,7 +8,7 @@
 //! The checksum is the CRC-32 of the stored bytes, the length, the codec, the file number and the
 //! frame's offset.
 
-use super::damage::{Checked, Damage};
+use super::corruption::{Checked, Corruption};
 use crate::options::Compression;
 
 /// Length of the trailer in bytes.
@@ -117,22 +117,24 @@ pub(super) fn claimed_len(frame: &[u8]) -> Option<usize> {
 /// Verifies a frame, including its trailer, and returns its uncompressed contents.
 pub(super) fn open(mut frame: Vec<u8>, file: u64, offset: u64) -> Checked<Vec<u8>> {
     let (covered, stored_checksum) =
-        frame.split_last_chunk::<4>().ok_or(Damage("a frame is too short"))?;
+        frame.split_last_chunk::<4>().ok_or(Corruption("a frame is too short"))?;
     if checksum(covered, file, offset) != u32::from_le_bytes(*stored_checksum) {
-        return Err(Damage("the checksum of a block does not match"));
+        return Err(Corruption("the checksum of a block does not match"));
     }
-    let (rest, codec) = covered.split_last_chunk::<1>().ok_or(Damage("a frame is too short"))?;
-    let (stored, raw_len) = rest.split_last_chunk::<4>().ok_or(Damage("a frame is too short"))?;
+    let (rest, codec) =
+        covered.split_last_chunk::<1>().ok_or(Corruption("a frame is too short"))?;
+    let (stored, raw_len) =
+        rest.split_last_chunk::<4>().ok_or(Corruption("a frame is too short"))?;
     let raw_len = u32::from_le_bytes(*raw_len) as usize;
     if codec[0] == NONE {
         if raw_len != stored.len() {
-            return Err(Damage("the length of a block does not match"));
+            return Err(Corruption("the length of a block does not match"));
         }
         frame.truncate(raw_len);
         return Ok(frame);
     }
     if raw_len > stored.len().saturating_mul(MAX_RATIO) {
-        return Err(Damage("the length of a compressed block is impossible"));
+        return Err(Corruption("the length of a compressed block is impossible"));
     }
     let mut raw = vec![0; raw_len];
     let decompressed = match codec[0] {
@@ -141,14 +143,14 @@ pub(super) fn open(mut frame: Vec<u8>, file: u64, offset: u64) -> Checked<Vec<u8
         ZSTD => decompress_zstd(stored, &mut raw),
         #[cfg(not(feature = "zstd"))]
         ZSTD => {
-            return Err(Damage(
+            return Err(Corruption(
                 "a block is compressed with zstd, but this build lacks the `zstd` feature",
             ));
         }
-        _ => return Err(Damage("the codec of a block is unknown")),
+        _ => return Err(Corruption("the codec of a block is unknown")),
     };
     if decompressed != Some(raw_len) {
-        return Err(Damage("a compressed block cannot be decompressed"));
+        return Err(Corruption("a compressed block cannot be decompressed"));
     }
     Ok(raw)
 }

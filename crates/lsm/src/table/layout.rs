@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::damage::{Checked, Damage, OTHER_FORMAT};
-use super::directory::{Directory, Place};
+use super::corruption::{Checked, Corruption, OTHER_FORMAT};
+use super::directory::{Directory, PartitionLocation};
 use super::footer::{FOOTER, Footer};
 use super::frame::{self, Handle};
 use super::partition::Partition;
@@ -31,7 +31,7 @@ impl Source {
     }
 
     /// Returns another handle to the same file.
-    pub(super) fn again(&self) -> Self {
+    pub(super) fn duplicate(&self) -> Self {
         Self { file: self.file.clone(), path: self.path.clone(), number: self.number }
     }
 
@@ -63,22 +63,22 @@ impl Source {
 
     /// Like `read_frame`, but only if the frame is in the page cache and small enough to take
     /// microseconds.
-    pub(super) fn read_frame_at_once(&self, handle: Handle) -> Result<Option<Vec<u8>>> {
-        const MOST_BYTES: usize = 16 << 10;
-        if handle.frame_bytes() > MOST_BYTES {
+    pub(super) fn read_frame_nowait(&self, handle: Handle) -> Result<Option<Vec<u8>>> {
+        const MAX_BYTES: usize = 16 << 10;
+        if handle.frame_bytes() > MAX_BYTES {
             return Ok(None);
         }
         let mut bytes = vec![0; handle.frame_bytes()];
         let is_read = self.file.read_exact_at_once(&mut bytes, handle.offset);
-        let is_small = is_read && frame::claimed_len(&bytes).is_some_and(|len| len <= MOST_BYTES);
+        let is_small = is_read && frame::claimed_len(&bytes).is_some_and(|len| len <= MAX_BYTES);
         is_small.then(|| self.unframe(bytes, handle.offset)).transpose()
     }
 
     /// Converts a decoder error to an [`Error`] with the file and offset.
     pub(super) fn check<T>(&self, offset: u64, checked: Checked<T>) -> Result<T> {
-        checked.map_err(|damage| match damage {
+        checked.map_err(|corruption| match corruption {
             OTHER_FORMAT => Error::Format { file: self.path.clone() },
-            Damage(what) => Error::corruption(&self.path, offset, what),
+            Corruption(what) => Error::corruption(&self.path, offset, what),
         })
     }
 }
@@ -126,29 +126,33 @@ impl Layout {
     }
 
     /// Reads and validates a partition's filter and index.
-    pub(super) fn read_partition(&self, place: &Place) -> Result<Partition> {
-        let range = place.range();
+    pub(super) fn read_partition(&self, location: &PartitionLocation) -> Result<Partition> {
+        let range = location.range();
         let bytes = self.source.read(range.start, (range.end - range.start) as usize)?;
-        self.decode_partition(place, &bytes)
+        self.decode_partition(location, &bytes)
     }
 
     /// Validates a partition's filter and index that have already been read.
-    pub(super) fn decode_partition(&self, place: &Place, bytes: &[u8]) -> Result<Partition> {
-        let (filter, index) = bytes.split_at(place.filter.map_or(0, Handle::frame_bytes));
-        let filter = match place.filter {
+    pub(super) fn decode_partition(
+        &self,
+        location: &PartitionLocation,
+        bytes: &[u8],
+    ) -> Result<Partition> {
+        let (filter, index) = bytes.split_at(location.filter.map_or(0, Handle::frame_bytes));
+        let filter = match location.filter {
             Some(handle) => Some(self.source.unframe(filter.to_vec(), handle.offset)?),
             None => None,
         };
-        let index = self.source.unframe(index.to_vec(), place.index.offset)?;
+        let index = self.source.unframe(index.to_vec(), location.index.offset)?;
         self.source.check(
-            place.index.offset,
-            Partition::decode(&index, filter.as_deref(), place.data.clone()),
+            location.index.offset,
+            Partition::decode(&index, filter.as_deref(), location.data.clone()),
         )
     }
 
     /// Returns the byte range of all filters and indexes in the file.
     pub(super) fn metadata(&self) -> core::ops::Range<u64> {
-        let end = self.directory.places.last().expect("a directory has partitions").index.end();
+        let end = self.directory.locations.last().expect("a directory has partitions").index.end();
         self.data_end..end
     }
 }

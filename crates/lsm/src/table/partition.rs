@@ -3,7 +3,7 @@
 use core::ops::Range;
 
 use super::block::Block;
-use super::damage::{Checked, Damage};
+use super::corruption::{Checked, Corruption};
 use super::filter::Filter;
 use super::frame::{Handle, TRAILER};
 use super::separators::{self, Separators};
@@ -30,7 +30,7 @@ impl Partition {
             Ok(())
         })?;
         if end != data.end {
-            return Err(Damage("the blocks of an index do not fill their part of the file"));
+            return Err(Corruption("the blocks of an index do not fill their part of the file"));
         }
         Ok(Self {
             slots: (0..separators.len()).map(|_| Slot::empty()).collect(),

@@ -12,9 +12,9 @@ pub(super) fn prefetch(address: usize) {
 /// Prefetches a slice, unless it has more lines than a CPU can fetch concurrently.
 #[inline]
 pub(super) fn prefetch_all<T>(list: &[T]) {
-    const MOST_LINES: usize = 24;
+    const MAX_LINES: usize = 24;
     let lines = size_of_val(list).div_ceil(LINE) + 1;
-    if lines <= MOST_LINES {
+    if lines <= MAX_LINES {
         prefetch_before(list.as_ptr_range().end.addr() + LINE, lines);
     }
 }

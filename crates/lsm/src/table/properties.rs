@@ -1,6 +1,6 @@
 //! Table properties: summary statistics stored in each table.
 
-use super::damage::{Checked, Damage};
+use super::corruption::{Checked, Corruption};
 use super::varint::{self, Reader};
 use crate::key::{self, Kind, Sequence};
 
@@ -93,17 +93,17 @@ impl Properties {
             if valid {
                 Ok(bytes.to_vec())
             } else {
-                Err(Damage("the bounds of a table are malformed"))
+                Err(Corruption("the bounds of a table are malformed"))
             }
         };
         let (smallest, largest) = (internal()?, internal()?);
         reader.end()?;
-        let sound = entries > 0 && tombstones <= entries && smallest_sequence <= largest_sequence;
-        if !sound
+        let valid = entries > 0 && tombstones <= entries && smallest_sequence <= largest_sequence;
+        if !valid
             || largest_sequence > key::LAST_SEQUENCE
             || key::compare(&smallest, &largest).is_gt()
         {
-            return Err(Damage("the properties of a table contradict each other"));
+            return Err(Corruption("the properties of a table contradict each other"));
         }
         Ok(Self {
             entries,

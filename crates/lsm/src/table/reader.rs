@@ -80,7 +80,9 @@ impl Table {
                 pinned = partitions.iter().map(Partition::weight).sum::<usize>() as u64;
                 partitions.into_iter().map(|partition| Held::Pinned(Arc::new(partition))).collect()
             }
-            None => layout.directory.places.iter().map(|_| Held::Cached(Slot::empty())).collect(),
+            None => {
+                layout.directory.locations.iter().map(|_| Held::Cached(Slot::empty())).collect()
+            }
         };
         Ok(Self(Arc::new(Opened {
             layout,
@@ -219,7 +221,7 @@ impl Search<'_> {
             Some(block) => block,
             None if reach == Reach::Memory => return Ok(Lookup::OnDisk),
             None if reach == Reach::System => {
-                match opened.layout.source.read_frame_at_once(partition.handle(block_number))? {
+                match opened.layout.source.read_frame_nowait(partition.handle(block_number))? {
                     Some(raw) => opened.new_block(partition, block_number, raw, false)?,
                     None => return Ok(Lookup::OnDisk),
                 }
@@ -229,8 +231,8 @@ impl Search<'_> {
         let found = match block.search(user_key, hash, trailer) {
             Ok(found) => found,
             // The block's offset is only needed for the error.
-            damaged => {
-                opened.layout.source.check(partition.handle(block_number).offset, damaged)?
+            corrupt => {
+                opened.layout.source.check(partition.handle(block_number).offset, corrupt)?
             }
         };
         let Some((trailer, value)) = found else {
@@ -266,13 +268,13 @@ fn pin(layout: &Layout, cache: &dyn BlockCache) -> Result<Option<Vec<Partition>>
     }
     let read = || {
         let bytes = layout.source.read(metadata.start, (metadata.end - metadata.start) as usize)?;
-        let partition = |place: &super::directory::Place| {
-            let range = place.range();
+        let partition = |location: &super::directory::PartitionLocation| {
+            let range = location.range();
             let (start, end) =
                 ((range.start - metadata.start) as usize, (range.end - metadata.start) as usize);
-            layout.decode_partition(place, &bytes[start..end])
+            layout.decode_partition(location, &bytes[start..end])
         };
-        layout.directory.places.iter().map(partition).collect::<Result<Vec<_>>>()
+        layout.directory.locations.iter().map(partition).collect::<Result<Vec<_>>>()
     };
     let partitions = read();
     cache.unpin(wanted);
@@ -299,7 +301,7 @@ impl Opened {
     /// Returns an unpinned partition if it is cached.
     fn partition_in_memory(&self, number: usize, slot: &Slot<Partition>) -> Option<Arc<Partition>> {
         let (file, offset) =
-            (self.layout.source.number(), self.layout.directory.places[number].range().start);
+            (self.layout.source.number(), self.layout.directory.locations[number].range().start);
         if let Some(partition) = slot.get() {
             if partition.count_use() {
                 self.cache.touch(file, offset);
@@ -317,10 +319,10 @@ impl Opened {
 
     #[inline(never)]
     fn read_partition(&self, number: usize, slot: &Slot<Partition>) -> Result<Arc<Partition>> {
-        let place = &self.layout.directory.places[number];
-        let partition = Arc::new(self.layout.read_partition(place)?);
+        let location = &self.layout.directory.locations[number];
+        let partition = Arc::new(self.layout.read_partition(location)?);
         slot.set(&partition, core::ptr::null());
-        let (file, offset) = (self.layout.source.number(), place.range().start);
+        let (file, offset) = (self.layout.source.number(), location.range().start);
         self.cache.insert(file, offset, Cached::Partition(partition.clone()));
         Ok(partition)
     }
@@ -383,11 +385,11 @@ impl Opened {
 impl Drop for Opened {
     fn drop(&mut self) {
         let file = self.layout.source.number();
-        for (held, place) in self.partitions.iter().zip(&self.layout.directory.places) {
+        for (held, location) in self.partitions.iter().zip(&self.layout.directory.locations) {
             let partition = match held {
                 Held::Pinned(partition) => Some(partition.clone()),
                 Held::Cached(slot) => {
-                    slot.get().inspect(|_| self.cache.remove(file, place.range().start))
+                    slot.get().inspect(|_| self.cache.remove(file, location.range().start))
                 }
             };
             if let Some(partition) = partition {

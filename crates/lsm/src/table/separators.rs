@@ -9,12 +9,12 @@
 use core::cmp::Ordering;
 
 use super::block::common_prefix;
-use super::damage::{Checked, Damage};
+use super::corruption::{Checked, Corruption};
 use super::prefetch::prefetch_all;
 use super::varint::{self, Reader};
 
 /// Minimum encoded size of a separator: three varints.
-const LEAST_ENCODED: usize = 3;
+const MIN_ENCODED_BYTES: usize = 3;
 /// Once a search among keys with the same head is down to this many, they are all prefetched.
 const FETCHED_TOGETHER: usize = 64;
 
@@ -130,18 +130,16 @@ fn head(rest: &[u8]) -> u64 {
 
 /// Computes the separator between two adjacent entries. Appends its user key to `into`, and returns
 /// its trailer.
-pub(super) fn separate(before: (&[u8], u64), behind: &[u8], into: &mut Vec<u8>) -> u64 {
+pub(super) fn separate(before: (&[u8], u64), next: &[u8], into: &mut Vec<u8>) -> u64 {
     let (key, trailer) = before;
-    if key == behind {
+    if key == next {
         into.extend_from_slice(key);
         return trailer;
     }
-    let common = common_prefix(key, behind);
-    match (key.get(common), behind.get(common)) {
+    let common = common_prefix(key, next);
+    match (key.get(common), next.get(common)) {
         // One byte past the common prefix is enough, if the next key is longer than that.
-        (Some(_), Some(_)) if behind.len() > common + 1 => {
-            into.extend_from_slice(&behind[..=common])
-        }
+        (Some(_), Some(_)) if next.len() > common + 1 => into.extend_from_slice(&next[..=common]),
         (Some(low), Some(high)) if low + 1 < *high => {
             into.extend_from_slice(&key[..common]);
             into.push(low + 1);
@@ -206,12 +204,12 @@ impl SeparatorEncoder {
 /// Decodes a list of separators, calling `read_values` to decode the values of each.
 pub(super) fn decode(
     bytes: &[u8],
-    mut beside: impl FnMut(&mut Reader<'_>) -> Checked<()>,
+    mut read_values: impl FnMut(&mut Reader<'_>) -> Checked<()>,
 ) -> Checked<Separators> {
     let mut reader = Reader::new(bytes);
     let count = reader.number()?;
-    if count == 0 || count > (reader.left() / LEAST_ENCODED) as u64 {
-        return Err(Damage("a list of separators has an impossible length"));
+    if count == 0 || count > (reader.left() / MIN_ENCODED_BYTES) as u64 {
+        return Err(Corruption("a list of separators has an impossible length"));
     }
     let count = count as usize;
     let (mut key, mut trailers, mut keys, mut ends) =
@@ -220,7 +218,7 @@ pub(super) fn decode(
     for _ in 0..count {
         let (shared, own) = (reader.number32()? as usize, reader.number32()? as usize);
         if shared > key.len() {
-            return Err(Damage("a separator's shared prefix is longer than the previous key"));
+            return Err(Corruption("a separator's shared prefix is longer than the previous key"));
         }
         key.truncate(shared);
         key.extend_from_slice(reader.bytes(own)?);
@@ -228,15 +226,16 @@ pub(super) fn decode(
         if let Some((before, before_trailer)) = last
             && keys[before].cmp(&key[..]).then(trailer.cmp(&before_trailer)).is_ge()
         {
-            return Err(Damage("separators are not in order"));
+            return Err(Corruption("separators are not in order"));
         }
         last = Some((keys.len()..keys.len() + key.len(), trailer));
         keys.extend_from_slice(&key);
         ends.push(
-            u32::try_from(keys.len()).map_err(|_| Damage("a list of separators is too long"))?,
+            u32::try_from(keys.len())
+                .map_err(|_| Corruption("a list of separators is too long"))?,
         );
         trailers.push(trailer);
-        beside(&mut reader)?;
+        read_values(&mut reader)?;
     }
     reader.end()?;
     Ok(arrange(&keys, &ends, trailers))
@@ -273,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_place_is_found_in_lists_of_any_length_however_many_heads_are_alike() {
+    fn search_is_correct_for_any_length_and_number_of_equal_heads() {
         for (count, alike) in (1..150).chain([513]).flat_map(|n| [(n, 1), (n, 9), (n, 200)]) {
             let key = |number: usize| format!("{:04}/the same/{number:04}", number / alike);
             let mut encoder = SeparatorEncoder::default();

@@ -8,9 +8,9 @@ use super::prefetch::prefetch_before;
 
 /// A weak reference to a cache entry. There is one lock per block, and it is only held to increment
 /// a reference count, so readers rarely contend.
-pub(super) struct Slot<T>(Mutex<Remembered<T>>);
+pub(super) struct Slot<T>(Mutex<CacheRef<T>>);
 
-struct Remembered<T> {
+struct CacheRef<T> {
     held: Weak<T>,
     /// The end address of the memory that a lookup reads first. It is prefetched while the
     /// reference count, which lives elsewhere, is loaded. It is never dereferenced, so a stale
@@ -23,21 +23,21 @@ const LINES: usize = 12;
 
 impl<T> Slot<T> {
     pub(super) fn empty() -> Self {
-        Self(Mutex::new(Remembered { held: Weak::new(), end: 0 }))
+        Self(Mutex::new(CacheRef { held: Weak::new(), end: 0 }))
     }
 
     /// Returns the entry if it is still in memory.
     #[inline]
     pub(super) fn get(&self) -> Option<Arc<T>> {
-        let remembered = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        prefetch_before(remembered.end, LINES);
-        remembered.held.upgrade()
+        let cache_ref = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        prefetch_before(cache_ref.end, LINES);
+        cache_ref.held.upgrade()
     }
 
     /// Points the slot at an entry. `end` is the end address of the memory to prefetch.
     pub(super) fn set(&self, held: &Arc<T>, end: *const u8) {
-        let remembered = Remembered { held: Arc::downgrade(held), end: end.addr() };
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = remembered;
+        let cache_ref = CacheRef { held: Arc::downgrade(held), end: end.addr() };
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = cache_ref;
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests of whole tables: against a sorted map, and with corruption at every offset.
 
-mod damage;
+mod corruption;
 mod filters;
 mod memory;
 mod model;

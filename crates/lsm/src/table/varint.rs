@@ -1,6 +1,6 @@
 //! LEB128 varints, and a reader for small structures made of them.
 
-use super::damage::{Checked, Damage};
+use super::corruption::{Checked, Corruption};
 
 /// Appends a varint: 7 bits per byte, least significant first, with the top bit set in every byte
 /// but the last.
@@ -62,24 +62,24 @@ impl<'a> Reader<'a> {
 
     pub(super) fn number(&mut self) -> Checked<u64> {
         let (number, next) =
-            get64(self.bytes, self.at).ok_or(Damage("a varint is unterminated"))?;
+            get64(self.bytes, self.at).ok_or(Corruption("a varint is unterminated"))?;
         self.at = next;
         Ok(number)
     }
 
     pub(super) fn number32(&mut self) -> Checked<u32> {
-        u32::try_from(self.number()?).map_err(|_| Damage("a varint is too large"))
+        u32::try_from(self.number()?).map_err(|_| Corruption("a varint is too large"))
     }
 
     pub(super) fn bytes(&mut self, len: usize) -> Checked<&'a [u8]> {
-        let end = self.at.checked_add(len).ok_or(Damage("a length is too large"))?;
-        let bytes = self.bytes.get(self.at..end).ok_or(Damage("a length is too large"))?;
+        let end = self.at.checked_add(len).ok_or(Corruption("a length is too large"))?;
+        let bytes = self.bytes.get(self.at..end).ok_or(Corruption("a length is too large"))?;
         self.at = end;
         Ok(bytes)
     }
 
     /// Checks that all input has been consumed.
     pub(super) fn end(self) -> Checked<()> {
-        if self.left() == 0 { Ok(()) } else { Err(Damage("a section has trailing bytes")) }
+        if self.left() == 0 { Ok(()) } else { Err(Corruption("a section has trailing bytes")) }
     }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::block::{Block, BlockCursor};
-use super::damage::{Checked, Damage};
+use super::corruption::{Checked, Corruption};
 use super::hash::hash;
 use super::layout::Layout;
 use super::partition::Partition;
@@ -31,16 +31,16 @@ impl Table {
     /// # Errors
     /// Fails on corruption, I/O errors and errors from `pace`.
     pub(crate) fn verify_at(&self, pace: &mut dyn FnMut(u64) -> Result<()>) -> Result<()> {
-        let layout = Layout::read(self.0.layout.source.again())?;
+        let layout = Layout::read(self.0.layout.source.duplicate())?;
         let (entries, found) = (BlockCursor::default(), Properties::empty());
         let mut check = Check { layout: &layout, pace, entries, found };
-        for (number, place) in layout.directory.places.iter().enumerate() {
-            check.partition(number, &layout.read_partition(place)?)?;
+        for (number, location) in layout.directory.locations.iter().enumerate() {
+            check.partition(number, &layout.read_partition(location)?)?;
         }
         let matches = check.found == layout.properties;
         let checked = matches
             .then_some(())
-            .ok_or(Damage("the properties of a table do not match its entries"));
+            .ok_or(Corruption("the properties of a table do not match its entries"));
         layout.source.check(layout.properties_at, checked)
     }
 }
@@ -79,7 +79,7 @@ impl Check<'_> {
             if last && directory.compare_whole(number, user_key, trailer).is_lt() {
                 return source.check(
                     handle.offset,
-                    Err(Damage("an entry is past the end of its partition")),
+                    Err(Corruption("an entry is past the end of its partition")),
                 );
             }
         }
@@ -95,23 +95,23 @@ impl Check<'_> {
             let (user_key, trailer) = key::split(internal);
             let first = self.found.entries == 0;
             if !first && key::compare(&self.found.largest, internal).is_ge() {
-                return Err(Damage("entries are not in order"));
+                return Err(Corruption("entries are not in order"));
             }
             let separators = &partition.separators;
             let behind =
                 number > 0 && separators.compare_whole(number - 1, user_key, trailer).is_ge();
             if behind || separators.compare_whole(number, user_key, trailer).is_lt() {
-                return Err(Damage("an entry is outside its block's separators"));
+                return Err(Corruption("an entry is outside its block's separators"));
             }
             let hash = hash(user_key);
             if !partition.may_contain(hash) {
-                return Err(Damage("an entry is missing from its filter"));
+                return Err(Corruption("an entry is missing from its filter"));
             }
             let found = block.search(user_key, hash, trailer)?;
             if found.is_none_or(|(found, range)| {
                 found != trailer || block.bytes()[range.0 as usize..range.1 as usize] != *value
             }) {
-                return Err(Damage("a lookup does not find an existing entry"));
+                return Err(Corruption("a lookup does not find an existing entry"));
             }
             self.found.add(internal, trailer, value);
             if first {
@@ -122,6 +122,6 @@ impl Check<'_> {
             left -= 1;
             self.entries.next()?;
         }
-        if left == 0 { Ok(()) } else { Err(Damage("a block has fewer entries than its count")) }
+        if left == 0 { Ok(()) } else { Err(Corruption("a block has fewer entries than its count")) }
     }
 }

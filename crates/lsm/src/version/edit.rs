@@ -15,7 +15,7 @@
 use super::FileMeta;
 use super::dropped::Dropped;
 use crate::key::{LAST_SEQUENCE, Sequence, TRAILER};
-use crate::names::END_OF_NUMBERS;
+use crate::names::FILE_NUMBER_LIMIT;
 use crate::options::LEVELS;
 
 /// The difference between one version and the next.
@@ -84,9 +84,10 @@ impl Edit {
         let removed = input.list(|input| Some((input.level()?, input.number()?)))?;
         let added = input.list(|input| Some((input.level()?, input.table()?)))?;
         let dropped = if input.flag()? { Some(input.list(Input::range)?) } else { None };
-        let sound =
-            next_file <= END_OF_NUMBERS && log_number < END_OF_NUMBERS && flushed < LAST_SEQUENCE;
-        (sound && input.0.is_empty()).then_some(Self {
+        let valid = next_file <= FILE_NUMBER_LIMIT
+            && log_number < FILE_NUMBER_LIMIT
+            && flushed < LAST_SEQUENCE;
+        (valid && input.0.is_empty()).then_some(Self {
             next_file,
             log_number,
             flushed,

@@ -50,7 +50,7 @@ impl FileMeta {
 }
 
 /// The disk, directory and cache that all tables of a database share.
-pub(crate) struct Home {
+pub(crate) struct TableEnv {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: PathBuf,
     pub(crate) cache: Arc<dyn BlockCache>,
@@ -58,7 +58,7 @@ pub(crate) struct Home {
     garbage: Mutex<(Vec<u64>, u64)>,
 }
 
-impl Home {
+impl TableEnv {
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, cache: Arc<dyn BlockCache>) -> Arc<Self> {
         Arc::new(Self { disk, dir: dir.to_owned(), cache, garbage: Mutex::default() })
     }
@@ -76,7 +76,7 @@ impl Home {
 /// A table of the database.
 pub(crate) struct File {
     pub(crate) meta: FileMeta,
-    home: Arc<Home>,
+    env: Arc<TableEnv>,
     reader: OnceLock<Table>,
     /// Serialises opening. A duplicate reader would evict the table's blocks from the cache when it
     /// is dropped.
@@ -85,10 +85,10 @@ pub(crate) struct File {
 }
 
 impl File {
-    pub(crate) fn new(meta: FileMeta, home: &Arc<Home>) -> Arc<Self> {
+    pub(crate) fn new(meta: FileMeta, env: &Arc<TableEnv>) -> Arc<Self> {
         Arc::new(Self {
             meta,
-            home: home.clone(),
+            env: env.clone(),
             reader: OnceLock::new(),
             opening: Mutex::default(),
             removed: AtomicBool::new(false),
@@ -96,7 +96,7 @@ impl File {
     }
 
     pub(crate) fn path(&self) -> PathBuf {
-        names::table(&self.home.dir, self.meta.number)
+        names::table(&self.env.dir, self.meta.number)
     }
 
     /// Returns the table's reader, opening it on first use.
@@ -111,7 +111,7 @@ impl File {
         if let Some(table) = self.reader.get() {
             return Ok(table);
         }
-        let Home { disk, cache, .. } = &*self.home;
+        let TableEnv { disk, cache, .. } = &*self.env;
         let table = Table::open(&**disk, &self.path(), self.meta.number, cache.clone())?;
         Ok(self.reader.get_or_init(|| table))
     }
@@ -130,7 +130,7 @@ impl File {
 impl Drop for File {
     fn drop(&mut self) {
         if *self.removed.get_mut() {
-            let mut garbage = self.home.garbage.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut garbage = self.env.garbage.lock().unwrap_or_else(PoisonError::into_inner);
             garbage.0.push(self.meta.number);
             garbage.1 += self.meta.size;
         }

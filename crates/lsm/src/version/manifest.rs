@@ -25,7 +25,7 @@ const MAGIC: &[u8; 8] = b"kvlsmMF1";
 const HEADER: usize = 16;
 const FRAME_HEADER: usize = 8;
 /// Maximum manifest size. A longer file is treated as corrupt.
-const LONGEST: u64 = 1 << 30;
+const MAX_BYTES: u64 = 1 << 30;
 
 /// The active manifest, to which edits are appended.
 pub(crate) struct Manifest {
@@ -53,7 +53,7 @@ impl Manifest {
         dir: &Path,
         number: u64,
         whole: &Edit,
-        room: u64,
+        headroom: u64,
     ) -> Result<Self> {
         let path = names::manifest(dir, number);
         let file = disk.create(&path).map_err(|error| Error::io("create", &path, error))?;
@@ -65,9 +65,9 @@ impl Manifest {
             .map_err(|error| Error::io("write", &path, error))?;
         file.sync().map_err(|error| Error::io("sync", &path, error))?;
         disk.sync_dir(dir).map_err(|error| Error::io("sync", dir, error))?;
-        put_in_force(disk, dir, number)?;
+        set_current(disk, dir, number)?;
         let end = (HEADER + first.len()) as u64;
-        Ok(Self { file, path, number, end, limit: 2 * end + room })
+        Ok(Self { file, path, number, end, limit: 2 * end + headroom })
     }
 
     /// Durably appends an edit.
@@ -115,7 +115,7 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Edits>> {
     let number = parse_current(&current)
         .ok_or_else(|| Error::corruption(&path, 0, "the file does not name a manifest"))?;
     let path = names::manifest(dir, number);
-    let bytes = read_file(disk, &path, LONGEST)?;
+    let bytes = read_file(disk, &path, MAX_BYTES)?;
     let bytes = bytes
         .ok_or_else(|| Error::corruption(&path, 0, "the manifest that CURRENT names is missing"))?;
     let corruption = |offset: usize, what| Error::corruption(&path, offset as u64, what);
@@ -158,15 +158,15 @@ pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Edits>> {
 }
 
 /// Reads a whole file, or returns `None` if it does not exist.
-fn read_file(disk: &dyn Disk, path: &Path, longest: u64) -> Result<Option<Vec<u8>>> {
+fn read_file(disk: &dyn Disk, path: &Path, max_bytes: u64) -> Result<Option<Vec<u8>>> {
     let file = match disk.open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(Error::io("open", path, error)),
     };
     let len = file.len().map_err(|error| Error::io("read", path, error))?;
-    if len > longest {
-        return Err(Error::corruption(path, longest, "the file is too long"));
+    if len > max_bytes {
+        return Err(Error::corruption(path, max_bytes, "the file is too long"));
     }
     let mut bytes = vec![0; len as usize];
     file.read_exact_at(&mut bytes, 0).map_err(|error| Error::io("read", path, error))?;
@@ -174,7 +174,7 @@ fn read_file(disk: &dyn Disk, path: &Path, longest: u64) -> Result<Option<Vec<u8
 }
 
 /// Atomically points `CURRENT` at another manifest, using a rename.
-fn put_in_force(disk: &dyn Disk, dir: &Path, number: u64) -> Result<()> {
+fn set_current(disk: &dyn Disk, dir: &Path, number: u64) -> Result<()> {
     let (new, current) = (names::current_new(dir), names::current(dir));
     match disk.remove(&new) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

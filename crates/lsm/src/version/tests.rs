@@ -29,8 +29,8 @@ fn meta(number: u64, first: &str, last: &str, newest: Sequence) -> FileMeta {
     }
 }
 
-fn home() -> Arc<Home> {
-    Home::new(Arc::new(SimDisk::new(1)), Path::new(""), Arc::new(LruCache::new(0)))
+fn env() -> Arc<TableEnv> {
+    TableEnv::new(Arc::new(SimDisk::new(1)), Path::new(""), Arc::new(LruCache::new(0)))
 }
 
 fn edit(number: u64) -> Edit {
@@ -65,7 +65,7 @@ fn read(disk: &SimDisk) -> crate::error::Result<Vec<Edit>> {
 }
 
 #[test]
-fn an_edit_is_read_as_it_was_written() {
+fn edits_round_trip() {
     for number in 1..20 {
         let bytes = edit(number).encode();
         assert_eq!(Edit::decode(&bytes), Some(edit(number)));
@@ -77,7 +77,7 @@ fn an_edit_is_read_as_it_was_written() {
 }
 
 #[test]
-fn arbitrary_bytes_are_no_edit_and_no_panic() {
+fn decoding_arbitrary_bytes_never_panics() {
     let mut random = Random::new(3, 0);
     let mut bytes = edit(6).encode();
     for _ in 0..20_000 {
@@ -154,9 +154,9 @@ fn a_torn_edit_at_the_end_was_never_acknowledged() {
 }
 
 #[test]
-fn edits_that_contradict_a_version_are_refused() {
-    let home = home();
-    let file = |meta: &FileMeta| File::new(meta.clone(), &home);
+fn edits_that_contradict_a_version_are_rejected() {
+    let env = env();
+    let file = |meta: &FileMeta| File::new(meta.clone(), &env);
     let first = Edit {
         added: vec![(1, meta(1, "b", "d", 5)), (1, meta(2, "e", "g", 5))],
         ..Edit::default()
@@ -181,9 +181,9 @@ fn edits_that_contradict_a_version_are_refused() {
 }
 
 #[test]
-fn a_key_is_looked_for_where_it_can_be() {
-    let home = home();
-    let file = |meta: &FileMeta| File::new(meta.clone(), &home);
+fn lookups_select_the_overlapping_tables() {
+    let env = env();
+    let file = |meta: &FileMeta| File::new(meta.clone(), &env);
     let added = vec![
         (1, meta(1, "b", "d", 5)),
         (1, meta(2, "f", "h", 5)),
@@ -208,21 +208,21 @@ fn a_key_is_looked_for_where_it_can_be() {
 }
 
 #[test]
-fn a_removed_table_is_garbage_when_nobody_uses_it() {
-    let home = home();
+fn a_removed_table_is_garbage_once_unreferenced() {
+    let env = env();
     let (kept, removed) =
-        (File::new(meta(1, "a", "b", 1), &home), File::new(meta(2, "a", "b", 1), &home));
+        (File::new(meta(1, "a", "b", 1), &env), File::new(meta(2, "a", "b", 1), &env));
     let reader = removed.clone();
     removed.remove();
     drop((kept, removed));
-    assert_eq!(home.garbage_bytes(), 0);
+    assert_eq!(env.garbage_bytes(), 0);
     drop(reader);
-    assert!(home.garbage_bytes() > 0);
-    assert_eq!((home.take_garbage(), home.garbage_bytes()), (vec![2], 0));
+    assert!(env.garbage_bytes() > 0);
+    assert_eq!((env.take_garbage(), env.garbage_bytes()), (vec![2], 0));
 }
 
 #[test]
-fn dropped_ranges_cover_what_is_in_them() {
+fn dropped_ranges_cover_their_keys() {
     let range = |start: &str, end: Option<&str>, upto| Dropped {
         id: 1,
         start: start.as_bytes().into(),

@@ -14,8 +14,8 @@ pub(crate) type Callback = Box<dyn FnOnce(Result<Sequence>) + Send>;
 /// A waiting thread spins `SPINS` times and then yields `YIELDS` times before it sleeps. An
 /// unsynced group takes a few microseconds, less than a sleep and wakeup. A synced group takes so
 /// long that neither helps.
-const LOOKS: usize = 64;
-const TURNS: usize = 32;
+const SPINS: usize = 64;
+const YIELDS: usize = 32;
 
 /// The state of a batch in the queue.
 pub(crate) struct Completion {
@@ -29,14 +29,14 @@ pub(super) struct Stage {
     result: Option<Result<Sequence>>,
     callback: Option<Callback>,
     /// The waiting thread, which can be promoted to leader.
-    pub(super) waits: Option<ThreadId>,
+    pub(super) waiter: Option<ThreadId>,
     /// Whether that thread has been promoted to leader.
     leads: bool,
 }
 
 impl Completion {
     pub(super) fn new(callback: Option<Callback>) -> Self {
-        let stage = Stage { result: None, callback, waits: None, leads: false };
+        let stage = Stage { result: None, callback, waiter: None, leads: false };
         Self { stage: Mutex::new(stage), changed: Condvar::new(), settled: AtomicBool::new(false) }
     }
 
@@ -57,10 +57,10 @@ impl Completion {
         let mut stage = self.stage();
         let callback = stage.callback.take();
         stage.result = Some(result.clone());
-        let waits = stage.waits.is_some();
+        let waiter = stage.waiter.is_some();
         self.settled.store(true, Ordering::Release);
         drop(stage);
-        if waits {
+        if waiter {
             self.changed.notify_all();
         }
         if let Some(callback) = callback {
@@ -69,9 +69,9 @@ impl Completion {
     }
 
     /// Promotes the waiting thread to leader, if there is one, and returns its ID.
-    pub(super) fn appoint(&self) -> Option<ThreadId> {
+    pub(super) fn promote(&self) -> Option<ThreadId> {
         let mut stage = self.stage();
-        let waiting = stage.waits.filter(|_| !stage.leads)?;
+        let waiting = stage.waiter.filter(|_| !stage.leads)?;
         stage.leads = true;
         self.settled.store(true, Ordering::Release);
         self.changed.notify_all();
@@ -98,11 +98,11 @@ impl Completion {
 
     /// Spins for a few microseconds, until the completion is settled.
     fn watch(&self) {
-        for turn in 0..LOOKS + TURNS {
+        for turn in 0..SPINS + YIELDS {
             if self.settled.load(Ordering::Acquire) {
                 return;
             }
-            if turn < LOOKS { spin_loop() } else { yield_now() }
+            if turn < SPINS { spin_loop() } else { yield_now() }
         }
     }
 }

@@ -27,7 +27,7 @@ impl Commit for Counting {
         if self.fail { Err(Error::Poisoned("injected failure".into())) } else { Ok(before) }
     }
 
-    fn told(&self) {}
+    fn on_group_complete(&self) {}
 
     fn time(&self) -> Option<Instant> {
         None
@@ -45,7 +45,7 @@ fn batch(operations: usize) -> Batch {
 }
 
 #[test]
-fn a_lone_writer_writes_itself() {
+fn a_single_writer_commits_its_own_batch() {
     let (queue, commit) = (Queue::default(), Counting::default());
     assert_eq!(queue.write(&commit, batch(3), Durability::Always).unwrap(), 3);
     assert_eq!(queue.write(&commit, batch(2), Durability::Never).unwrap(), 5);
@@ -53,7 +53,7 @@ fn a_lone_writer_writes_itself() {
 }
 
 #[test]
-fn what_was_submitted_goes_with_the_next_group() {
+fn submitted_batches_join_the_next_group() {
     let (queue, commit) = (Queue::default(), Counting::default());
     let first = queue.submit(&commit, batch(1), Durability::Never, None).unwrap();
     let second = queue.submit(&commit, batch(4), Durability::Never, None).unwrap();
@@ -65,17 +65,17 @@ fn what_was_submitted_goes_with_the_next_group() {
 }
 
 #[test]
-fn a_failure_is_told_to_the_whole_group() {
+fn a_failure_is_reported_to_the_whole_group() {
     let (queue, commit) = (Queue::default(), Counting { fail: true, ..Counting::default() });
-    let told = Arc::new(AtomicU64::new(0));
-    let count = told.clone();
+    let notified = Arc::new(AtomicU64::new(0));
+    let count = notified.clone();
     let callback: Callback = Box::new(move |outcome| {
         count.fetch_add(u64::from(outcome.is_err()), Ordering::SeqCst);
     });
     let submitted = queue.submit(&commit, batch(1), Durability::Never, Some(callback)).unwrap();
     assert!(queue.write(&commit, batch(1), Durability::Never).is_err());
     assert!(submitted.result().unwrap().is_err());
-    assert_eq!(told.load(Ordering::SeqCst), 1);
+    assert_eq!(notified.load(Ordering::SeqCst), 1);
 }
 
 #[test]
@@ -120,14 +120,15 @@ fn many_writers_are_all_served_once_and_in_order() {
 }
 
 #[test]
-fn the_log_thread_serves_those_who_do_not_wait() {
+fn the_wal_thread_commits_asynchronous_writes() {
     let (queue, commit) = (Queue::default(), Counting::default());
-    let (told, outcomes) = std::sync::mpsc::channel();
+    let (notified, outcomes) = std::sync::mpsc::channel();
     std::thread::scope(|scope| {
         let log = scope.spawn(|| queue.serve_all(&commit));
         for _ in 0..1_000 {
-            let told = told.clone();
-            let callback: Callback = Box::new(move |outcome| told.send(outcome.unwrap()).unwrap());
+            let notified = notified.clone();
+            let callback: Callback =
+                Box::new(move |outcome| notified.send(outcome.unwrap()).unwrap());
             queue.submit(&commit, batch(1), Durability::Never, Some(callback)).unwrap();
         }
         assert!(outcomes.iter().take(1_000).is_sorted());
@@ -137,7 +138,7 @@ fn the_log_thread_serves_those_who_do_not_wait() {
 }
 
 #[test]
-fn who_closes_waits_for_whoever_writes() {
+fn close_waits_for_the_leader() {
     struct Slow(Counting);
 
     impl Commit for Slow {
@@ -148,7 +149,7 @@ fn who_closes_waits_for_whoever_writes() {
             self.0.commit(group)
         }
 
-        fn told(&self) {}
+        fn on_group_complete(&self) {}
 
         fn time(&self) -> Option<Instant> {
             None

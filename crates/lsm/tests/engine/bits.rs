@@ -10,7 +10,7 @@ use kvorum_lsm::disk::Disk;
 use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Batch, Db, Durability, Error, Options, Result, Runner};
 
-use crate::support::{Model, Random, as_programs_see, everything, tiny};
+use crate::support::{Model, Random, everything, image_after_kill, tiny};
 
 const DIR: &str = "db";
 const COPY: &str = "copy";
@@ -76,7 +76,7 @@ fn database(closed: bool) -> (SimDisk, Vec<Model>) {
     } else {
         db.sync().unwrap();
     }
-    let image = as_programs_see(&disk, &[Path::new(DIR), Path::new(COPY)]);
+    let image = image_after_kill(&disk, &[Path::new(DIR), Path::new(COPY)]);
     assert_eq!(everything(&open(&image.crash(0), Path::new(COPY)).unwrap()).unwrap(), copied);
     (image, states)
 }
@@ -120,7 +120,7 @@ fn look(disk: &SimDisk, dir: &Path, random: &mut Random) -> Shown {
 
 /// Flips bits in all files of a directory. Returns the number of detected and total flips for each
 /// file. `allowed` accepts other states that may result from an undetected flip.
-fn turn_over(
+fn flip_bits(
     disk: &SimDisk,
     dir: &str,
     allowed: impl Fn(&Path, &Model) -> bool,
@@ -130,7 +130,7 @@ fn turn_over(
     let expected = everything(&open(&disk.crash(0), dir).unwrap()).unwrap();
     let mut noticed_of = Vec::new();
     for path in files(disk, dir) {
-        let (mut noticed, mut turned) = (0, 0);
+        let (mut noticed, mut flipped) = (0, 0);
         let bytes = disk.read(&path).unwrap();
         // Only sample the preallocated part of a WAL segment, unless all bits were requested.
         let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
@@ -141,7 +141,7 @@ fn turn_over(
             }
             let disk = disk.crash(0);
             disk.flip_bit(&path, offset, bit).unwrap();
-            turned += 1;
+            flipped += 1;
             let what = format!("bit {bit} of byte {offset} of {}", path.display());
             let shown = look(&disk, dir, random);
             match shown.error {
@@ -163,7 +163,7 @@ fn turn_over(
                 Some(error) => panic!("{what} is not reported as corruption: {error}"),
             }
         }
-        noticed_of.push((path.to_string_lossy().into_owned(), noticed, turned));
+        noticed_of.push((path.to_string_lossy().into_owned(), noticed, flipped));
     }
     println!("detected: {noticed_of:?}");
     noticed_of
@@ -173,19 +173,19 @@ fn turn_over(
 /// only padding is exempt.
 fn assert_most_are_noticed(noticed_of: &[(String, u64, u64)]) {
     let mut tables = 0;
-    for (path, noticed, turned) in noticed_of {
+    for (path, noticed, flipped) in noticed_of {
         if path.ends_with(".table") {
             assert!(
-                *noticed == 0 || noticed == turned,
-                "{path}: {noticed} of {turned} flips were detected"
+                *noticed == 0 || noticed == flipped,
+                "{path}: {noticed} of {flipped} flips were detected"
             );
             tables += u64::from(*noticed > 0);
         } else if path.ends_with("CURRENT") {
-            assert_eq!(noticed, turned);
+            assert_eq!(noticed, flipped);
         } else if path.contains("MANIFEST") {
             assert!(
-                *noticed > turned * 8 / 10,
-                "{path}: {noticed} of {turned} flips were detected"
+                *noticed > flipped * 8 / 10,
+                "{path}: {noticed} of {flipped} flips were detected"
             );
         }
     }
@@ -193,33 +193,33 @@ fn assert_most_are_noticed(noticed_of: &[(String, u64, u64)]) {
 }
 
 #[test]
-fn a_bit_of_a_closed_database_is_noticed_or_matters_to_nobody() {
+fn a_bit_flip_in_a_closed_database_is_detected_or_harmless() {
     let (disk, _) = database(true);
-    let noticed = turn_over(&disk, DIR, |_, _| false);
+    let noticed = flip_bits(&disk, DIR, |_, _| false);
     assert_most_are_noticed(&noticed);
     let of_logs = noticed.iter().filter(|(path, ..)| path.ends_with(".log"));
-    assert!(of_logs.map(|(_, noticed, _)| noticed).sum::<u64>() > 500, "the log has batches");
+    assert!(of_logs.map(|(_, noticed, _)| noticed).sum::<u64>() > 500, "the WAL has batches");
 }
 
 #[test]
-fn a_bit_of_a_copy_is_noticed_or_matters_to_nobody() {
+fn a_bit_flip_in_a_checkpoint_is_detected_or_harmless() {
     let (disk, _) = database(true);
-    assert_most_are_noticed(&turn_over(&disk, COPY, |_, _| false));
+    assert_most_are_noticed(&flip_bits(&disk, COPY, |_, _| false));
 }
 
 /// The last batches may be durable, but no later frame records that. So corruption in them is
 /// indistinguishable from a torn write.
 #[test]
-fn a_bit_of_a_database_that_was_not_closed_takes_at_most_the_last_batches() {
+fn a_bit_flip_after_an_unclean_stop_loses_at_most_the_last_batches() {
     let (disk, states) = database(false);
     let of_log = |path: &Path| path.extension().is_some_and(|kind| kind == "log");
-    assert_most_are_noticed(&turn_over(&disk, DIR, |path, shown| {
+    assert_most_are_noticed(&flip_bits(&disk, DIR, |path, shown| {
         of_log(path) && states.contains(shown)
     }));
 }
 
 #[test]
-fn whatever_is_in_the_lock_file_matters_to_nobody() {
+fn the_lock_file_contents_are_ignored() {
     let (disk, states) = database(true);
     let lock = disk.open(&Path::new(DIR).join("LOCK")).unwrap();
     lock.write_all_at(&[&[0x5a; 1000]], 0).unwrap();
@@ -227,7 +227,7 @@ fn whatever_is_in_the_lock_file_matters_to_nobody() {
 }
 
 #[test]
-fn a_log_whose_only_frame_is_damaged_is_named_and_not_the_one_before() {
+fn a_corrupt_only_frame_is_reported_for_its_own_segment() {
     let (disk, dir) = (SimDisk::new(1), Path::new(DIR));
     let options = options().memtables(8).durability(Durability::Never);
     let db = Db::open_on(disk.clone(), dir, options, Runner::Manual).unwrap();

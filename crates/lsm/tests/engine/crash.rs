@@ -28,7 +28,7 @@ use check::Counts;
 use trial::trial;
 use watch::{Activity, Seen};
 
-fn variable(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|value| {
         value.parse().unwrap_or_else(|_| panic!("{name} must be a number, not {value}"))
     })
@@ -36,8 +36,8 @@ fn variable(name: &str) -> Option<u64> {
 
 #[test]
 fn a_crash_anywhere_loses_nothing_that_was_durable() {
-    let only = variable("LSM_CRASH_SEED");
-    let wanted = if only.is_some() { 1 } else { variable("LSM_CRASHES").unwrap_or(1_000) };
+    let only = env_number("LSM_CRASH_SEED");
+    let wanted = if only.is_some() { 1 } else { env_number("LSM_CRASHES").unwrap_or(1_000) };
     crash_anywhere(only, wanted);
 }
 
@@ -45,10 +45,10 @@ fn a_crash_anywhere_loses_nothing_that_was_durable() {
 fn crash_anywhere(only: Option<u64>, wanted: u64) {
     let (seed, counts, begun) =
         (AtomicU64::new(only.unwrap_or(1)), Mutex::new(Counts::default()), Instant::now());
-    let silent: trial::Observer = Arc::new(|_| {});
+    let no_observer: trial::Observer = Arc::new(|_| {});
     let work = || {
         while counts.lock().unwrap().crashes < wanted {
-            let done = trial(seed.fetch_add(1, Ordering::Relaxed), None, &silent);
+            let done = trial(seed.fetch_add(1, Ordering::Relaxed), None, &no_observer);
             let done = done.unwrap_or_else(|what| panic!("{what}"));
             counts.lock().unwrap().add(done);
         }
@@ -65,7 +65,7 @@ fn crash_anywhere(only: Option<u64>, wanted: u64) {
 
 /// The crash tests only cover events that the workloads actually produce.
 #[test]
-fn everything_happens_in_the_workloads() {
+fn the_workloads_cover_every_event() {
     let seen: Arc<Mutex<BTreeMap<&str, u64>>> = Arc::default();
     let observer = {
         let seen = seen.clone();

@@ -78,7 +78,7 @@ fn after_a_failed_call_nothing_more_is_acknowledged_and_nothing_is_lost() {
 }
 
 #[test]
-fn a_full_disk_is_an_error_and_with_room_all_is_there() {
+fn a_full_disk_is_an_error_and_loses_no_data() {
     for seed in 0..20 {
         let disk = SimDisk::new(seed);
         let db = open(&disk, Path::new(DIR)).unwrap();
@@ -100,7 +100,7 @@ fn a_full_disk_is_an_error_and_with_room_all_is_there() {
 }
 
 #[test]
-fn a_table_that_did_not_fit_leaves_nothing_behind() {
+fn a_flush_on_a_full_disk_leaves_no_table() {
     let tables = |disk: &SimDisk| {
         files(disk)
             .iter()
@@ -110,14 +110,14 @@ fn a_table_that_did_not_fit_leaves_nothing_behind() {
     let mut tried = 0;
     // The WAL needs space first, then the table, then the manifest. After a failed manifest write
     // the table must be kept, because the manifest may refer to it.
-    for room in (0..60_000).step_by(2_000) {
+    for free_bytes in (0..60_000).step_by(2_000) {
         let disk = SimDisk::new(5);
         let db = open(&disk, Path::new(DIR)).unwrap();
         fill(&db, &mut Random(5), 45, Durability::Always).1.unwrap();
         let before = tables(&disk);
-        disk.fill_after(room);
+        disk.fill_after(free_bytes);
         if db.flush().is_err_and(|error| error.to_string().contains(".table")) {
-            assert_eq!(tables(&disk), before, "with {room} bytes free");
+            assert_eq!(tables(&disk), before, "with {free_bytes} bytes free");
             tried += 1;
         }
     }
@@ -125,19 +125,19 @@ fn a_table_that_did_not_fit_leaves_nothing_behind() {
 }
 
 #[test]
-fn an_opening_in_vain_leaves_nothing_behind() {
+fn a_failed_open_leaves_no_files() {
     let mut failed = 0;
-    for room in (0..60_000).step_by(3_000) {
+    for free_bytes in (0..60_000).step_by(3_000) {
         let disk = SimDisk::new(5);
         let db = open(&disk, Path::new(DIR)).unwrap();
         let (acknowledged, _) = fill(&db, &mut Random(5), 200, Durability::Always);
         let disk = disk.crash(1);
         drop(db);
         let before = files(&disk);
-        disk.fill_after(room);
+        disk.fill_after(free_bytes);
         if open(&disk, Path::new(DIR)).is_err() {
             failed += 1;
-            assert_eq!(files(&disk), before, "with {room} bytes free");
+            assert_eq!(files(&disk), before, "with {free_bytes} bytes free");
         }
         disk.make_room();
         let found = everything(&open(&disk, Path::new(DIR)).unwrap()).unwrap();
@@ -181,7 +181,7 @@ fn a_missing_file_is_noticed() {
 }
 
 #[test]
-fn a_damaged_table_does_not_hide_the_others() {
+fn a_corrupt_table_does_not_hide_the_others() {
     let disk = SimDisk::new(3);
     let db = open(&disk, Path::new(DIR)).unwrap();
     let random = &mut Random(3);
@@ -211,7 +211,7 @@ fn a_damaged_table_does_not_hide_the_others() {
 }
 
 #[test]
-fn repair_saves_what_can_be_read() {
+fn repair_salvages_readable_data() {
     for seed in 0..60 {
         let disk = SimDisk::new(seed);
         let random = &mut Random(seed);
@@ -230,10 +230,10 @@ fn repair_saves_what_can_be_read() {
         let all = files(&disk);
         let (path, len) = &all[random.below(all.len() as u64) as usize];
         disk.flip_bit(path, random.below((*len).min(4096)), 1).unwrap();
-        let damaged = open(&disk, Path::new(DIR)).and_then(|db| everything(&db)).is_err();
+        let corrupt = open(&disk, Path::new(DIR)).and_then(|db| everything(&db)).is_err();
         let repaired = repair_on(Arc::new(disk.clone()), DIR, &tiny()).unwrap();
         assert_eq!(
-            damaged,
+            corrupt,
             !repaired.problems.is_empty(),
             "seed {seed}, {}: {:?}",
             path.display(),

@@ -25,7 +25,7 @@ fn put_many(db: &Db, prefix: &str, count: usize, value: &str) {
 }
 
 #[test]
-fn a_snapshot_sees_what_was_there() {
+fn a_snapshot_ignores_later_writes() {
     let (_, db) = db();
     put_many(&db, "a", 100, "old");
     let snapshot = db.snapshot();
@@ -46,7 +46,7 @@ fn a_snapshot_sees_what_was_there() {
 }
 
 #[test]
-fn a_range_sees_one_moment() {
+fn a_range_is_a_consistent_view() {
     let (_, db) = db();
     put_many(&db, "a", 300, "old");
     let mut range = db.range("a0010"..="a0020");
@@ -97,7 +97,7 @@ fn a_ticket_can_be_waited_for_without_a_thread() {
 }
 
 #[test]
-fn the_filter_removes_what_it_says() {
+fn the_compaction_filter_removes_entries() {
     let disk = SimDisk::new(2);
     let asked = Arc::new(AtomicU64::new(0));
     let count = asked.clone();
@@ -134,7 +134,7 @@ fn the_filter_removes_what_it_says() {
 }
 
 #[test]
-fn the_filter_gives_other_values() {
+fn the_compaction_filter_replaces_values() {
     let disk = SimDisk::new(2);
     let at = || Db::at("db").disk(disk.clone()).options(tiny()).runner(Runner::Manual);
     let shorten = |_: &[u8], value: &[u8]| match value {
@@ -159,7 +159,7 @@ fn the_filter_gives_other_values() {
 }
 
 #[test]
-fn what_is_in_memory_is_told_without_the_disk() {
+fn try_get_never_reads_the_disk() {
     let disk = SimDisk::new(3);
     let db = open(&disk, Path::new("db")).unwrap();
     let value = |key: &str| match db.try_get(key).unwrap() {
@@ -200,7 +200,7 @@ fn what_is_in_memory_is_told_without_the_disk() {
 }
 
 #[test]
-fn a_large_table_is_synced_piece_by_piece() {
+fn a_large_table_is_synced_incrementally() {
     let syncs_of_a_flush = |mebibytes: usize| {
         let (disk, options) = (SimDisk::new(3), Options::default().durability(Durability::Never));
         let options = options.compression(Compression::None).bottom_compression(Compression::None);
@@ -214,7 +214,7 @@ fn a_large_table_is_synced_piece_by_piece() {
 }
 
 #[test]
-fn readers_that_come_upon_a_new_table_together_leave_its_blocks_in_the_cache() {
+fn concurrent_first_reads_keep_a_new_table_cached() {
     const READERS: usize = 4;
     for round in 0..20 {
         // Many blocks, so that opening takes a while.
@@ -234,7 +234,7 @@ fn readers_that_come_upon_a_new_table_together_leave_its_blocks_in_the_cache() {
 }
 
 #[test]
-fn what_was_written_is_read_from_memory_if_the_cache_had_room() {
+fn new_tables_are_cached_if_there_is_space() {
     let blocks_read = |cache_bytes| {
         let options = tiny().cache_bytes(cache_bytes);
         let db = Db::open_on(SimDisk::new(3), "db", options, Runner::Manual).unwrap();
@@ -255,7 +255,7 @@ fn what_was_written_is_read_from_memory_if_the_cache_had_room() {
 }
 
 #[test]
-fn a_dropped_range_is_gone_at_once_and_its_room_later() {
+fn a_dropped_range_is_hidden_immediately_and_reclaimed_later() {
     let (disk, db) = db();
     put_many(&db, "a", 300, "value");
     put_many(&db, "b", 300, "value");
@@ -287,7 +287,7 @@ fn a_dropped_range_is_gone_at_once_and_its_room_later() {
 /// Corruption of a manifest's last edit looks like a torn write, unless that edit is known to have
 /// been durable.
 #[test]
-fn after_a_close_no_damage_undoes_a_drop() {
+fn corruption_cannot_undo_a_drop_after_close() {
     for seed in 0..20 {
         let disk = SimDisk::new(seed);
         let db = open(&disk, Path::new("db")).unwrap();
@@ -329,7 +329,7 @@ fn a_checkpoint_is_a_database_of_its_own() {
 }
 
 #[test]
-fn an_ingestion_that_is_given_up_leaves_nothing_behind() {
+fn an_abandoned_ingestion_leaves_no_files() {
     let (disk, db) = db();
     let tables = || {
         let names = disk.list(Path::new("db")).unwrap().into_iter();
@@ -343,7 +343,7 @@ fn an_ingestion_that_is_given_up_leaves_nothing_behind() {
 }
 
 #[test]
-fn deletions_give_back_their_room_by_themselves() {
+fn deleted_space_is_reclaimed_automatically() {
     // Each memtable size produces a different level shape.
     for kib in 8..=40 {
         let options = tiny().memtable_bytes(kib << 10);
@@ -361,7 +361,7 @@ fn deletions_give_back_their_room_by_themselves() {
 }
 
 #[test]
-fn small_entries_beside_large_ones_are_not_taken_for_deletions_again_and_again() {
+fn fruitless_space_reclamation_backs_off() {
     let (_, db) = db();
     for at in 0..200 {
         db.put(format!("a{at:04}/large"), "v".repeat(1000)).unwrap();
@@ -382,7 +382,7 @@ fn small_entries_beside_large_ones_are_not_taken_for_deletions_again_and_again()
 }
 
 #[test]
-fn ingested_entries_appear_at_once() {
+fn ingested_entries_appear_atomically() {
     let (disk, db) = db();
     put_many(&db, "a", 100, "written");
     let snapshot = db.snapshot();
@@ -428,7 +428,7 @@ fn a_database_is_opened_once() {
 }
 
 #[test]
-fn impossible_requests_change_nothing() {
+fn invalid_requests_have_no_effect() {
     let (disk, db) = db();
     assert!(matches!(db.put("", "value"), Err(Error::Invalid(_))));
     assert_eq!(db.write(Batch::new(), Durability::Always).unwrap(), 0);

@@ -111,12 +111,12 @@ fn seeds(first: u64, last: u64, operations: u64, keys: u64) {
 }
 
 #[test]
-fn few_keys_with_many_versions_are_as_in_a_map() {
+fn few_keys_with_many_versions_match_the_model() {
     seeds(1, 10, 4_000, 20);
 }
 
 #[test]
-fn many_keys_are_as_in_a_map() {
+fn many_keys_match_the_model() {
     seeds(100, 104, 8_000, 2_000);
 }
 
@@ -126,7 +126,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_million_operations_are_as_in_a_map() {
+    fn a_million_operations_match_the_model() {
         seeds(1_000, 1_009, 100_000, 5_000);
     }
 }

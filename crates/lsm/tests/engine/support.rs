@@ -73,7 +73,7 @@ pub fn everything(db: &Db) -> Result<Model> {
 
 /// Copies a disk as processes see it now, including unsynced data. This is the state after a
 /// process kill without a machine crash.
-pub fn as_programs_see(disk: &SimDisk, dirs: &[&Path]) -> SimDisk {
+pub fn image_after_kill(disk: &SimDisk, dirs: &[&Path]) -> SimDisk {
     let image = SimDisk::new(1);
     for dir in dirs {
         let Ok(names) = disk.list(dir) else { continue };

@@ -7,7 +7,7 @@ use kvorum_lsm::{Batch, Db, Durability, Options, Runner};
 use crate::support::{Random, tiny};
 
 #[test]
-fn readers_see_whole_batches_while_all_goes_on() {
+fn concurrent_readers_see_whole_batches() {
     let dir = tempfile::tempdir().unwrap();
     let db = Db::open(dir.path().join("db"), tiny().durability(Durability::Never)).unwrap();
     let done = AtomicBool::new(false);
@@ -94,13 +94,13 @@ fn many_writers_share_their_syncs() {
 fn submitted_batches_need_no_waiting_thread() {
     let dir = tempfile::tempdir().unwrap();
     let db = Db::open(dir.path().join("db"), Options::default().workers(1)).unwrap();
-    let (told, outcomes) = std::sync::mpsc::channel();
+    let (reported, outcomes) = std::sync::mpsc::channel();
     for at in 0..1_000_u32 {
         let mut batch = Batch::new();
         batch.put(&at.to_be_bytes(), b"value").unwrap();
-        let told = told.clone();
+        let reported = reported.clone();
         let durability = if at % 100 == 0 { Durability::Always } else { Durability::Interval };
-        db.submit_with(batch, durability, move |outcome| told.send(outcome.unwrap()).unwrap())
+        db.submit_with(batch, durability, move |outcome| reported.send(outcome.unwrap()).unwrap())
             .unwrap();
     }
     let sequences: Vec<_> = outcomes.iter().take(1_000).collect();
@@ -109,7 +109,7 @@ fn submitted_batches_need_no_waiting_thread() {
 }
 
 #[test]
-fn what_is_to_be_synced_within_an_interval_is() {
+fn interval_writes_are_synced() {
     let dir = tempfile::tempdir().unwrap();
     let interval = std::time::Duration::from_millis(2);
     let db = Db::open(dir.path().join("db"), Options::default().sync_interval(interval)).unwrap();
@@ -124,7 +124,7 @@ fn what_is_to_be_synced_within_an_interval_is() {
 }
 
 #[test]
-fn closing_waits_for_nothing_that_will_not_come() {
+fn close_does_not_hang_under_write_load() {
     for _ in 0..20 {
         let dir = tempfile::tempdir().unwrap();
         let db = Db::at(dir.path().join("db"))

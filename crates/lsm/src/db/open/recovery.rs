@@ -18,16 +18,16 @@ use crate::cursor::Cursor;
 use crate::db::read::views::Sealed;
 use crate::error::{Error, Result};
 use crate::key::Sequence;
-use crate::log::{self, Beginning, End, Traces};
+use crate::log::{self, End, FrameSummary, SegmentStart};
 use crate::memtable::Memtable;
 use crate::names::{self, FileName};
 use crate::options::Options;
 use crate::table::TableBuilder;
-use crate::version::{FileMeta, Home, Version};
+use crate::version::{FileMeta, TableEnv, Version};
 
 /// Replays WAL segments into memtables, flushing them when there are too many.
 pub(super) struct Recovery<'a> {
-    home: &'a Home,
+    env: &'a TableEnv,
     options: &'a Options,
     version: &'a Version,
     next_file: &'a mut u64,
@@ -71,7 +71,7 @@ impl Recovered {
         let (mut memtable, mut sealed) = (self.memtable.clone(), self.full.clone());
         if self.logs.len() >= options.memtables && !memtable.is_empty() {
             sealed.push(Sealed { memtable, last: self.last, next_log: log });
-            memtable = Arc::new(Memtable::with_room(options.memtable_bytes));
+            memtable = Arc::new(Memtable::with_capacity(options.memtable_bytes));
         }
         sealed.reverse();
         (memtable, sealed)
@@ -80,16 +80,16 @@ impl Recovered {
 
 impl<'a> Recovery<'a> {
     pub(super) fn new(
-        home: &'a Home,
+        env: &'a TableEnv,
         options: &'a Options,
         version: &'a Version,
         next_file: &'a mut u64,
     ) -> Self {
-        let memtable = Arc::new(Memtable::with_room(options.memtable_bytes));
+        let memtable = Arc::new(Memtable::with_capacity(options.memtable_bytes));
         let last = version.flushed;
         let (full, tables, logs) = Default::default();
         Self {
-            home,
+            env,
             options,
             version,
             next_file,
@@ -108,7 +108,7 @@ impl<'a> Recovery<'a> {
 
     /// Replaces the active memtable with an empty one, and returns the old one.
     fn next_memtable(&mut self) -> Arc<Memtable> {
-        let next = Arc::new(Memtable::with_room(self.options.memtable_bytes));
+        let next = Arc::new(Memtable::with_capacity(self.options.memtable_bytes));
         std::mem::replace(&mut self.memtable, next)
     }
 
@@ -142,20 +142,20 @@ impl<'a> Recovery<'a> {
     }
 
     fn replay(&mut self, numbers: &[u64]) -> Result<()> {
-        let mut beginnings = Vec::new();
+        let mut starts = Vec::new();
         for number in numbers {
-            beginnings.push(log::beginning(
-                &*self.home.disk,
-                &names::log(&self.home.dir, *number),
+            starts.push(log::segment_start(
+                &*self.env.disk,
+                &names::log(&self.env.dir, *number),
                 *number,
             )?);
         }
         for (at, number) in numbers.iter().enumerate() {
             // Check before replaying the segment: recovery must not skip over a gap.
-            if beginnings[at].is_some_and(|begins| begins.is_used && begins.first > self.last + 1) {
+            if starts[at].is_some_and(|start| start.is_used && start.first > self.last + 1) {
                 return self.drop_logs(&numbers[at..]);
             }
-            self.replay_log(*number, beginnings[at], &beginnings[at + 1..])?;
+            self.replay_log(*number, starts[at], &starts[at + 1..])?;
         }
         Ok(())
     }
@@ -164,12 +164,12 @@ impl<'a> Recovery<'a> {
     fn replay_log(
         &mut self,
         number: u64,
-        begins: Option<Beginning>,
-        later: &[Option<Beginning>],
+        start: Option<SegmentStart>,
+        later: &[Option<SegmentStart>],
     ) -> Result<()> {
-        let path = names::log(&self.home.dir, number);
-        let disk = self.home.disk.clone();
-        if begins.is_none() && number == self.version.log_number {
+        let path = names::log(&self.env.dir, number);
+        let disk = self.env.disk.clone();
+        if start.is_none() && number == self.version.log_number {
             return Err(Error::corruption(&path, 0, "the WAL segment has no valid header"));
         }
         let before = self.last;
@@ -189,7 +189,7 @@ impl<'a> Recovery<'a> {
         let next =
             used.next().map(|next| next.first).filter(|next| next - 1 > self.version.flushed);
         // A segment that was never written to has no meaningful end.
-        if begins.is_some_and(|begins| begins.is_used)
+        if start.is_some_and(|start| start.is_used)
             && next.is_some_and(|next| recovered.last_sequence >= next)
         {
             return Err(Error::corruption(&path, 0, "the WAL segment overlaps the next one"));
@@ -198,7 +198,7 @@ impl<'a> Recovery<'a> {
             self.logs.push(number);
         }
         // A segment that looks unused may have lost its only frame.
-        if begins.is_some_and(|begins| begins.is_used || begins.first == self.last + 1) {
+        if start.is_some_and(|start| start.is_used || start.first == self.last + 1) {
             self.end = Some((number, recovered.upto));
         }
         self.durable = self.durable.max(recovered.durable).max(claimed);
@@ -208,11 +208,11 @@ impl<'a> Recovery<'a> {
     /// Discards the segments after a gap. Fails if the missing writes were durable.
     fn drop_logs(&mut self, numbers: &[u64]) -> Result<()> {
         for number in numbers {
-            let Traces { durable, bytes } =
-                log::traces(&*self.home.disk, &names::log(&self.home.dir, *number), *number)?;
+            let FrameSummary { durable, bytes } =
+                log::frame_summary(&*self.env.disk, &names::log(&self.env.dir, *number), *number)?;
             if durable > self.last {
                 let (before, end) = self.end.unwrap_or((*number, 0));
-                let path = names::log(&self.home.dir, before);
+                let path = names::log(&self.env.dir, before);
                 return Err(Error::corruption(
                     &path,
                     end,
@@ -254,9 +254,9 @@ impl<'a> Recovery<'a> {
         let Sealed { memtable, last, next_log } = self.full.remove(0);
         let number = *self.next_file;
         *self.next_file += 1;
-        let path = names::table(&self.home.dir, number);
+        let path = names::table(&self.env.dir, number);
         let options = crate::db::tables::table_options(self.options, self.version, 0);
-        let mut table = TableBuilder::new(&*self.home.disk, &path, number, options)?;
+        let mut table = TableBuilder::new(&*self.env.disk, &path, number, options)?;
         let mut cursor = memtable.sorted();
         cursor.first()?;
         while let Some((internal, value)) = cursor.entry() {

@@ -11,8 +11,8 @@ use crate::table::{Table, TableCursor};
 
 /// Returns the entries after the last corruption in a table. They are buffered in memory, since
 /// tables are small.
-pub(super) fn behind_damage(table: &Table) -> impl Cursor + Send + use<> {
-    let memtable = Arc::new(Memtable::with_room(Options::default().memtable_bytes));
+pub(super) fn after_corruption(table: &Table) -> impl Cursor + Send + use<> {
+    let memtable = Arc::new(Memtable::with_capacity(Options::default().memtable_bytes));
     let mut cursor = table.cursor();
     let mut placed = cursor.last();
     while let (Ok(()), Some((internal, value))) = (&placed, cursor.entry()) {
@@ -25,12 +25,12 @@ pub(super) fn behind_damage(table: &Table) -> impl Cursor + Send + use<> {
 }
 
 /// A forward cursor that stops at a table's first corruption.
-pub(super) struct UntilDamage {
+pub(super) struct UntilCorruption {
     cursor: TableCursor,
     ended: bool,
 }
 
-impl UntilDamage {
+impl UntilCorruption {
     pub(super) fn of(table: &Table) -> Self {
         Self { cursor: table.bulk_cursor(), ended: false }
     }
@@ -42,7 +42,7 @@ impl UntilDamage {
     }
 }
 
-impl Cursor for UntilDamage {
+impl Cursor for UntilCorruption {
     fn first(&mut self) -> Result<()> {
         self.go(Cursor::first)
     }

@@ -17,7 +17,7 @@ fn parts_of(bytes: &[u8], lengths: &[usize]) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_write_that_stops_anywhere_goes_on_there() {
+fn short_writes_are_resumed() {
     let bytes: Vec<u8> = (0..5000u32).map(|number| (number * 7 % 251) as u8).collect();
     for at_most in [1, 2, 3, 7, 64, 999, 5000] {
         let parts = parts_of(&bytes, &[0, 1, 0, 0, 2, 5, 1000, 0, 64, 1, 1, 1, 3000, 0]);
@@ -40,7 +40,7 @@ fn a_write_that_stops_anywhere_goes_on_there() {
 }
 
 #[test]
-fn a_write_of_more_parts_than_a_call_takes_is_whole() {
+fn a_write_with_more_parts_than_one_call_takes_is_complete() {
     let dir = tempfile::tempdir().unwrap();
     let file = RealDisk.create(&dir.path().join("file")).unwrap();
     let bytes: Vec<u8> = (0..1000u32).map(|number| number as u8).collect();
@@ -53,14 +53,14 @@ fn a_write_of_more_parts_than_a_call_takes_is_whole() {
 }
 
 #[test]
-fn a_write_that_gets_nowhere_is_an_error() {
+fn a_zero_length_write_result_is_an_error() {
     let error = write_all(&[b"x"], 0, |_, _| Ok(0)).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::WriteZero);
     write_all(&[b"", b""], 0, |_, _| unreachable!("there is nothing to write")).unwrap();
 }
 
 #[test]
-fn allocated_room_reads_zeros_and_never_shrinks_a_file() {
+fn preallocation_reads_as_zeros_and_never_shrinks_a_file() {
     let dir = tempfile::tempdir().unwrap();
     let file = RealDisk.create(&dir.path().join("file")).unwrap();
     file.write_all_at(&[b"head"], 0).unwrap();
@@ -114,7 +114,7 @@ fn a_lock_keeps_others_out_while_its_guard_lives() {
 }
 
 #[test]
-fn what_is_read_at_once_is_what_the_file_holds() {
+fn a_non_blocking_read_returns_the_file_contents() {
     let directory = tempfile::tempdir().unwrap();
     let file = RealDisk.create(&directory.path().join("file")).unwrap();
     let bytes: Vec<u8> = (0..20_000u32).map(|number| number as u8).collect();

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use super::random::{Mercy, Random};
+use super::random::{Random, Survival};
 
 /// The unit of atomic writes, in bytes.
 pub(super) const SECTOR: usize = 512;
 
 /// Maximum number of states kept per sector between syncs, including the durable one. Excess states
 /// are dropped from the middle. Writeback could have left any of the kept states on the medium.
-const MOST_STATES: usize = 6;
+const MAX_STATES: usize = 6;
 
 /// `None` is all zeros.
 type Sector = Option<Arc<[u8; SECTOR]>>;
@@ -23,8 +23,8 @@ pub(super) struct Content {
     /// Non-zero sectors, by index.
     sectors: BTreeMap<u64, Arc<[u8; SECTOR]>>,
     /// Sectors that a crash may revert to an earlier state.
-    unsure: BTreeMap<u64, Earlier<Sector>>,
-    unsure_len: Earlier<u64>,
+    unsynced: BTreeMap<u64, Earlier<Sector>>,
+    unsynced_len: Earlier<u64>,
 }
 
 /// The earlier states, starting with the durable one.
@@ -44,8 +44,8 @@ impl<T> Default for Earlier<T> {
 
 impl<T> Earlier<T> {
     fn push(&mut self, state: T) {
-        if self.states.len() == MOST_STATES {
-            self.states.remove(MOST_STATES / 2);
+        if self.states.len() == MAX_STATES {
+            self.states.remove(MAX_STATES / 2);
         }
         self.states.push(state);
         self.dirty = true;
@@ -77,7 +77,7 @@ impl Content {
             let mut sector = before.as_deref().copied().unwrap_or([0; SECTOR]);
             sector[within].copy_from_slice(&bytes[part]);
             self.sectors.insert(number, Arc::new(sector));
-            self.unsure.entry(number).or_default().push(before);
+            self.unsynced.entry(number).or_default().push(before);
         }
         if !bytes.is_empty() {
             self.grow(offset + bytes.len() as u64);
@@ -87,7 +87,7 @@ impl Content {
     /// Extends the file to at least `len` bytes. The new part reads as zeros.
     pub(super) fn grow(&mut self, len: u64) {
         if len > self.len {
-            self.unsure_len.push(self.len);
+            self.unsynced_len.push(self.len);
             self.len = len;
         }
     }
@@ -99,18 +99,18 @@ impl Content {
             return self.grow(len);
         }
         for (number, sector) in cut(&mut self.sectors, len) {
-            self.unsure.entry(number).or_default().push(Some(sector));
+            self.unsynced.entry(number).or_default().push(Some(sector));
         }
-        self.unsure_len.push(self.len);
+        self.unsynced_len.push(self.len);
         self.len = len;
     }
 
     /// Makes the current state durable, except for sectors that a failed sync marked clean and that
     /// were not rewritten since.
     pub(super) fn sync(&mut self) {
-        self.unsure.retain(|_, earlier| !earlier.dirty);
-        if self.unsure_len.dirty {
-            self.unsure_len = Earlier::default();
+        self.unsynced.retain(|_, earlier| !earlier.dirty);
+        if self.unsynced_len.dirty {
+            self.unsynced_len = Earlier::default();
         }
     }
 
@@ -118,7 +118,7 @@ impl Content {
     /// durable one, and later syncs skip it in both cases.
     pub(super) fn fail_sync(&mut self, random: &mut Random) {
         let sectors = &mut self.sectors;
-        self.unsure.retain(|number, earlier| {
+        self.unsynced.retain(|number, earlier| {
             let dropped = earlier.dirty && random.coin();
             if dropped {
                 match earlier.states.swap_remove(0) {
@@ -129,25 +129,25 @@ impl Content {
             earlier.dirty = false;
             !dropped
         });
-        self.unsure_len.dirty = false;
+        self.unsynced_len.dirty = false;
         // A reverted sector may lie beyond the current end.
         cut(&mut self.sectors, self.len);
     }
 
     /// Returns the contents after a crash, all of them durable.
     pub(super) fn survivor(&self, random: &mut Random) -> Self {
-        let mercy = Mercy::draw(random);
+        let survival = Survival::draw(random);
         let mut sectors = self.sectors.clone();
-        for (number, earlier) in &self.unsure {
-            match earlier.states.get(mercy.pick(earlier.states.len(), random)) {
+        for (number, earlier) in &self.unsynced {
+            match earlier.states.get(survival.pick(earlier.states.len(), random)) {
                 Some(Some(sector)) => drop(sectors.insert(*number, sector.clone())),
                 Some(None) => drop(sectors.remove(number)),
                 // Keep the current state.
                 None => {}
             }
         }
-        let lengths = &self.unsure_len.states;
-        let len = lengths.get(mercy.pick(lengths.len(), random)).copied().unwrap_or(self.len);
+        let lengths = &self.unsynced_len.states;
+        let len = lengths.get(survival.pick(lengths.len(), random)).copied().unwrap_or(self.len);
         cut(&mut sectors, len);
         Self { len, sectors, ..Self::default() }
     }
@@ -159,7 +159,7 @@ impl Content {
         let flip = |sector: &mut Arc<[u8; SECTOR]>| Arc::make_mut(sector)[within] ^= 1 << bit;
         flip(self.sectors.entry(number).or_insert_with(|| Arc::new([0; SECTOR])));
         for state in
-            self.unsure.get_mut(&number).into_iter().flat_map(|earlier| &mut earlier.states)
+            self.unsynced.get_mut(&number).into_iter().flat_map(|earlier| &mut earlier.states)
         {
             flip(state.get_or_insert_with(|| Arc::new([0; SECTOR])));
         }

@@ -87,7 +87,7 @@ pub struct SyncCall<'a> {
 
 /// The outcome of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Outcome {
     /// The call succeeds.
     Done,
     /// The call reports success but has no effect.
@@ -133,13 +133,13 @@ impl Faults {
     }
 
     /// Counts a call and decides its outcome.
-    pub(super) fn judge(
+    pub(super) fn decide(
         &mut self,
         operation: Operation,
         path: &Path,
         offset: u64,
         len: u64,
-    ) -> io::Result<Fate> {
+    ) -> io::Result<Outcome> {
         if self.crashed {
             return Err(crashed());
         }
@@ -152,14 +152,14 @@ impl Faults {
         if operation.changes_something() && self.crash_at.is_some_and(|number| self.calls >= number)
         {
             self.crashed = true;
-            return Ok(Fate::Torn);
+            return Ok(Outcome::Torn);
         }
         if let Some(kind) = self.failure(operation) {
-            return Ok(Fate::Failed(kind));
+            return Ok(Outcome::Failed(kind));
         }
         let ignored =
             operation.is_sync() && self.ignored.as_ref().is_some_and(|ignores| ignores(&sync));
-        Ok(if ignored { Fate::Ignored } else { Fate::Done })
+        Ok(if ignored { Outcome::Ignored } else { Outcome::Done })
     }
 
     /// Returns the error of a scheduled failure that is now due.

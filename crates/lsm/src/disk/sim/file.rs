@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::content::Content;
-use super::faults::{self, Fate, Operation};
+use super::faults::{self, Operation, Outcome};
 use super::random::Random;
 use super::{Interrupted, SimDisk};
 use crate::disk::DiskFile;
@@ -67,24 +67,24 @@ impl SimFile {
         operation: Operation,
         (offset, bytes): (u64, u64),
         len: u64,
-        act: impl FnOnce(&mut Content, u64, &mut Random, Fate),
+        act: impl FnOnce(&mut Content, u64, &mut Random, Outcome),
     ) -> io::Result<()> {
         let mut machine = self.disk.machine();
         let mut body = self.inode.body();
-        let fate = machine.faults.judge(operation, &body.path, offset, bytes)?;
+        let outcome = machine.faults.decide(operation, &body.path, offset, bytes)?;
         if operation == Operation::Write {
             machine.faults.bytes_written += bytes;
         }
-        let room = machine.room_for(&body.content, len);
+        let max_len = machine.max_len(&body.content, len);
         let before = body.content.len();
-        act(&mut body.content, room, &mut machine.faults.random, fate);
+        act(&mut body.content, max_len, &mut machine.faults.random, outcome);
         let after = body.content.len();
         machine.used.fetch_add(after.saturating_sub(before), Ordering::Relaxed);
         machine.used.fetch_sub(before.saturating_sub(after), Ordering::Relaxed);
-        match fate {
-            Fate::Failed(kind) => Err(kind.into()),
-            Fate::Torn => Err(faults::crashed()),
-            _ if room < len => Err(io::ErrorKind::StorageFull.into()),
+        match outcome {
+            Outcome::Failed(kind) => Err(kind.into()),
+            Outcome::Torn => Err(faults::crashed()),
+            _ if max_len < len => Err(io::ErrorKind::StorageFull.into()),
             _ => Ok(()),
         }
     }
@@ -94,8 +94,8 @@ impl DiskFile for SimFile {
     fn len(&self) -> io::Result<u64> {
         let mut machine = self.disk.machine();
         let body = self.inode.body();
-        match machine.faults.judge(Operation::Read, &body.path, 0, 0)? {
-            Fate::Failed(kind) => Err(kind.into()),
+        match machine.faults.decide(Operation::Read, &body.path, 0, 0)? {
+            Outcome::Failed(kind) => Err(kind.into()),
             _ => Ok(body.content.len()),
         }
     }
@@ -103,8 +103,8 @@ impl DiskFile for SimFile {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         let mut machine = self.disk.machine();
         let body = self.inode.body();
-        match machine.faults.judge(Operation::Read, &body.path, offset, buffer.len() as u64)? {
-            Fate::Failed(kind) => Err(kind.into()),
+        match machine.faults.decide(Operation::Read, &body.path, offset, buffer.len() as u64)? {
+            Outcome::Failed(kind) => Err(kind.into()),
             _ => body.content.read(buffer, offset),
         }
     }
@@ -113,9 +113,9 @@ impl DiskFile for SimFile {
         let bytes = parts.concat();
         let len = bytes.len() as u64;
         let end = offset.checked_add(len).ok_or(io::ErrorKind::FileTooLarge)?;
-        self.change(Operation::Write, (offset, len), end, |content, room, random, fate| {
-            let mut whole = len.min(room.saturating_sub(offset));
-            if matches!(fate, Fate::Failed(_)) {
+        self.change(Operation::Write, (offset, len), end, |content, max_len, random, outcome| {
+            let mut whole = len.min(max_len.saturating_sub(offset));
+            if matches!(outcome, Outcome::Failed(_)) {
                 whole = random.below(whole + 1);
             }
             content.write(&bytes[..whole as usize], offset);
@@ -123,16 +123,16 @@ impl DiskFile for SimFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        self.change(Operation::Allocate, (len, 0), len, |content, room, _, fate| {
-            if room == len && !matches!(fate, Fate::Failed(_)) {
+        self.change(Operation::Allocate, (len, 0), len, |content, max_len, _, outcome| {
+            if max_len == len && !matches!(outcome, Outcome::Failed(_)) {
                 content.grow(len);
             }
         })
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        self.change(Operation::Truncate, (len, 0), len, |content, room, _, fate| {
-            if room == len && !matches!(fate, Fate::Failed(_)) {
+        self.change(Operation::Truncate, (len, 0), len, |content, max_len, _, outcome| {
+            if max_len == len && !matches!(outcome, Outcome::Failed(_)) {
                 content.truncate(len);
             }
         })
@@ -141,14 +141,14 @@ impl DiskFile for SimFile {
     fn sync(&self) -> io::Result<()> {
         let mut machine = self.disk.machine();
         let mut body = self.inode.body();
-        match machine.faults.judge(Operation::Sync, &body.path, 0, 0)? {
-            Fate::Done => body.content.sync(),
-            Fate::Ignored => {}
-            Fate::Failed(kind) => {
+        match machine.faults.decide(Operation::Sync, &body.path, 0, 0)? {
+            Outcome::Done => body.content.sync(),
+            Outcome::Ignored => {}
+            Outcome::Failed(kind) => {
                 body.content.fail_sync(&mut machine.faults.random);
                 return Err(kind.into());
             }
-            Fate::Torn => {
+            Outcome::Torn => {
                 machine.interrupted = Some(Interrupted::Sync(self.inode.clone()));
                 return Err(faults::crashed());
             }

@@ -7,7 +7,7 @@ use std::path::{Component, Path};
 use std::sync::Arc;
 
 use super::file::Inode;
-use super::random::{Mercy, Random};
+use super::random::{Random, Survival};
 
 /// A directory; 0 is the root.
 pub(super) type DirId = u64;
@@ -137,13 +137,13 @@ impl Names {
         random: &mut Random,
         mut survivor: impl FnMut(&Inode) -> Arc<Inode>,
     ) -> Self {
-        let mercy = Mercy::draw(random);
+        let survival = Survival::draw(random);
         let mut names = self.durable.clone();
         let mut lost: BTreeSet<&Name> = BTreeSet::new();
         for change in &self.pending {
-            let spared =
-                mercy.spares(random) && change.edits.iter().all(|(name, _)| !lost.contains(name));
-            if spared {
+            let survives = survival.survives(random)
+                && change.edits.iter().all(|(name, _)| !lost.contains(name));
+            if survives {
                 apply(&mut names, change);
             } else {
                 lost.extend(change.edits.iter().map(|(name, _)| name));

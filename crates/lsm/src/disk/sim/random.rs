@@ -42,13 +42,13 @@ impl Random {
 /// How much unsynced state survives a crash. "None" and "all" are separate cases, because deciding
 /// many parts independently would almost never produce either.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mercy {
+pub(super) enum Survival {
     Nothing,
     Everything,
     Some,
 }
 
-impl Mercy {
+impl Survival {
     pub(super) fn draw(random: &mut Random) -> Self {
         match random.below(4) {
             0 => Self::Nothing,
@@ -58,7 +58,7 @@ impl Mercy {
     }
 
     /// Decides whether one part survives.
-    pub(super) fn spares(self, random: &mut Random) -> bool {
+    pub(super) fn survives(self, random: &mut Random) -> bool {
         match self {
             Self::Nothing => false,
             Self::Everything => true,

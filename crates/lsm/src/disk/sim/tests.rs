@@ -36,7 +36,7 @@ fn names(names: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn what_is_synced_survives_every_crash() {
+fn synced_data_survives_every_crash() {
     let (disk, file) = disk_with("f", &[7; 3000]);
     assert_eq!(found(&disk, "f"), [Some(vec![7; 3000])].into());
     file.write_all_at(&[&[8; 100]], 1000).unwrap();
@@ -47,7 +47,7 @@ fn what_is_synced_survives_every_crash() {
 }
 
 #[test]
-fn unsynced_sectors_survive_each_for_itself() {
+fn unsynced_sectors_survive_independently() {
     let (disk, file) = disk_with("f", &[1; 3 * 512]);
     file.write_all_at(&[&[2; 512], &[2; 1024]], 0).unwrap();
     let mut now = vec![0; 3 * 512];
@@ -97,7 +97,7 @@ fn a_length_is_durable_only_with_a_sync() {
 }
 
 #[test]
-fn a_lost_end_does_not_come_back_when_the_file_grows_again() {
+fn a_lost_tail_does_not_reappear_when_the_file_grows() {
     let (disk, file) = disk_with("f", b"");
     file.write_all_at(&[&[9; 2000]], 0).unwrap();
     for seed in 0..SEEDS {
@@ -111,7 +111,7 @@ fn a_lost_end_does_not_come_back_when_the_file_grows_again() {
 }
 
 #[test]
-fn truncation_zeroes_what_it_cuts_and_is_undone_by_a_crash() {
+fn truncation_zeroes_the_tail_and_a_crash_can_undo_it() {
     let (disk, file) = disk_with("f", &[1; 1500]);
     file.truncate(700).unwrap();
     file.allocate(1500).unwrap();
@@ -126,7 +126,7 @@ fn truncation_zeroes_what_it_cuts_and_is_undone_by_a_crash() {
 }
 
 #[test]
-fn allocated_room_reads_zeros() {
+fn preallocated_space_reads_as_zeros() {
     let (disk, file) = disk_with("f", b"x");
     file.allocate(5000).unwrap();
     file.allocate(10).unwrap();
@@ -143,7 +143,7 @@ fn allocated_room_reads_zeros() {
 }
 
 #[test]
-fn names_survive_each_for_itself_until_their_directory_is_synced() {
+fn unsynced_directory_entries_survive_independently() {
     let (disk, _) = disk_with("a", b"");
     disk.create(path("b")).unwrap().sync().unwrap();
     disk.remove(path("a")).unwrap();
@@ -195,7 +195,7 @@ fn a_rename_leaves_the_old_or_the_new_target() {
 }
 
 #[test]
-fn a_name_taken_over_from_another_directory_stays_whole() {
+fn a_rename_across_directories_is_atomic() {
     let (disk, _) = disk_with("f", b"x");
     disk.create_dir(path("/d")).unwrap();
     disk.create_dir(path("d")).unwrap();
@@ -212,7 +212,7 @@ fn a_name_taken_over_from_another_directory_stays_whole() {
 }
 
 #[test]
-fn what_lies_in_a_directory_that_is_lost_is_lost() {
+fn losing_a_directory_loses_its_files() {
     let disk = SimDisk::new(1);
     disk.create_dir(path("d")).unwrap();
     disk.create(path("d/f")).unwrap();
@@ -225,7 +225,7 @@ fn what_lies_in_a_directory_that_is_lost_is_lost() {
 }
 
 #[test]
-fn a_second_name_is_the_same_file() {
+fn a_hard_link_shares_the_file() {
     let (disk, file) = disk_with("a", b"one");
     disk.link(path("a"), path("b")).unwrap();
     assert_eq!(disk.link(path("a"), path("b")).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
@@ -287,7 +287,7 @@ fn a_crash_in_a_sync_loses_all_part_or_nothing() {
 }
 
 #[test]
-fn a_failed_sync_is_not_made_good_by_a_later_one() {
+fn a_later_sync_does_not_repair_a_failed_one() {
     let mut dropped = 0;
     for seed in 0..SEEDS {
         let disk = SimDisk::new(seed);
@@ -318,7 +318,7 @@ fn a_failed_sync_is_not_made_good_by_a_later_one() {
 }
 
 #[test]
-fn a_planned_failure_happens_once_and_then_no_more() {
+fn a_scheduled_failure_happens_once() {
     let (disk, file) = disk_with("f", b"");
     disk.fail(Operation::Write, 1, io::ErrorKind::Interrupted);
     file.write_all_at(&[b"abc"], 0).unwrap();
@@ -339,7 +339,7 @@ fn a_planned_failure_happens_once_and_then_no_more() {
 }
 
 #[test]
-fn a_full_disk_refuses_growth_and_nothing_else() {
+fn a_full_disk_only_rejects_growth() {
     let (disk, file) = disk_with("f", &[1; 100]);
     assert_eq!(disk.used(), 100);
     disk.fill_after(50);
@@ -365,7 +365,7 @@ fn a_full_disk_refuses_growth_and_nothing_else() {
 }
 
 #[test]
-fn an_ignored_sync_does_nothing_and_says_nothing() {
+fn an_ignored_sync_succeeds_without_effect() {
     let (disk, file) = disk_with("f", &[1; 512]);
     disk.ignore_syncs(|sync| sync.operation == Operation::Sync && sync.path == Path::new("f"));
     file.write_all_at(&[&[2; 512]], 0).unwrap();
@@ -378,7 +378,7 @@ fn an_ignored_sync_does_nothing_and_says_nothing() {
 }
 
 #[test]
-fn a_flipped_bit_is_flipped_for_good() {
+fn a_flipped_bit_survives_a_crash() {
     let (disk, file) = disk_with("f", &[0; 600]);
     file.write_all_at(&[b"\0"], 599).unwrap();
     disk.flip_bit(path("f"), 599, 3).unwrap();
@@ -400,7 +400,7 @@ fn a_lock_is_free_after_its_guard_and_after_a_crash() {
 }
 
 #[test]
-fn counters_and_the_list_of_calls_tell_what_happened() {
+fn calls_are_counted_and_recorded() {
     let disk = SimDisk::new(1);
     disk.record_calls();
     let file = disk.create(path("f")).unwrap();
@@ -459,7 +459,7 @@ fn everything(disk: &SimDisk) -> Vec<(String, Option<Vec<u8>>)> {
 }
 
 #[test]
-fn the_same_seed_finds_the_same_disk() {
+fn the_same_seed_reproduces_the_same_disk() {
     for seed in 0..100 {
         let run = || {
             let (disk, mut random) = (SimDisk::new(seed), Random::new(seed, 0));
@@ -483,7 +483,7 @@ fn the_same_seed_finds_the_same_disk() {
 }
 
 #[test]
-fn used_space_is_what_the_files_are_long_together() {
+fn used_space_is_the_sum_of_file_lengths() {
     for seed in 0..100 {
         let (disk, mut random) = (SimDisk::new(seed), Random::new(seed, 0));
         random_calls(&disk, &mut random, 300);

@@ -34,11 +34,11 @@ impl User {
         let io = |error| Error::io("prepare", Path::new("db"), error);
         disk.create_dir(Path::new("db")).map_err(io)?;
         disk.sync_dir(Path::new("")).map_err(io)?;
-        let room = [64, 700, 2000][random.index(3)];
+        let preallocate = [64, 700, 2000][random.index(3)];
         let (mut number, mut next, mut obsolete) = (1, 1, Vec::new());
         self.oldest = 1;
         self.segments.insert(1, 1);
-        let mut writer = Writer::create(disk, Segment { room, ..segment(&path(1), 1) }, 1)?;
+        let mut writer = Writer::create(disk, Segment { preallocate, ..segment(&path(1), 1) }, 1)?;
         for _ in 0..15 {
             match random.below(10) {
                 0..5 => {
@@ -54,11 +54,10 @@ impl User {
                     self.segments.insert(number, next);
                     let old = obsolete.pop().map(path);
                     let (path, recycle) = (path(number), old.as_deref());
-                    writer.rotate(disk, Segment { path: &path, number, recycle, room })?;
+                    writer.rotate(disk, Segment { path: &path, number, recycle, preallocate })?;
                     if random.below(3) == 0 {
                         obsolete.extend(
-                            (self.oldest..number)
-                                .filter(|number| !writer.older().take_out(*number)),
+                            (self.oldest..number).filter(|number| !writer.older().remove(*number)),
                         );
                         self.oldest = number;
                     }
@@ -82,35 +81,34 @@ impl User {
         let newest = self.segments.keys().last().copied().unwrap_or(0);
         let there: Vec<u64> =
             (self.oldest..=newest).filter(|number| disk.open(&path(*number)).is_ok()).collect();
-        let begins = |number: &u64| beginning(disk, &path(*number), *number);
-        let begins = there
+        let start = |number: &u64| segment_start(disk, &path(*number), *number);
+        let start = there
             .iter()
-            .map(begins)
+            .map(start)
             .collect::<Result<Vec<_>>>()
             .map_err(|error| error.to_string())?;
         for (at, number) in there.iter().enumerate() {
-            if begins[at].is_some_and(|begins| begins.is_used && begins.first > last + 1) {
+            if start[at].is_some_and(|start| start.is_used && start.first > last + 1) {
                 for number in &there[at..] {
-                    let traces =
-                        traces(disk, &path(*number), *number).map_err(|error| error.to_string())?;
-                    if traces.durable > last {
+                    let frame_summary = frame_summary(disk, &path(*number), *number)
+                        .map_err(|error| error.to_string())?;
+                    if frame_summary.durable > last {
                         return Err(format!(
                             "segment {number} claims that {} was durable, after {last}",
-                            traces.durable
+                            frame_summary.durable
                         ));
                     }
                 }
                 break;
             }
-            let claims = begins[at + 1..].iter().flatten().filter(|begins| begins.is_used);
-            let claimed = claims.map(|begins| begins.synced_upto).max().unwrap_or(0);
-            let before_next =
-                begins.get(at + 1).copied().flatten().map_or(0, |next| next.first - 1);
+            let claims = start[at + 1..].iter().flatten().filter(|start| start.is_used);
+            let claimed = claims.map(|start| start.synced_upto).max().unwrap_or(0);
+            let before_next = start.get(at + 1).copied().flatten().map_or(0, |next| next.first - 1);
             let synced =
                 Some(claimed.min(before_next)).filter(|synced| *synced > last).unwrap_or(0);
             let (batches, recovered) =
                 read(disk, &path(*number), *number, synced).map_err(|error| error.to_string())?;
-            if begins[at].is_some_and(|begins| begins.is_used && begins.first != last + 1) {
+            if start[at].is_some_and(|start| start.is_used && start.first != last + 1) {
                 return Err(format!(
                     "segment {number} starts at {:?}, after {last}",
                     recovered.first_sequence
@@ -160,21 +158,21 @@ fn crash_everywhere(seeds: core::ops::Range<u64>, mutate: impl Fn(&SimDisk)) -> 
 }
 
 #[test]
-fn a_crash_at_any_call_keeps_all_that_was_acknowledged() {
+fn a_crash_at_any_call_keeps_acknowledged_writes() {
     let (wrong, crashes) = crash_everywhere(0..120, |_| {});
     assert_eq!(wrong.first(), None, "of {crashes} crashes {} went wrong", wrong.len());
     assert!(crashes > 10_000, "{crashes}");
 }
 
 #[test]
-fn a_file_sync_that_is_left_out_is_noticed() {
+fn a_skipped_file_sync_is_detected() {
     let (wrong, _) =
         crash_everywhere(0..20, |disk| disk.ignore_syncs(|sync| sync.operation == Operation::Sync));
     assert!(!wrong.is_empty());
 }
 
 #[test]
-fn a_directory_sync_that_is_left_out_is_noticed() {
+fn a_skipped_directory_sync_is_detected() {
     let mutate = |disk: &SimDisk| {
         disk.ignore_syncs(|sync| {
             sync.operation == Operation::SyncDir && sync.path == Path::new("db")
@@ -185,7 +183,7 @@ fn a_directory_sync_that_is_left_out_is_noticed() {
 }
 
 #[test]
-fn any_single_sync_that_is_left_out_is_noticed_somewhere() {
+fn any_single_skipped_sync_is_detected() {
     // The first five syncs: the directory's name, the first segment, its name, and then the
     // appends.
     for left_out in 0..5 {
@@ -221,18 +219,18 @@ fn fail_everywhere(operation: Operation, kind: io::ErrorKind) {
 }
 
 #[test]
-fn a_failed_sync_is_told_and_loses_nothing_that_was_acknowledged() {
+fn a_failed_sync_is_reported_and_keeps_acknowledged_writes() {
     fail_everywhere(Operation::Sync, io::ErrorKind::Other);
 }
 
 #[test]
-fn a_failed_write_is_told_and_loses_nothing_that_was_acknowledged() {
+fn a_failed_write_is_reported_and_keeps_acknowledged_writes() {
     fail_everywhere(Operation::Write, io::ErrorKind::StorageFull);
     fail_everywhere(Operation::Allocate, io::ErrorKind::StorageFull);
 }
 
 #[test]
-fn a_full_disk_is_told_and_loses_nothing_that_was_acknowledged() {
+fn a_full_disk_is_reported_and_keeps_acknowledged_writes() {
     for seed in 0..40 {
         for bytes in (0..20_000).step_by(700) {
             let disk = SimDisk::new(seed);

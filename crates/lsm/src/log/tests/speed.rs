@@ -22,8 +22,9 @@ fn speed_of_appending_and_recovering() {
             .unwrap();
     let batches = batches();
     let (old, path) = (dir.path().join("1"), dir.path().join("2"));
-    let room = 64 << 20;
-    let mut writer = Writer::create(&RealDisk, Segment { room, ..segment(&old, 1) }, 1).unwrap();
+    let preallocate = 64 << 20;
+    let mut writer =
+        Writer::create(&RealDisk, Segment { preallocate, ..segment(&old, 1) }, 1).unwrap();
     for (name, group) in [("fresh", 64), ("recycled", 64), ("recycled", 1)] {
         let start = Instant::now();
         let mut next = writer.last_sequence() + 1;
@@ -61,7 +62,7 @@ fn speed_of_appending_and_recovering() {
         let (to, number) = if from == old { (&path, number + 1) } else { (&old, number + 1) };
         writer = Writer::create(
             &RealDisk,
-            Segment { recycle: Some(&from), room, ..segment(to, number) },
+            Segment { recycle: Some(&from), preallocate, ..segment(to, number) },
             next,
         )
         .unwrap();
@@ -83,8 +84,9 @@ fn speed_of_a_synced_append() {
             .unwrap();
     let batches = batches();
     let (old, path) = (dir.path().join("1"), dir.path().join("2"));
-    let room = 64 << 20;
-    let mut writer = Writer::create(&RealDisk, Segment { room, ..segment(&old, 1) }, 1).unwrap();
+    let preallocate = 64 << 20;
+    let mut writer =
+        Writer::create(&RealDisk, Segment { preallocate, ..segment(&old, 1) }, 1).unwrap();
     for name in ["fresh", "recycled"] {
         let mut next = writer.last_sequence() + 1;
         let mut times: Vec<_> = (0..500)
@@ -99,11 +101,11 @@ fn speed_of_a_synced_append() {
         println!("append and sync, {name} segment: median {:?}, p99 {:?}", times[250], times[495]);
         if name == "fresh" {
             // Fill the segment before recycling it, as in real use.
-            while writer.bytes() < room {
+            while writer.bytes() < preallocate {
                 next = writer.append(next, &batches).unwrap() + 1;
             }
             writer.sync().unwrap();
-            let segment = Segment { recycle: Some(&old), room, ..segment(&path, 2) };
+            let segment = Segment { recycle: Some(&old), preallocate, ..segment(&path, 2) };
             writer = Writer::create(&RealDisk, segment, next).unwrap();
         }
     }

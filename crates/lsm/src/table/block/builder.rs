@@ -63,9 +63,9 @@ impl BlockBuilder {
         same_key: bool,
     ) {
         let shared = if self.tags.len().is_multiple_of(self.interval) {
-            let place =
+            let offset =
                 |bytes: &[u8]| u32::try_from(bytes.len()).expect("a block has less than 4 GiB");
-            self.restarts.push((place(&self.keys), place(&self.bytes)));
+            self.restarts.push((offset(&self.keys), offset(&self.bytes)));
             0
         } else if same_key {
             user_key.len()

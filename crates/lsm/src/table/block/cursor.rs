@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Block, MALFORMED};
 use crate::key;
-use crate::table::damage::Checked;
+use crate::table::corruption::Checked;
 
 /// A cursor that reuses its buffers across blocks. It starts unpositioned.
 #[derive(Default)]
@@ -12,17 +12,17 @@ pub(in crate::table) struct BlockCursor {
     block: Option<Arc<Block>>,
     /// The current internal key.
     key: Vec<u8>,
-    here: Place,
+    here: EntryPosition,
     at_entry: bool,
     /// The entries just before the current one, with their internal keys. Backward iteration
     /// decodes a whole restart interval at once.
-    back: Vec<(Place, usize)>,
+    back: Vec<(EntryPosition, usize)>,
     back_keys: Vec<u8>,
 }
 
 /// The position of an entry.
 #[derive(Clone, Copy, Default)]
-struct Place {
+struct EntryPosition {
     /// Index of the entry in the block.
     index: u32,
     /// Offset of the next key.
@@ -61,7 +61,7 @@ impl BlockCursor {
     }
 
     pub(in crate::table) fn last(&mut self) -> Checked<()> {
-        self.here = Place { index: self.block().count, ..Place::default() };
+        self.here = EntryPosition { index: self.block().count, ..EntryPosition::default() };
         self.back.clear();
         self.prev()
     }
@@ -98,11 +98,11 @@ impl BlockCursor {
             }
             self.decode_back(here.index)?;
         }
-        let (place, key_start) = self.back.pop().ok_or(MALFORMED)?;
+        let (position, key_start) = self.back.pop().ok_or(MALFORMED)?;
         self.key.clear();
         self.key.extend_from_slice(&self.back_keys[key_start..]);
         self.back_keys.truncate(key_start);
-        (self.here, self.at_entry) = (place, true);
+        (self.here, self.at_entry) = (position, true);
         Ok(())
     }
 
@@ -138,7 +138,7 @@ impl BlockCursor {
         self.key.truncate(raw.shared);
         self.key.extend_from_slice(&block.bytes[raw.own..raw.end]);
         self.key.extend_from_slice(&trailer.to_le_bytes());
-        self.here = Place { index, next: raw.end, value, end: end as usize };
+        self.here = EntryPosition { index, next: raw.end, value, end: end as usize };
         self.at_entry = true;
         Ok(())
     }

@@ -192,7 +192,7 @@ fn check_offsets(table: &Table, model: &Model, meta: &TableMeta) {
 }
 
 #[test]
-fn a_table_is_what_a_sorted_map_is() {
+fn a_table_matches_a_sorted_map() {
     for seed in 0..150 {
         let _print = Seed(seed);
         let mut random = Random(seed);
@@ -271,7 +271,7 @@ fn large_values_have_blocks_of_their_own() {
 
 #[test]
 #[should_panic(expected = "strictly ascending order")]
-fn entries_out_of_order_are_refused() {
+fn unsorted_entries_are_rejected() {
     let entries =
         vec![(internal(b"b", 1, Kind::Put), vec![]), (internal(b"b", 2, Kind::Put), vec![])];
     // `write` unwraps the builder's error.
@@ -289,7 +289,7 @@ fn values_outlive_their_table() {
 }
 
 #[test]
-fn many_threads_read_right_while_blocks_come_and_go() {
+fn concurrent_reads_are_correct_during_eviction() {
     let disk = MemoryDisk::default();
     let key = |number: u64| (number * 3).to_be_bytes();
     let value = |number: u64| number.to_le_bytes().repeat(9);

@@ -27,7 +27,7 @@ fn the_hash_is_pinned() {
 }
 
 #[test]
-fn hashes_of_like_keys_are_unlike() {
+fn similar_keys_have_dissimilar_hashes() {
     let mut seen = std::collections::BTreeSet::new();
     for len in 0..70_usize {
         let zeros = vec![0; len];
@@ -91,7 +91,7 @@ fn separators_lie_between_their_keys() {
 }
 
 #[test]
-fn separators_find_what_a_linear_search_finds() {
+fn separator_search_matches_linear_search() {
     for seed in 0..300 {
         let _print = Seed(seed);
         let mut random = Random(seed);
@@ -134,8 +134,8 @@ fn a_hostile_length_allocates_nothing() {
     bytes.push(1);
     let checksum = frame::checksum(&bytes, 1, 2);
     bytes.extend_from_slice(&checksum.to_le_bytes());
-    let damage = frame::open(bytes, 1, 2).unwrap_err();
-    assert_eq!(damage.0, "the length of a compressed block is impossible");
+    let corruption = frame::open(bytes, 1, 2).unwrap_err();
+    assert_eq!(corruption.0, "the length of a compressed block is impossible");
 
     let mut many = Vec::new();
     varint::put(u64::MAX, &mut many);
@@ -160,7 +160,7 @@ fn blocks_are_compressed_if_that_saves_enough() {
                 assert_eq!(stored, 4000);
             }
             assert_eq!(
-                frame::open(frame, 1, 50).unwrap_or_else(|damage| panic!("{damage:?}")),
+                frame::open(frame, 1, 50).unwrap_or_else(|corruption| panic!("{corruption:?}")),
                 raw
             );
         }

@@ -26,9 +26,9 @@ fn form(compression: Compression) -> Form {
 
 /// Prints both CPU time and wall time, since the machine may be shared.
 fn measure(what: &str, count: u64, run: impl FnOnce()) {
-    let (start, wall) = (processor_nanos(), Instant::now());
+    let (start, wall) = (cpu_nanos(), Instant::now());
     run();
-    let (nanos, wall) = (processor_nanos() - start, wall.elapsed().as_nanos() as u64);
+    let (nanos, wall) = (cpu_nanos() - start, wall.elapsed().as_nanos() as u64);
     println!(
         "{what:35} {:9.1} ns CPU, {:9.1} ns wall",
         nanos as f64 / count as f64,
@@ -37,7 +37,7 @@ fn measure(what: &str, count: u64, run: impl FnOnce()) {
 }
 
 /// Returns this thread's CPU time, or 0 if it is unavailable.
-fn processor_nanos() -> u64 {
+fn cpu_nanos() -> u64 {
     let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     statistics.split(' ').next().and_then(|nanos| nanos.parse().ok()).unwrap_or(0)
 }

@@ -10,19 +10,19 @@ use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Db, Error, Result};
 
 use super::ledger::{Copy, Ledger};
-use super::watch::{Activity, Lie, Watched};
+use super::watch::{Activity, SkipSync, Watched};
 use super::workload::{DIR, Settings, open};
 use crate::support::{Model, Random, everything};
 
-/// One in `GOES_ON` images is also written to and compacted, and one in `COPIES` has an earlier
-/// checkpoint verified.
-const GOES_ON: u64 = 4;
-const COPIES: u64 = 8;
+/// One in `RESUME_ONE_IN` images is also written to and compacted, and one in `CHECKPOINT_ONE_IN`
+/// has an earlier checkpoint verified.
+const RESUME_ONE_IN: u64 = 4;
+const CHECKPOINT_ONE_IN: u64 = 8;
 
 /// Checks disk images.
 pub struct Checker<'a> {
     pub settings: &'a Settings,
-    pub lie: Option<Lie>,
+    pub skip: Option<SkipSync>,
 }
 
 /// Counts of the checked scenarios.
@@ -62,7 +62,7 @@ impl Checker<'_> {
         let (db, again) = self.open_and_crash(image, random)?;
         let found = self.read(&db, random)?;
         ledger.allows(&found, killed)?;
-        no_files_too_many(image, &db, usize::MAX)?;
+        check_no_stray_files(image, &db, usize::MAX)?;
         if let Some(again) = again {
             counts.again += 1;
             let read =
@@ -71,14 +71,14 @@ impl Checker<'_> {
                 return Err("a crash during recovery changed the recovered data".into());
             }
         }
-        if random.one_in(GOES_ON) {
-            self.go_on(image, db, found.clone(), random)?;
+        if random.one_in(RESUME_ONE_IN) {
+            self.resume(image, db, found.clone(), random)?;
         }
         // The last checkpoint may be incomplete, and later crashes must not affect earlier ones.
         if let Some(copy) = ledger.copies.last().filter(|copy| !copy.made) {
             self.check_copy(image, copy, random)
                 .map_err(|what| format!("{}, incomplete: {what}", copy.dir.display()))?;
-        } else if !ledger.copies.is_empty() && !killed && random.one_in(COPIES) {
+        } else if !ledger.copies.is_empty() && !killed && random.one_in(CHECKPOINT_ONE_IN) {
             let copy = &ledger.copies[random.below(ledger.copies.len() as u64) as usize];
             self.check_copy(image, copy, random)
                 .map_err(|what| format!("{}, complete: {what}", copy.dir.display()))?;
@@ -96,7 +96,7 @@ impl Checker<'_> {
         let (seed, slot) = (random.next(), crashed.clone());
         let disk = Watched::new(
             image.clone(),
-            self.lie,
+            self.skip,
             Arc::new(move |disk, _| {
                 let (calls, crashed) = &mut *slot.lock().unwrap();
                 *calls += 1;
@@ -139,7 +139,7 @@ impl Checker<'_> {
     }
 
     /// Writes and compacts, then crashes and reopens the database.
-    fn go_on(
+    fn resume(
         &self,
         image: &SimDisk,
         db: Db,
@@ -154,7 +154,7 @@ impl Checker<'_> {
         };
         work().map_err(|error| format!("cannot write after recovery: {error}"))?;
         // The active segment, and one kept for recycling.
-        no_files_too_many(image, &db, 2)?;
+        check_no_stray_files(image, &db, 2)?;
         expected.insert(b"after".to_vec(), b"the compaction".to_vec());
         let image = image.crash(random.next());
         drop(db);
@@ -205,8 +205,8 @@ impl Checker<'_> {
 }
 
 /// Checks that the directory holds only live tables, one manifest, no temporary files, and at most
-/// `most_logs` WAL segments.
-fn no_files_too_many(image: &SimDisk, db: &Db, most_logs: usize) -> Result<(), String> {
+/// `max_logs` WAL segments.
+fn check_no_stray_files(image: &SimDisk, db: &Db, max_logs: usize) -> Result<(), String> {
     let names = image.list(Path::new(DIR)).map_err(|error| error.to_string())?;
     let tables: u64 = db.metrics().levels.iter().map(|level| level.tables).sum();
     let count = |is: fn(&str) -> bool| names.iter().filter(|name| is(name)).count();
@@ -214,7 +214,7 @@ fn no_files_too_many(image: &SimDisk, db: &Db, most_logs: usize) -> Result<(), S
     let logs = count(|name| name.ends_with(".log"));
     let others = count(|name| !name.ends_with(".log") && !name.ends_with(".table"));
     let manifests = count(|name| name.starts_with("MANIFEST-"));
-    if there != tables || !(1..=most_logs).contains(&logs) || (manifests, others) != (1, 3) {
+    if there != tables || !(1..=max_logs).contains(&logs) || (manifests, others) != (1, 3) {
         return Err(format!(
             "expected {tables} tables, WAL segments, a manifest, CURRENT and LOCK, but found \
              {names:?}"

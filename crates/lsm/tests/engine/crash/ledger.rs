@@ -127,7 +127,7 @@ impl Ledger {
 
     /// Continues from the state recovered after a process kill. Missing changes are lost
     /// permanently, and the others may not be durable yet.
-    pub fn go_on_after_kill(&mut self, found: &Model) -> Result<(), String> {
+    pub fn resume_after_kill(&mut self, found: &Model) -> Result<(), String> {
         let happened = self.allows(found, true)?;
         self.since.truncate(happened);
         self.acknowledged = happened;
@@ -136,7 +136,7 @@ impl Ledger {
     }
 
     /// Continues from a recovered state that had `copies` checkpoints.
-    pub fn go_on(&mut self, found: Model, copies: usize) {
+    pub fn resume(&mut self, found: Model, copies: usize) {
         self.base = found;
         self.since.clear();
         self.acknowledged = 0;

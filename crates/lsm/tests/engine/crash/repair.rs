@@ -10,15 +10,15 @@ use kvorum_lsm::disk::Disk;
 use kvorum_lsm::disk::sim::SimDisk;
 use kvorum_lsm::{Db, Result, Runner, repair_on};
 
-use super::watch::{Activity, Lie, Seen, Watched};
+use super::watch::{Activity, Seen, SkipSync, Watched};
 use super::workload::DIR;
-use crate::support::{Model, Random, as_programs_see, everything, open, tiny};
+use crate::support::{Model, Random, everything, image_after_kill, open, tiny};
 
 /// Every entry that was ever written.
 type Written = BTreeSet<(Vec<u8>, Vec<u8>)>;
 
 /// A way to fix a database whose table at this path is corrupt.
-type Mend = fn(Watched, &Path) -> Result<()>;
+type Fix = fn(Watched, &Path) -> Result<()>;
 
 fn repair(disk: Watched, _: &Path) -> Result<()> {
     repair_on(Arc::new(disk), DIR, &tiny()).map(drop)
@@ -34,7 +34,7 @@ fn unwatched(disk: &SimDisk) -> Watched {
 }
 
 /// Creates a closed database with one flipped bit in a table.
-fn damaged(seed: u64) -> (SimDisk, PathBuf, Written) {
+fn corrupt(seed: u64) -> (SimDisk, PathBuf, Written) {
     let (disk, random, mut written) = (SimDisk::new(seed), &mut Random(seed), Written::new());
     let db = open(&disk, Path::new(DIR)).unwrap();
     for round in 0..4 {
@@ -53,7 +53,7 @@ fn damaged(seed: u64) -> (SimDisk, PathBuf, Written) {
     written.insert((b"last".to_vec(), b"in the log".to_vec()));
     db.close().unwrap();
     drop(db);
-    let disk = as_programs_see(&disk, &[Path::new(DIR)]);
+    let disk = image_after_kill(&disk, &[Path::new(DIR)]);
     let names = disk.list(Path::new(DIR)).unwrap();
     let table = names.iter().rfind(|name| name.ends_with(".table")).expect("there are tables");
     let table = Path::new(DIR).join(table);
@@ -68,10 +68,10 @@ fn found(disk: &SimDisk) -> Result<Model> {
 }
 
 /// Crashes at every call of a repair. Returns the number of crashes, or the first violation.
-fn crash_everywhere(mend: Mend, seed: u64, lie: Option<Lie>) -> Result<u64, String> {
-    let (start, table, written) = damaged(seed);
+fn crash_everywhere(fix: Fix, seed: u64, skip: Option<SkipSync>) -> Result<u64, String> {
+    let (start, table, written) = corrupt(seed);
     let whole = start.crash(0);
-    mend(unwatched(&whole), &table).map_err(|error| error.to_string())?;
+    fix(unwatched(&whole), &table).map_err(|error| error.to_string())?;
     let expected = found(&whole).map_err(|error| error.to_string())?;
 
     let (repaired, crashed) = (start.crash(0), Arc::new(Mutex::new(Vec::new())));
@@ -85,10 +85,10 @@ fn crash_everywhere(mend: Mend, seed: u64, lie: Option<Lie>) -> Result<u64, Stri
             }
             Ok(())
         };
-        Watched::new(repaired.clone(), lie, Arc::new(watch))
+        Watched::new(repaired.clone(), skip, Arc::new(watch))
     };
     disk.begin(Activity::Repair);
-    mend(disk, &table).map_err(|error| error.to_string())?;
+    fix(disk, &table).map_err(|error| error.to_string())?;
     // A completed repair must be durable.
     for again in 0..8 {
         match found(&repaired.crash(again)) {
@@ -101,7 +101,7 @@ fn crash_everywhere(mend: Mend, seed: u64, lie: Option<Lie>) -> Result<u64, Stri
     }
     let crashed = std::mem::take(&mut *crashed.lock().unwrap());
     for (number, image) in crashed.iter().enumerate() {
-        let checked = mend(unwatched(image), &table).and_then(|()| found(image));
+        let checked = fix(unwatched(image), &table).and_then(|()| found(image));
         let what = match checked {
             Ok(found) => match expected.keys().find(|key| !found.contains_key(*key)) {
                 Some(key) => format!("{} is missing", String::from_utf8_lossy(key)),
@@ -116,19 +116,19 @@ fn crash_everywhere(mend: Mend, seed: u64, lie: Option<Lie>) -> Result<u64, Stri
 }
 
 #[test]
-fn a_repair_that_crashes_is_done_again() {
+fn a_repair_can_be_repeated_after_a_crash() {
     for seed in 1..=6 {
         crash_everywhere(repair, seed, None).unwrap_or_else(|what| panic!("{what}"));
     }
 }
 
 #[test]
-fn a_damaged_table_that_a_crash_kept_from_being_set_aside_is_set_aside_again() {
+fn a_quarantine_can_be_repeated_after_a_crash() {
     for seed in 1..=6 {
         crash_everywhere(set_aside, seed, None).unwrap_or_else(|what| panic!("{what}"));
     }
-    let lie: Lie = |at| at.path.ends_with(".table");
-    let noticed = (1..=20).find_map(|seed| crash_everywhere(set_aside, seed, Some(lie)).err());
+    let skip: SkipSync = |at| at.path.ends_with(".table");
+    let noticed = (1..=20).find_map(|seed| crash_everywhere(set_aside, seed, Some(skip)).err());
     assert!(noticed.is_some(), "skipping table syncs went undetected");
 }
 
@@ -136,13 +136,13 @@ fn a_damaged_table_that_a_crash_kept_from_being_set_aside_is_set_aside_again() {
 /// sync to test.
 #[test]
 fn syncs_of_a_repair_are_needed() {
-    let syncs: [(&str, Lie); 3] = [
+    let syncs: [(&str, SkipSync); 3] = [
         ("tables", |at| at.path.ends_with(".table")),
         ("the manifest", |at| at.path.contains("/MANIFEST-")),
         ("CURRENT", |at| at.path.ends_with("/CURRENT.new")),
     ];
-    for (what, lie) in syncs {
-        let noticed = (1..=20).find_map(|seed| crash_everywhere(repair, seed, Some(lie)).err());
+    for (what, skip) in syncs {
+        let noticed = (1..=20).find_map(|seed| crash_everywhere(repair, seed, Some(skip)).err());
         println!(
             "{what}: {}",
             noticed.unwrap_or_else(|| panic!("skipping the sync of {what} went undetected"))

@@ -4,16 +4,16 @@
 use kvorum_lsm::disk::sim::Operation;
 
 use super::trial::{Observer, trial};
-use super::watch::{Activity, Lie, SyncAt};
+use super::watch::{Activity, SkipSync, SyncAt};
 use super::workload::DIR;
 
 /// A skipped sync must be detected within this many trials.
 const TRIALS: u64 = 40;
 
-fn is_found_out(syncs: &[(&str, Lie)]) {
-    let silent: Observer = std::sync::Arc::new(|_| {});
-    for (what, lie) in syncs {
-        let noticed = (1..=TRIALS).find_map(|seed| trial(seed, Some(*lie), &silent).err());
+fn assert_skipping_is_detected(syncs: &[(&str, SkipSync)]) {
+    let no_observer: Observer = std::sync::Arc::new(|_| {});
+    for (what, skip) in syncs {
+        let noticed = (1..=TRIALS).find_map(|seed| trial(seed, Some(*skip), &no_observer).err());
         let noticed =
             noticed.unwrap_or_else(|| panic!("skipping the sync of {what} went undetected"));
         println!("{what}: {noticed}");
@@ -58,7 +58,7 @@ fn after_another(at: &SyncAt<'_>) -> bool {
 
 #[test]
 fn syncs_of_tables_are_needed() {
-    is_found_out(&[
+    assert_skipping_is_detected(&[
         ("a flushed table (table/builder, finish)", |at| {
             is_table(at) && !at.merging && at.activity == Activity::Flush
         }),
@@ -73,7 +73,7 @@ fn syncs_of_tables_are_needed() {
 
 #[test]
 fn syncs_of_manifests_are_needed() {
-    is_found_out(&[
+    assert_skipping_is_detected(&[
         ("an edit (version/manifest, append)", |at| is_manifest(at) && !at.first),
         ("the manifest written on open (version/manifest, create)", |at| {
             is_manifest(at) && at.first && at.activity == Activity::Open
@@ -100,7 +100,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn syncs_of_logs_are_needed() {
-        is_found_out(&[
+        assert_skipping_is_detected(&[
             ("the header of a new WAL segment (log/writer, create)", |at| {
                 is_log(at) && at.first && at.activity != Activity::Open
             }),
@@ -137,7 +137,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn syncs_of_directories_and_copies_are_needed() {
-        is_found_out(&[
+        assert_skipping_is_detected(&[
             ("the name of the directory (db/open, lock_dir)", |at| {
                 at.dir && at.path.is_empty() && at.activity == Activity::Open
             }),

@@ -9,15 +9,15 @@ use kvorum_lsm::disk::sim::SimDisk;
 
 use super::check::{Checker, Counts, same};
 use super::ledger::Ledger;
-use super::watch::{Lie, Seen, Watched};
+use super::watch::{Seen, SkipSync, Watched};
 use super::workload::{DIR, Settings, work};
-use crate::support::{Model, Random, as_programs_see};
+use crate::support::{Model, Random, image_after_kill};
 
 /// Number of workloads per trial. `STEPS` is the number of operations in each.
 const WORKLOADS: u64 = 3;
-const THINGS: u64 = 50;
+const STEPS: u64 = 50;
 /// At one in this many calls, a process kill is checked too.
-const KILLS: u64 = 8;
+const KILL_ONE_IN: u64 = 8;
 
 /// Called for every mutating disk call.
 pub type Observer = Arc<dyn Fn(&Seen<'_>) + Send + Sync>;
@@ -32,7 +32,7 @@ struct Watching {
 }
 
 /// Runs the trial for a seed. Returns the crash counts, or the first violation.
-pub fn trial(seed: u64, lie: Option<Lie>, observer: &Observer) -> Result<Counts, String> {
+pub fn trial(seed: u64, skip: Option<SkipSync>, observer: &Observer) -> Result<Counts, String> {
     let mut random = Random(seed);
     let settings = Settings::draw(&mut random);
     let (mut start, ledger, mut counts) =
@@ -52,7 +52,7 @@ pub fn trial(seed: u64, lie: Option<Lie>, observer: &Observer) -> Result<Counts,
             let watch = move |disk: &SimDisk, seen: &Seen<'_>| {
                 observer(seen);
                 let (mut watching, ledger) = (lock(&watching), lock(&ledger));
-                let looked = watching.look(disk, &ledger, &Checker { settings: &settings, lie });
+                let looked = watching.look(disk, &ledger, &Checker { settings: &settings, skip });
                 looked.map_err(|what| {
                     let place = format!(
                         "{:?} of {} during {:?}",
@@ -67,9 +67,9 @@ pub fn trial(seed: u64, lie: Option<Lie>, observer: &Observer) -> Result<Counts,
                     io::Error::other("a crash check failed")
                 })
             };
-            Watched::new(start.clone(), lie, Arc::new(watch))
+            Watched::new(start.clone(), skip, Arc::new(watch))
         };
-        let worked = work(&disk, &settings, &mut random, &ledger, THINGS);
+        let worked = work(&disk, &settings, &mut random, &ledger, STEPS);
         let mut watching = lock(&watching);
         if let Some(what) = watching.wrong.take() {
             return Err(what);
@@ -84,7 +84,7 @@ pub fn trial(seed: u64, lie: Option<Lie>, observer: &Observer) -> Result<Counts,
         );
         counts.add(watching.counts);
         let (disk, found, copies) = watching.next.take().expect("there was a call");
-        lock(&ledger).go_on(found, copies);
+        lock(&ledger).resume(found, copies);
         start = disk;
     }
     Ok(counts)
@@ -110,11 +110,11 @@ impl Watching {
         if let Some(next) = next {
             self.next = Some((next, found, ledger.copies_made()));
         }
-        if self.random.one_in(KILLS) {
+        if self.random.one_in(KILL_ONE_IN) {
             self.counts.kills += 1;
             let mut dirs = vec![Path::new(DIR)];
             dirs.extend(ledger.copies.last().filter(|copy| !copy.made).map(|copy| &*copy.dir));
-            let image = as_programs_see(disk, &dirs);
+            let image = image_after_kill(disk, &dirs);
             let checked = checker.check(&image, ledger, true, &mut self.random, &mut self.counts);
             checked.map_err(|what| format!("the process was killed: {what}"))?;
         }

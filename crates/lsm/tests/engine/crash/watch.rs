@@ -53,7 +53,7 @@ pub struct Seen<'a> {
 /// Called after each mutating call. An error makes the call fail.
 pub type Watch = Arc<dyn Fn(&SimDisk, &Seen<'_>) -> io::Result<()> + Send + Sync>;
 /// Selects the syncs to skip.
-pub type Lie = fn(&SyncAt<'_>) -> bool;
+pub type SkipSync = fn(&SyncAt<'_>) -> bool;
 
 /// The wrapped disk. Clones share the same disk.
 #[derive(Clone)]
@@ -62,7 +62,7 @@ pub struct Watched(Arc<Shared>);
 struct Shared {
     disk: SimDisk,
     watch: Watch,
-    lie: Option<Lie>,
+    skip: Option<SkipSync>,
     memory: Mutex<Memory>,
     reading: AtomicBool,
     /// Number of mutating calls until the process is killed.
@@ -79,7 +79,7 @@ struct Memory {
 }
 
 impl Watched {
-    pub fn new(disk: SimDisk, lie: Option<Lie>, watch: Watch) -> Self {
+    pub fn new(disk: SimDisk, skip: Option<SkipSync>, watch: Watch) -> Self {
         let memory = Memory {
             activity: Activity::Open,
             before: None,
@@ -89,7 +89,7 @@ impl Watched {
         };
         let (memory, reading, left) =
             (Mutex::new(memory), AtomicBool::new(false), AtomicU64::new(u64::MAX));
-        Self(Arc::new(Shared { disk, watch, lie, memory, reading, left }))
+        Self(Arc::new(Shared { disk, watch, skip, memory, reading, left }))
     }
 
     /// Simulates a process kill after `calls` more calls. All later calls fail, and the disk keeps
@@ -131,11 +131,11 @@ impl Watched {
     }
 
     /// Returns whether to skip a sync.
-    fn is_left_out(&self, path: &Path, dir: bool) -> bool {
-        let Some(lie) = self.0.lie else { return false };
+    fn is_skipped(&self, path: &Path, dir: bool) -> bool {
+        let Some(skip) = self.0.skip else { return false };
         let memory = &mut *self.0.memory.lock().unwrap();
         let path = path.to_string_lossy();
-        let left_out = lie(&SyncAt {
+        let skipped = skip(&SyncAt {
             activity: memory.activity,
             path: &path,
             dir,
@@ -146,7 +146,7 @@ impl Watched {
         });
         memory.synced.insert(path.to_string());
         memory.synced_before = path.into_owned();
-        left_out
+        skipped
     }
 
     fn sync(
@@ -156,7 +156,7 @@ impl Watched {
         sync: impl FnOnce() -> io::Result<()>,
     ) -> io::Result<()> {
         self.alive()?;
-        let result = if self.is_left_out(path, dir) { Ok(()) } else { sync() };
+        let result = if self.is_skipped(path, dir) { Ok(()) } else { sync() };
         self.done(if dir { Operation::SyncDir } else { Operation::Sync }, path, result)
     }
 

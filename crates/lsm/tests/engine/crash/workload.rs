@@ -64,15 +64,15 @@ pub fn work(
     settings: &Settings,
     random: &mut Random,
     ledger: &Mutex<Ledger>,
-    things: u64,
+    steps: u64,
 ) -> Result<()> {
     let db = open(disk, Path::new(DIR), &settings.options)?;
     let mut work = Work { db, disk, settings, random, ledger, snapshot: None };
-    (0..things).try_for_each(|_| work.thing())
+    (0..steps).try_for_each(|_| work.step())
 }
 
 impl Work<'_> {
-    fn thing(&mut self) -> Result<()> {
+    fn step(&mut self) -> Result<()> {
         match self.random.below(100) {
             0..56 => self.write(),
             56..68 => self.group(),
@@ -108,7 +108,7 @@ impl Work<'_> {
         self.disk.revive();
         self.db = open(self.disk, Path::new(DIR), &options(self.random))?;
         let found = everything(&self.db)?;
-        let allowed = self.ledger.lock().unwrap().go_on_after_kill(&found);
+        let allowed = self.ledger.lock().unwrap().resume_after_kill(&found);
         allowed.map_err(|_| Error::Invalid("a process kill lost acknowledged writes"))
     }
 

@@ -7,8 +7,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::salvage::{Union, UntilDamage, behind_damage};
-use crate::compaction::outputs::{Cuts, Outputs};
+use super::salvage::{Union, UntilCorruption, after_corruption};
+use crate::compaction::outputs::{Outputs, SplitLimits};
 use crate::cursor::Cursor;
 use crate::db::tables::table_options;
 use crate::error::{Error, Result};
@@ -16,7 +16,7 @@ use crate::key;
 use crate::names::{self, FileName};
 use crate::options::Options;
 use crate::table::{Table, TableBuilder};
-use crate::version::{File, FileMeta, Home, Version};
+use crate::version::{File, FileMeta, TableEnv, Version};
 
 /// Extracts the table numbers from file paths.
 pub(in crate::db) fn numbers(tables: &[PathBuf]) -> BTreeSet<u64> {
@@ -30,26 +30,26 @@ pub(in crate::db) fn numbers(tables: &[PathBuf]) -> BTreeSet<u64> {
 /// Returns `version` with each corrupt or missing table in `numbers` replaced by its readable
 /// entries. Tables that turn out to be intact are kept.
 pub(in crate::db) fn set_aside(
-    home: &Arc<Home>,
+    env: &Arc<TableEnv>,
     options: &Options,
     mut version: Version,
     numbers: &BTreeSet<u64>,
     next_file: &mut u64,
 ) -> Result<Version> {
-    let is_meant = |file: &Arc<File>| numbers.contains(&file.meta.number);
-    let meant: Vec<(usize, Arc<File>)> = version
+    let is_selected = |file: &Arc<File>| numbers.contains(&file.meta.number);
+    let selected: Vec<(usize, Arc<File>)> = version
         .files()
-        .filter(|(_, file)| is_meant(file))
+        .filter(|(_, file)| is_selected(file))
         .map(|(level, file)| (level, file.clone()))
         .collect();
-    for (level, file) in meant {
+    for (level, file) in selected {
         let mut edit = version.edit(0);
         match file.table().and_then(|table| table.verify().map(|()| table)) {
             Ok(_) => continue,
             Err(error) if error.damaged_table().is_some() => {
-                keep(home, &file.path())?;
+                keep(env, &file.path())?;
                 if let Ok(table) = file.table() {
-                    let rest = rest(home, options, &version, (level, &file.meta), table, next_file);
+                    let rest = rest(env, options, &version, (level, &file.meta), table, next_file);
                     edit.added.extend(rest?.into_iter().map(|meta| (level, meta)));
                 }
             }
@@ -58,7 +58,7 @@ pub(in crate::db) fn set_aside(
         }
         edit.removed.push((level, file.meta.number));
         version = version
-            .apply(&edit, |meta| File::new(meta.clone(), home))
+            .apply(&edit, |meta| File::new(meta.clone(), env))
             .expect("a subset of a table fits in the table's position");
     }
     Ok(version)
@@ -66,30 +66,34 @@ pub(in crate::db) fn set_aside(
 
 /// Copies the readable entries of a corrupt table, with all versions, to a new table.
 fn rest(
-    home: &Arc<Home>,
+    env: &Arc<TableEnv>,
     options: &Options,
     version: &Version,
-    (level, damaged): (usize, &FileMeta),
+    (level, corrupt): (usize, &FileMeta),
     table: &Table,
     next_file: &mut u64,
 ) -> Result<Vec<FileMeta>> {
     let options = table_options(options, version, level);
-    let cuts =
-        Cuts { table_bytes: u64::MAX, below: &[], overlap: u64::MAX, cleaned: damaged.cleaned };
-    let mut outputs = Outputs::new(cuts, || {
+    let splits = SplitLimits {
+        table_bytes: u64::MAX,
+        below: &[],
+        overlap: u64::MAX,
+        cleaned: corrupt.cleaned,
+    };
+    let mut outputs = Outputs::new(splits, || {
         let number = *next_file;
         *next_file += 1;
-        let path = names::table(&home.dir, number);
-        Ok((number, TableBuilder::new(&*home.disk, &path, number, options)?))
+        let path = names::table(&env.dir, number);
+        Ok((number, TableBuilder::new(&*env.disk, &path, number, options)?))
     });
     let mut union =
-        Union::new(vec![Box::new(UntilDamage::of(table)), Box::new(behind_damage(table))]);
+        Union::new(vec![Box::new(UntilCorruption::of(table)), Box::new(after_corruption(table))]);
     let mut last: Vec<u8> = Vec::new();
     union.first()?;
     while let Some((internal, value)) = union.entry() {
         // Corrupt entries may be out of order or outside the table's key range.
         let user_key = key::split(internal).0;
-        let is_in_place = (damaged.first()..=damaged.last()).contains(&user_key)
+        let is_in_place = (corrupt.first()..=corrupt.last()).contains(&user_key)
             && (last.is_empty() || key::compare(&last, internal).is_lt());
         if is_in_place {
             outputs.add(internal, value)?;
@@ -103,14 +107,14 @@ fn rest(
 
 /// Hard-links a corrupt file into the quarantine directory. The original is deleted like any other
 /// table that the new manifest omits.
-fn keep(home: &Home, path: &Path) -> Result<()> {
-    let (disk, aside) = (&*home.disk, names::damaged(&home.dir));
-    disk.create_dir(&aside).map_err(|error| Error::io("create", &aside, error))?;
-    let to = aside.join(path.file_name().unwrap_or_default());
+fn keep(env: &TableEnv, path: &Path) -> Result<()> {
+    let (disk, quarantine) = (&*env.disk, names::quarantine_dir(&env.dir));
+    disk.create_dir(&quarantine).map_err(|error| Error::io("create", &quarantine, error))?;
+    let to = quarantine.join(path.file_name().unwrap_or_default());
     match disk.link(path, &to) {
         // An earlier attempt crashed after creating the link.
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
         linked => linked.map_err(|error| Error::io("link", &to, error))?,
     }
-    disk.sync_dir(&aside).map_err(|error| Error::io("sync", &aside, error))
+    disk.sync_dir(&quarantine).map_err(|error| Error::io("sync", &quarantine, error))
 }

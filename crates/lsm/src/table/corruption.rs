@@ -3,9 +3,10 @@
 
 /// A description of the corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Damage(pub(super) &'static str);
+pub(super) struct Corruption(pub(super) &'static str);
 
 /// Not corruption: another version of this crate wrote the table.
-pub(super) const OTHER_FORMAT: Damage = Damage("the table has an unsupported format version");
+pub(super) const OTHER_FORMAT: Corruption =
+    Corruption("the table has an unsupported format version");
 
-pub(super) type Checked<T> = Result<T, Damage>;
+pub(super) type Checked<T> = Result<T, Corruption>;

@@ -105,7 +105,7 @@ fn forms() -> Vec<Form> {
 }
 
 #[test]
-fn every_damaged_byte_is_reported() {
+fn every_corrupt_byte_is_reported() {
     let entries = entries();
     for form in forms() {
         let bytes = written(form);
@@ -113,10 +113,10 @@ fn every_damaged_byte_is_reported() {
         assert!(seen.errors.is_empty() && seen.verified, "{:?}", seen.errors);
         for at in 0..bytes.len() {
             for flip in [1 << (at % 8), 0xff] {
-                let mut damaged = bytes.clone();
-                damaged[at] ^= flip;
+                let mut corrupt = bytes.clone();
+                corrupt[at] ^= flip;
                 let cache = if at % 2 == 0 { pinning_cache() } else { no_cache() };
-                let seen = look(damaged, &entries, form.number, cache);
+                let seen = look(corrupt, &entries, form.number, cache);
                 assert!(!seen.verified, "byte {at} is covered by no check");
                 assert_named(&seen, at);
             }
@@ -153,7 +153,7 @@ fn a_file_that_shrinks_while_open_is_reported() {
 }
 
 #[test]
-fn blocks_in_the_wrong_place_are_reported() {
+fn misdirected_blocks_are_reported() {
     // The entries differ only in their key bytes, so all blocks have the same length.
     let entries: Entries =
         (0..200_u8).map(|number| (internal(&[number; 4], 5, Kind::Put), vec![1; 20])).collect();
@@ -161,8 +161,8 @@ fn blocks_in_the_wrong_place_are_reported() {
     write(&disk, &entries, SMALL);
     let (bytes, table) = (disk.read(PATH), open(&disk, SMALL.number, pinning_cache()).unwrap());
     let partition = table.0.partition(1).unwrap();
-    let places: Vec<_> = (0..partition.blocks()).map(|block| partition.handle(block)).collect();
-    let [first, second, ..] = places[..] else { panic!("the partition has several blocks") };
+    let locations: Vec<_> = (0..partition.blocks()).map(|block| partition.handle(block)).collect();
+    let [first, second, ..] = locations[..] else { panic!("the partition has several blocks") };
     assert_eq!(first.len, second.len);
     let range = |handle: crate::table::frame::Handle| handle.offset as usize..handle.end() as usize;
     let mut swapped = bytes.clone();
@@ -205,9 +205,9 @@ fn forged_content_never_panics() {
         let layout = &table.0.layout;
         let mut frames: Vec<_> = layout
             .directory
-            .places
+            .locations
             .iter()
-            .flat_map(|place| [place.filter.unwrap(), place.index])
+            .flat_map(|location| [location.filter.unwrap(), location.index])
             .collect();
         let end = layout.metadata().end;
         frames.push(crate::table::frame::Handle {
@@ -219,8 +219,8 @@ fn forged_content_never_panics() {
             offset: properties,
             len: (bytes.len() as u64 - 48 - properties) as u32 - 9,
         });
-        for place in &layout.directory.places {
-            let partition = layout.read_partition(place).unwrap();
+        for location in &layout.directory.locations {
+            let partition = layout.read_partition(location).unwrap();
             frames.extend((0..partition.blocks()).map(|block| partition.handle(block)));
         }
         let frame = frames[random.below(frames.len())];

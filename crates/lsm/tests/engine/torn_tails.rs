@@ -10,7 +10,7 @@ use kvorum_lsm::disk::Disk;
 use kvorum_lsm::disk::sim::{Call, Operation, SimDisk};
 use kvorum_lsm::{Batch, Db, Durability, Error, Options, Result, Runner, repair_on};
 
-use crate::support::{Model, as_programs_see, everything, tiny};
+use crate::support::{Model, everything, image_after_kill, tiny};
 
 const DIR: &str = "db";
 /// Number of puts. They fill three segments and start a fourth.
@@ -54,13 +54,13 @@ fn database(synced_after: Option<u64>) -> SimDisk {
             db.sync().unwrap();
         }
     }
-    let image = as_programs_see(&disk, &[Path::new(DIR)]);
+    let image = image_after_kill(&disk, &[Path::new(DIR)]);
     assert!(logs(&image).len() >= 4, "{:?}", logs(&image));
     image
 }
 
 /// Zeroes the second half of a segment, as a crash might.
-fn lose_end(disk: &SimDisk, log: &Path) {
+fn lose_tail(disk: &SimDisk, log: &Path) {
     let bytes = disk.read(log).unwrap();
     let used = bytes.iter().rposition(|byte| *byte != 0).expect("it is used") + 1;
     lose_from(disk, log, used as u64 / 2 / 512 * 512);
@@ -79,7 +79,7 @@ fn prefix(found: &Model) -> u64 {
 }
 
 /// Asserts that the writes discarded on open never reappear, and do not interfere with later ones.
-fn is_dropped_for_good(disk: &SimDisk, expected: std::ops::Range<u64>, behind: usize) {
+fn assert_discarded_permanently(disk: &SimDisk, expected: std::ops::Range<u64>, behind: usize) {
     let stale: Vec<_> = logs(disk).into_iter().map(|log| (disk.read(&log).unwrap(), log)).collect();
     let db = open(disk).unwrap();
     let mut model = everything(&db).unwrap();
@@ -111,35 +111,35 @@ fn is_dropped_for_good(disk: &SimDisk, expected: std::ops::Range<u64>, behind: u
 }
 
 #[test]
-fn what_lies_behind_a_lost_end_is_dropped_for_good() {
+fn writes_after_a_torn_tail_are_discarded_permanently() {
     for lost in 0..3 {
         let disk = database(None);
         let old = logs(&disk);
-        lose_end(&disk, &old[lost]);
-        is_dropped_for_good(&disk, 10..PUTS - 30, old.len() - lost - 1);
+        lose_tail(&disk, &old[lost]);
+        assert_discarded_permanently(&disk, 10..PUTS - 30, old.len() - lost - 1);
     }
     // The same applies if all remaining writes are known to be durable, or are already in tables.
     let disk = database(Some(20));
     let old = logs(&disk);
     lose_from(&disk, &old[0], FIRST + 20 * FRAME);
-    is_dropped_for_good(&disk, 20..21, old.len() - 1);
+    assert_discarded_permanently(&disk, 20..21, old.len() - 1);
     let disk = database(None);
     lose_from(&disk, &old[0], FIRST);
-    is_dropped_for_good(&disk, 0..1, old.len() - 1);
+    assert_discarded_permanently(&disk, 0..1, old.len() - 1);
 }
 
 #[test]
-fn a_lost_end_of_the_last_log_loses_nothing_before() {
+fn a_torn_last_segment_keeps_earlier_writes() {
     let disk = database(None);
     let old = logs(&disk);
     let whole = prefix(&everything(&open(&disk.crash(0)).unwrap()).unwrap());
     assert_eq!(whole, PUTS);
-    lose_end(&disk, old.last().unwrap());
+    lose_tail(&disk, old.last().unwrap());
     assert!(prefix(&everything(&open(&disk).unwrap()).unwrap()) > PUTS / 2);
 }
 
 #[test]
-fn what_was_durable_is_missed_in_the_log_that_had_it() {
+fn lost_durable_writes_are_reported_for_their_segment() {
     let mut claimed_by_frames = 0;
     for synced_after in [PUTS / 2, PUTS - 1] {
         for lost in 0..3 {
@@ -147,7 +147,7 @@ fn what_was_durable_is_missed_in_the_log_that_had_it() {
             let old = logs(&disk);
             let before = open(&disk.crash(0)).and_then(|db| everything(&db)).unwrap();
             assert_eq!(prefix(&before), PUTS);
-            lose_end(&disk, &old[lost]);
+            lose_tail(&disk, &old[lost]);
             match open(&disk) {
                 Err(Error::Corruption { file, offset, .. }) => {
                     assert_eq!(file, old[lost], "synced after {synced_after}");
@@ -167,16 +167,16 @@ fn what_was_durable_is_missed_in_the_log_that_had_it() {
 }
 
 #[test]
-fn a_repair_takes_what_was_durable_and_nothing_from_behind_a_lost_end() {
+fn repair_keeps_durable_writes_and_none_after_a_torn_tail() {
     let disk = database(None);
-    lose_end(&disk, &logs(&disk)[1]);
+    lose_tail(&disk, &logs(&disk)[1]);
     let opened = prefix(&everything(&open(&disk.crash(0)).unwrap()).unwrap());
     let repaired = repair_on(Arc::new(disk.clone()), DIR, &options()).unwrap();
     assert!(repaired.problems.is_empty(), "{:?}", repaired.problems);
     assert_eq!(prefix(&everything(&open(&disk).unwrap()).unwrap()), opened);
 
     let disk = database(Some(PUTS - 1));
-    lose_end(&disk, &logs(&disk)[1]);
+    lose_tail(&disk, &logs(&disk)[1]);
     assert!(open(&disk.crash(0)).is_err());
     repair_on(Arc::new(disk.clone()), DIR, &options()).unwrap();
     let found = everything(&open(&disk).unwrap()).unwrap();
@@ -189,7 +189,7 @@ fn a_repair_takes_what_was_durable_and_nothing_from_behind_a_lost_end() {
 }
 
 #[test]
-fn a_log_whose_batches_are_in_tables_is_never_synced() {
+fn a_flushed_segment_is_never_synced() {
     let disk = SimDisk::new(1);
     let db = open(&disk).unwrap();
     disk.record_calls();
@@ -223,7 +223,7 @@ fn is_log(path: &Path) -> bool {
 /// The segment that a failed open creates claims that all earlier writes are durable, but that is
 /// only true once its manifest is current.
 #[test]
-fn what_is_read_after_an_opening_that_failed_is_durable() {
+fn data_recovered_after_a_failed_open_is_durable() {
     let disk = SimDisk::new(1);
     let db = open(&disk).unwrap();
     (0..20).for_each(|number| put(&db, number, 1, Durability::Never));

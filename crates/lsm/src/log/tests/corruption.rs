@@ -17,17 +17,17 @@ struct Sample {
 fn sample(seed: u64, sealed: bool) -> Sample {
     let (disk, path) = (SimDisk::new(seed), Path::new(PATH));
     let mut random = Random::new(seed, 0);
-    let room = 512;
+    let preallocate = 512;
     let mut writer =
-        Writer::create(&disk, Segment { room, ..segment(Path::new("old"), 1) }, 1).unwrap();
+        Writer::create(&disk, Segment { preallocate, ..segment(Path::new("old"), 1) }, 1).unwrap();
     let stale: Vec<Batch> = (0..20).map(|_| random_batch(&mut random, 30)).collect();
     writer.append(1, &stale).unwrap();
     let first = writer
-        .rotate(&disk, Segment { room, ..segment(Path::new("other"), 2) })
+        .rotate(&disk, Segment { preallocate, ..segment(Path::new("other"), 2) })
         .map(|()| writer.last_sequence() + 1);
     let first = first.unwrap();
     let recycle = Some(Path::new("old"));
-    writer.rotate(&disk, Segment { recycle, room, ..segment(path, 3) }).unwrap();
+    writer.rotate(&disk, Segment { recycle, preallocate, ..segment(path, 3) }).unwrap();
     let batches: Vec<Batch> = (0..8).map(|_| random_batch(&mut random, 30)).collect();
     let mut next = first;
     for (index, batch) in batches.iter().enumerate() {
@@ -52,7 +52,7 @@ fn sample(seed: u64, sealed: bool) -> Sample {
 }
 
 #[test]
-fn every_flipped_bit_is_an_error_or_costs_only_what_was_never_called_durable() {
+fn every_bit_flip_is_an_error_or_loses_only_unconfirmed_frames() {
     for sealed in [false, true] {
         let sample = sample(5, sealed);
         let len = sample.disk.read(Path::new(PATH)).unwrap().len() as u64;
@@ -98,7 +98,7 @@ fn every_flipped_bit_is_an_error_or_costs_only_what_was_never_called_durable() {
 }
 
 #[test]
-fn every_length_is_an_error_or_leaves_the_frames_before_it() {
+fn every_truncation_is_an_error_or_keeps_earlier_frames() {
     let sample = sample(6, false);
     let bytes = sample.disk.read(Path::new(PATH)).unwrap();
     for len in 0..bytes.len() {
@@ -121,7 +121,7 @@ fn every_length_is_an_error_or_leaves_the_frames_before_it() {
 }
 
 #[test]
-fn no_damage_panics_or_shows_what_was_never_written() {
+fn corruption_never_panics_or_invents_data() {
     for seed in 0..3000 {
         let mut random = Random::new(seed, 1);
         let sample = sample(random.below(20), random.coin());
@@ -167,7 +167,7 @@ fn crafted(frames: &[(FrameHeader, &[u8])]) -> Result<(Vec<(Sequence, Ops)>, Rec
 }
 
 #[test]
-fn whole_frames_that_make_no_sense_are_corruption() {
+fn inconsistent_frames_with_valid_checksums_are_corruption() {
     let frame = FrameHeader { number: 1, first: 1, synced_upto: 0, len: 3, count: 1, checksum: 0 };
     let good: (FrameHeader, &[u8]) = (frame, &[0, 1, b'k']);
     let second = FrameHeader { first: 2, ..frame };
@@ -208,7 +208,7 @@ fn a_length_beyond_the_file_takes_no_memory() {
 }
 
 #[test]
-fn a_log_of_another_version_is_refused() {
+fn an_unknown_wal_version_is_rejected() {
     let (disk, path) = (SimDisk::new(1), Path::new(PATH));
     let mut bytes = Header { number: 1, first: 1, synced_upto: 0 }.encode();
     bytes[8] = 1;
@@ -219,7 +219,7 @@ fn a_log_of_another_version_is_refused() {
 }
 
 #[test]
-fn a_claim_is_found_wherever_it_lies() {
+fn a_durability_claim_is_found_across_chunk_boundaries() {
     // The scan reads 256 KiB at a time. Put the claim near the end of the first chunk.
     for shift in (0..=96).step_by(8) {
         let (disk, path) = (SimDisk::new(1), Path::new(PATH));

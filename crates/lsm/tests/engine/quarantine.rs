@@ -55,7 +55,7 @@ fn newer(found: &Model) -> usize {
 }
 
 #[test]
-fn what_can_be_read_of_a_damaged_table_is_kept_and_its_file_is_moved() {
+fn quarantine_keeps_readable_entries_and_moves_the_file() {
     let (disk, table) = two_versions();
     disk.flip_bit(&table, 700, 3).unwrap();
     let content = disk.read(&table).unwrap();
@@ -71,9 +71,9 @@ fn what_can_be_read_of_a_damaged_table_is_kept_and_its_file_is_moved() {
     db.verify().unwrap();
     let kept = newer(&everything(&db).unwrap());
     assert!((KEYS / 2..KEYS).contains(&kept), "{kept} of {KEYS} keys have their newest value");
-    let aside = Path::new(DIR).join("damaged");
-    assert_eq!(tables(&disk, &aside), [aside.join(table.file_name().unwrap())]);
-    assert_eq!(disk.read(&tables(&disk, &aside)[0]).unwrap(), content);
+    let quarantine = Path::new(DIR).join("damaged");
+    assert_eq!(tables(&disk, &quarantine), [quarantine.join(table.file_name().unwrap())]);
+    assert_eq!(disk.read(&tables(&disk, &quarantine)[0]).unwrap(), content);
     assert!(!tables(&disk, Path::new(DIR)).contains(&table));
     db.compact_range::<str>(..).unwrap();
     assert_eq!(newer(&everything(&db).unwrap()), kept);
@@ -86,7 +86,7 @@ fn what_can_be_read_of_a_damaged_table_is_kept_and_its_file_is_moved() {
 }
 
 #[test]
-fn a_table_without_its_end_or_without_its_file_is_given_up() {
+fn a_truncated_or_missing_table_is_discarded() {
     let (disk, table) = two_versions();
     let file = disk.open(&table).unwrap();
     file.truncate(file.len().unwrap() - 1).unwrap();
@@ -100,7 +100,7 @@ fn a_table_without_its_end_or_without_its_file_is_given_up() {
 }
 
 #[test]
-fn a_table_that_is_sound_stays() {
+fn an_intact_table_is_kept() {
     let (disk, new) = two_versions();
     let db = without(&disk, &new);
     assert_eq!(newer(&everything(&db).unwrap()), KEYS);
@@ -108,24 +108,24 @@ fn a_table_that_is_sound_stays() {
 }
 
 #[test]
-fn a_compaction_that_finds_damage_tells_once() {
+fn a_compaction_reports_corruption_once() {
     let (disk, new) = two_versions();
     disk.flip_bit(&new, 700, 3).unwrap();
-    let told: Arc<Mutex<Vec<Error>>> = Arc::default();
-    let tell = told.clone();
+    let reported: Arc<Mutex<Vec<Error>>> = Arc::default();
+    let report = reported.clone();
     let opening = Db::at(DIR).disk(disk).options(tiny()).runner(Runner::Manual);
-    let opening = opening.on_failure(move |error| tell.lock().unwrap().push(error.clone()));
+    let opening = opening.on_failure(move |error| report.lock().unwrap().push(error.clone()));
     let db = opening.open().unwrap();
     for _ in 0..2 {
         assert!(db.compact_range::<str>(..).is_err());
     }
-    let told = told.lock().unwrap();
-    assert_eq!(told.len(), 1, "{told:?}");
-    assert_eq!(told[0].damaged_table(), Some(&*new));
+    let reported = reported.lock().unwrap();
+    assert_eq!(reported.len(), 1, "{reported:?}");
+    assert_eq!(reported[0].damaged_table(), Some(&*new));
 }
 
 #[test]
-fn a_check_goes_at_the_pace_of_its_caller_and_ends_when_that_says_so() {
+fn the_caller_can_pace_and_cancel_a_check() {
     let (disk, _) = two_versions();
     let db = open(&disk, Path::new(DIR)).unwrap();
     let mut read = 0;
