@@ -1,15 +1,15 @@
-//! Prints the figures of `docs/benchmarks.md` about membership.
+//! Prints the measurements in this crate's `BENCHMARKS.md`.
 //!
 //! ```text
 //! cargo run --release -p kvorum-gossip --example tables -- \
-//!     WHAT [nodes] [loss %] [seeds, node-rounds or minutes]
+//!     TABLE [nodes] [loss %] [seeds, node-rounds or minutes]
 //! ```
 //!
-//! where WHAT is one of `spread`, `detect`, `false`, `pauses`, `split`, `rest`, `busy`, `memory`.
+//! TABLE is one of `spread`, `detect`, `false`, `pauses`, `split`, `rest`, `busy`, `memory`.
 #![expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "the machine needs no clock, a measurement does"
+    reason = "the state machine needs no clock, but measuring it does"
 )]
 
 #[path = "../tests/cluster/network.rs"]
@@ -39,7 +39,9 @@ fn main() {
         "busy" => busy(n as usize),
         "split" => split(n as usize, loss, seeds),
         "memory" => memory(n as usize),
-        _ => eprintln!("one of: spread, detect, false, pauses, split, rest, busy, memory"),
+        _ => {
+            eprintln!("specify a table: spread, detect, false, pauses, split, rest, busy or memory")
+        }
     }
 }
 
@@ -51,17 +53,17 @@ fn percentile(sorted: &[f64], percent: usize) -> f64 {
 fn print(name: &str, n: usize, loss: u64, mut samples: Vec<f64>) {
     samples.sort_by(f64::total_cmp);
     let [p50, p99, max] = [50, 99, 100].map(|it| percentile(&samples, it));
-    println!("| {name} | {n} | {loss} % | {p50:.1} | {p99:.1} | {max:.1} | {} |", samples.len());
+    println!("| {name} | {n} | {loss}% | {p50:.1} | {p99:.1} | {max:.1} | {} |", samples.len());
 }
 
-/// Rounds from a change of one member until each other member knows it.
+/// Measures the rounds until a member's update reaches each other member.
 fn spread(n: usize, loss: u64, seeds: u64) {
     let mut samples = Vec::new();
     for seed in 0..seeds {
         let mut network = Network::settled(seed, n, Config::default());
         network.loss_percent = loss;
         network.run_rounds(20);
-        // Changes one after the other, by different members, each at rest.
+        // Different members make one update each, with the cluster idle in between.
         for step in 0..5_usize {
             let who = (step * 7919 + seed as usize) % n;
             let value = [step as u8];
@@ -75,7 +77,11 @@ fn spread(n: usize, loss: u64, seeds: u64) {
                 network.run_for(network.config.round_interval / 10);
                 let rounds = (network.now - start).as_secs_f64()
                     / network.config.round_interval.as_secs_f64();
-                assert!(rounds < 500.0, "seed {seed}: {} of {n} do not know it", ignorant.len());
+                assert!(
+                    rounds < 500.0,
+                    "seed {seed}: {} of {n} members are missing the update",
+                    ignorant.len()
+                );
                 ignorant.retain(|node| {
                     let knows = knows(&network, *node);
                     samples.extend(knows.then_some(rounds));
@@ -85,10 +91,10 @@ fn spread(n: usize, loss: u64, seeds: u64) {
             network.run_rounds(15);
         }
     }
-    print("a change is known", n, loss, samples);
+    print("update propagation", n, loss, samples);
 }
 
-/// Rounds from a crash until each other member takes it for down.
+/// Measures the rounds from a crash until each other member marks the node down.
 fn detect(n: usize, loss: u64, seeds: u64) {
     let mut samples = Vec::new();
     for seed in 0..seeds {
@@ -100,7 +106,7 @@ fn detect(n: usize, loss: u64, seeds: u64) {
             network.log.clear();
             network.kill(victim);
             let start = network.now;
-            network.run_until(Duration::from_secs(60), "it is down", |network| {
+            network.run_until(Duration::from_secs(60), "the node is down", |network| {
                 network.all_others_see(victim, Some(State::Down))
             });
             let mut last = vec![0.0; n];
@@ -115,14 +121,18 @@ fn detect(n: usize, loss: u64, seeds: u64) {
             }
             samples.extend(last.into_iter().filter(|rounds| *rounds > 0.0));
             network.start(victim, &[0, n / 2]);
-            network.run_until(Duration::from_secs(60), "it is back", Network::all_see_all_up);
+            network.run_until(
+                Duration::from_secs(60),
+                "the node is back up",
+                Network::all_see_all_up,
+            );
             network.run_rounds(60);
         }
     }
-    print("a crash is down", n, loss, samples);
+    print("crash detection", n, loss, samples);
 }
 
-/// How often a live member is suspected or found down although nothing but loss happens.
+/// Counts false positives: live members marked suspect or down because of message loss alone.
 fn false_alarms(n: usize, loss: u64, rounds: u64) {
     let mut network = Network::settled(1, n, Config::default());
     network.loss_percent = loss;
@@ -137,18 +147,16 @@ fn false_alarms(n: usize, loss: u64, rounds: u64) {
         eprintln!("{} node-rounds: {suspected} suspect, {down} down", network.rounds);
     }
     println!(
-        "| no failure at all | {n} | {loss} % | {} node-rounds | {suspected} suspect | {down} down \
-         |",
+        "| no failures | {n} | {loss}% | {} node-rounds | {suspected} suspect | {down} down |",
         network.rounds
     );
 }
 
-/// How often a healthy member is found down while a tenth of all members stop for some seconds now
-/// and then.
+/// Counts healthy members marked down while a tenth of the members pause for seconds at a time.
 fn pauses(n: usize, loss: u64, minutes: u64) {
     let plain = Config { witnesses: 1, lifeguard: false, ..Config::default() };
     let variants = [
-        ("everything", Config::default()),
+        ("defaults", Config::default()),
         ("without Lifeguard", Config { lifeguard: false, ..Config::default() }),
         ("one witness", Config { witnesses: 1, ..Config::default() }),
         ("neither", plain),
@@ -161,8 +169,7 @@ fn pauses(n: usize, loss: u64, minutes: u64) {
         let (mut down_healthy, mut down_paused) = (0, 0);
         for _ in 0..minutes * 60 {
             network.log.clear();
-            // The first tenth of the members: each stops every ten seconds on average, for one to
-            // eight seconds.
+            // Each of the first tenth of the members pauses every 10 s on average, for 1 to 8 s.
             for node in 0..n / 10 {
                 if script.below(10) == 0 {
                     let span = Duration::from_millis(1000 + script.below(7000));
@@ -179,13 +186,13 @@ fn pauses(n: usize, loss: u64, minutes: u64) {
             }
         }
         println!(
-            "| {name} | {n} | {loss} % | {minutes} min | {down_healthy} of healthy | {down_paused} \
-             of paused |"
+            "| {name} | {n} | {loss}% | {minutes} min | {down_healthy} healthy down | \
+             {down_paused} paused down |"
         );
     }
 }
 
-/// What a cluster costs at rest.
+/// Measures the traffic, CPU time and memory of an idle cluster.
 fn rest(n: usize) {
     let mut network = Network::settled(1, n, Config::default());
     network.counts_traffic = true;
@@ -196,8 +203,7 @@ fn rest(n: usize) {
     let [bytes, messages] =
         [network.traffic.bytes, network.traffic.messages].map(|it| it as f64 / seconds / nodes);
     println!(
-        "| traffic at rest | {n} | {bytes:.0} bytes/s | {messages:.1} messages/s | {:.0} bytes \
-         each |",
+        "| idle traffic | {n} | {bytes:.0} bytes/s | {messages:.1} messages/s | {:.0} bytes each |",
         bytes / messages
     );
     network.counts_traffic = false;
@@ -206,12 +212,12 @@ fn rest(n: usize) {
     network.run_rounds(50);
     let micros = network.spent.as_secs_f64() * 1e6 / network.rounds as f64;
     println!(
-        "| CPU at rest | {n} | {micros:.1} us a round of one node, with the messages it handles |"
+        "| idle CPU time | {n} | {micros:.1} µs per node per round, including message handling |"
     );
-    println!("| a process with all of them | {n} | {} kB |", resident());
+    println!("| resident memory, all nodes in one process | {n} | {} kB |", resident());
 }
 
-/// What a cluster costs in which every member changes an entry every ten seconds.
+/// Measures traffic when every member updates an entry every 10 s.
 fn busy(n: usize) {
     let mut network = Network::settled(1, n, Config::default());
     let mut turn = 0;
@@ -221,7 +227,7 @@ fn busy(n: usize) {
                 network
                     .node_mut(turn % n)
                     .set("load", turn.to_le_bytes().to_vec())
-                    .expect("it is short");
+                    .expect("the entry is within the size limits");
                 turn += 7919;
             }
             network.run_for(Duration::from_millis(100));
@@ -231,11 +237,11 @@ fn busy(n: usize) {
     network.counts_traffic = true;
     change(&mut network, 10);
     let bytes = network.traffic.bytes as f64 / 10.0 / n as f64;
-    println!("| traffic while all change every 10 s | {n} | {bytes:.0} bytes/s |");
+    println!("| traffic, every member updating every 10 s | {n} | {bytes:.0} bytes/s |");
 }
 
-/// How long the halves of a cluster take to condemn each other when they are cut apart, and to
-/// become one again.
+/// Measures how long the halves of a partitioned cluster take to mark each other down, and to merge
+/// after the partition heals.
 fn split(n: usize, loss: u64, seeds: u64) {
     for seed in 0..seeds {
         let mut network = Network::settled(seed, n, Config::default());
@@ -252,20 +258,22 @@ fn split(n: usize, loss: u64, seeds: u64) {
             })
         };
         let condemned =
-            network.run_until(Duration::from_secs(120), "each half condemns the other", apart);
+            network.run_until(Duration::from_secs(120), "each half marks the other down", apart);
         network.run_rounds(100);
         network.mend();
-        let one =
-            network.run_until(Duration::from_secs(120), "they are one", Network::all_see_all_up);
+        let one = network.run_until(
+            Duration::from_secs(120),
+            "the halves merge",
+            Network::all_see_all_up,
+        );
         println!(
-            "| a split in half | {n} | {loss} % | condemned after {condemned:?} | one again after \
-             {one:?} |"
+            "| partition into halves | {n} | {loss}% | marked down after {condemned:?} | merged \
+             after {one:?} |"
         );
     }
 }
 
-/// What one node takes for so many others with a dozen entries each, as they are read from
-/// messages.
+/// Measures one node's memory use for `n` members with 12 entries each, decoded from messages.
 fn memory(n: usize) {
     let none = Duration::ZERO;
     let node = |it: usize| {
@@ -281,11 +289,11 @@ fn memory(n: usize) {
             "name", "client", "dc", "rack", "weight", "actor", "since", "ceiling", "epoch",
             "catalog", "bytes", "founding",
         ] {
-            node.set(key, format!("{key} of {it}").into_bytes()).expect("it is short");
+            node.set(key, format!("{key} of {it}").into_bytes()).expect("the entry fits");
         }
         let mut out = Vec::new();
         node.handle(none, Input::Contact(network::address(0)), &mut out);
-        let Some(Effect::Send { message, .. }) = out.pop() else { panic!("it opens an exchange") };
+        let Some(Effect::Send { message, .. }) = out.pop() else { panic!("expected a Syn") };
         let mut bytes = Vec::new();
         message.encode(&mut bytes);
         bytes
@@ -296,13 +304,17 @@ fn memory(n: usize) {
     let before = resident();
     for bytes in &messages {
         out.clear();
-        observer.handle(none, Input::Message(Message::decode(bytes).expect("it is one")), &mut out);
+        observer.handle(
+            none,
+            Input::Message(Message::decode(bytes).expect("the message is valid")),
+            &mut out,
+        );
     }
     let (after, entries) = (resident(), messages[n / 2].len());
     assert_eq!(observer.members().count(), n + 1);
     let each = (after - before) as f64 * 1024.0 / n as f64;
     println!(
-        "| memory of a node | {n} | {each:.0} bytes per member with 12 entries ({entries} bytes in \
+        "| memory per node | {n} | {each:.0} bytes per member with 12 entries ({entries} bytes in \
          a message) |"
     );
 }
@@ -312,7 +324,7 @@ fn stopwatch() -> Duration {
     START.get_or_init(Instant::now).elapsed()
 }
 
-/// What the process takes in kB, as the operating system says.
+/// Returns the process's resident set size in kB.
 fn resident() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));

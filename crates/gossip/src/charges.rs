@@ -1,5 +1,5 @@
-//! Owns who suspects whom, as all members say: an index over their records. What follows from it is
-//! `judgement.rs`.
+//! An index of the suspicions in all members' records, by target. `judgement.rs` derives verdicts
+//! from it.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -8,7 +8,7 @@ use crate::member::Incarnation;
 use crate::record::Suspicion;
 use crate::watch::SLACK;
 
-/// A member's suspicion against another one.
+/// One member's suspicion of another.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Charge<I> {
     pub(crate) witness: I,
@@ -17,13 +17,13 @@ pub(crate) struct Charge<I> {
 }
 
 impl<I> Charge<I> {
-    /// Whether it speaks of this life, and no later counter has contradicted it.
+    /// Whether the suspicion is about this incarnation and is not refuted by this heartbeat.
     pub(crate) fn holds(&self, incarnation: Incarnation, heartbeat: u64) -> bool {
         self.incarnation == incarnation && heartbeat <= self.heartbeat.saturating_add(SLACK)
     }
 }
 
-/// All charges, by whom they are against.
+/// All accusations, keyed by the suspected member.
 #[derive(Clone, Debug)]
 pub(crate) struct Charges<I> {
     against: BTreeMap<I, Vec<Charge<I>>>,
@@ -34,7 +34,8 @@ impl<I: Ord + Clone> Charges<I> {
         Self { against: BTreeMap::new() }
     }
 
-    /// Puts what a member now says in place of what it said before. True if that differs.
+    /// Replaces the previous suspicions of `witness` with its current ones. Returns whether they
+    /// differ.
     pub(crate) fn replace<'a>(
         &mut self,
         witness: &I,
@@ -58,8 +59,8 @@ impl<I: Ord + Clone> Charges<I> {
         }
         for Suspicion { target, incarnation, heartbeat } in after {
             let charges = self.against.entry(target.clone()).or_default();
-            // Each member has one voice against each other, however often it repeats itself: that
-            // about the latest life.
+            // A witness counts once per target, even if its record has duplicates. Keep the latest
+            // incarnation and heartbeat.
             let charge = Charge {
                 witness: witness.clone(),
                 incarnation: *incarnation,
@@ -80,7 +81,7 @@ impl<I: Ord + Clone> Charges<I> {
         self.against.get(target).map_or(&[], Vec::as_slice)
     }
 
-    /// Everybody who is suspected by anybody.
+    /// Iterates over all suspected members.
     pub(crate) fn targets(&self) -> impl ExactSizeIterator<Item = (&I, &[Charge<I>])> {
         self.against.iter().map(|(target, charges)| (target, charges.as_slice()))
     }

@@ -1,8 +1,7 @@
-//! Owns how ids, addresses and numbers become bytes. What a message is made of is
-//! `codec/message.rs`.
+//! Encoding of ids, addresses and integers. The message layout is in `codec/message.rs`.
 //!
-//! Numbers are LEB128 varints (seven bits a byte, the lowest first), byte strings follow their
-//! length.
+//! Integers are LEB128 varints (seven bits per byte, least significant first). Byte strings are
+//! length-prefixed.
 
 mod message;
 
@@ -15,16 +14,16 @@ use crate::error::DecodeError;
 
 pub(crate) use message::{digest_len, fit};
 
-/// The longest encoding of an id.
+/// Maximum size of an encoded id, in bytes.
 pub const MAX_ID_BYTES: usize = 64;
-/// The longest encoding of an address. Two of these, two ids and the longest entry fit into the
-/// smallest message.
+/// Maximum size of an encoded address, in bytes. Two addresses, two ids and the largest entry fit
+/// in the smallest allowed message.
 pub const MAX_ADDRESS_BYTES: usize = 128;
 
-/// How an id or an address is written into a message.
+/// The wire encoding of an id or an address.
 ///
-/// All members of a cluster must agree on it, and equal values must have equal bytes: the order of
-/// watchers follows from them.
+/// All members of a cluster must use the same encoding, and equal values must encode to equal
+/// bytes, because watchers are assigned by a hash of the encoded id.
 ///
 /// ```
 /// use kvorum_gossip::{Codec, DecodeError, Reader};
@@ -45,62 +44,62 @@ pub const MAX_ADDRESS_BYTES: usize = 128;
 /// }
 /// ```
 pub trait Codec: Sized {
-    /// Appends the bytes of this value.
+    /// Appends the encoded value to `out`.
     fn encode(&self, out: &mut Vec<u8>);
-    /// How many bytes [`encode`](Codec::encode) appends.
+    /// Returns the number of bytes that [`encode`](Codec::encode) appends.
     fn encoded_len(&self) -> usize;
-    /// Reads a value back.
+    /// Decodes a value.
     ///
     /// # Errors
     ///
-    /// If the bytes are none that [`encode`](Codec::encode) makes.
+    /// Fails if the bytes are not a valid output of [`encode`](Codec::encode).
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError>;
 }
 
-/// What is left of some bytes that are being decoded.
+/// A cursor over the bytes being decoded.
 #[derive(Clone, Debug)]
 pub struct Reader<'a> {
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    /// Reads from the beginning of `bytes`.
+    /// Creates a reader at the start of `bytes`.
     #[must_use]
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes }
     }
 
-    /// How many bytes are left.
+    /// Returns the number of unread bytes.
     #[must_use]
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// The next `len` bytes.
+    /// Reads `len` bytes.
     ///
     /// # Errors
     ///
-    /// If there are not so many.
+    /// Fails if fewer than `len` bytes remain.
     pub fn take(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
         let (taken, rest) = self.rest.split_at_checked(len).ok_or(DecodeError::Truncated)?;
         self.rest = rest;
         Ok(taken)
     }
 
-    /// The next byte.
+    /// Reads one byte.
     ///
     /// # Errors
     ///
-    /// If there is none.
+    /// Fails at the end of the input.
     pub fn byte(&mut self) -> Result<u8, DecodeError> {
         self.take(1).map(|byte| byte[0])
     }
 
-    /// The next varint.
+    /// Reads a varint.
     ///
     /// # Errors
     ///
-    /// If the bytes end, or it has more than 64 bits.
+    /// Fails if the varint is truncated or exceeds 64 bits.
     pub fn number(&mut self) -> Result<u64, DecodeError> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
@@ -117,11 +116,11 @@ impl<'a> Reader<'a> {
         Err(DecodeError::NumberTooLarge)
     }
 
-    /// The next byte string, of at most `limit` bytes.
+    /// Reads a length-prefixed byte string of at most `limit` bytes.
     ///
     /// # Errors
     ///
-    /// If the bytes end, or it is longer.
+    /// Fails if the byte string is truncated or longer than `limit`.
     pub fn bytes(&mut self, limit: usize) -> Result<&'a [u8], DecodeError> {
         match usize::try_from(self.number()?) {
             Ok(len) if len <= limit => self.take(len),
@@ -129,16 +128,16 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The next string, of at most `limit` bytes.
+    /// Reads a length-prefixed string of at most `limit` bytes.
     ///
     /// # Errors
     ///
-    /// If the bytes end, it is longer, or not UTF-8.
+    /// Fails if the string is truncated, longer than `limit`, or not UTF-8.
     pub fn str(&mut self, limit: usize) -> Result<&'a str, DecodeError> {
         core::str::from_utf8(self.bytes(limit)?).map_err(|_| DecodeError::NotUtf8)
     }
 
-    /// The next value, which may take at most `limit` bytes.
+    /// Reads a value whose encoding is at most `limit` bytes.
     fn value<T: Codec>(&mut self, limit: usize) -> Result<T, DecodeError> {
         let before = self.remaining();
         let value = T::decode(self)?;
@@ -155,7 +154,7 @@ impl<'a> Reader<'a> {
         Ok(array)
     }
 
-    /// That nothing is left.
+    /// Checks that all input was consumed.
     fn finish(self) -> Result<(), DecodeError> {
         match self.remaining() {
             0 => Ok(()),
@@ -173,7 +172,7 @@ pub(crate) fn put_number(mut number: u64, out: &mut Vec<u8>) {
     out.push(number as u8);
 }
 
-/// How many bytes a varint takes.
+/// Returns the encoded size of a varint.
 pub(crate) fn number_len(number: u64) -> usize {
     let bits = (u64::BITS - number.leading_zeros()).max(1);
     bits.div_ceil(7) as usize
@@ -243,8 +242,8 @@ macro_rules! strings {
 
 strings!(String, Arc<str>);
 
-/// One byte for the family, then the address and the port. Scope and flow of an IPv6 address mean
-/// nothing to others and are left out.
+/// One byte for the address family, then the address and the port. The IPv6 scope id and flow info
+/// are omitted, since they are meaningless to other hosts.
 impl Codec for SocketAddr {
     fn encode(&self, out: &mut Vec<u8>) {
         match self.ip() {

@@ -1,19 +1,19 @@
-//! Owns the settings of a [`Gossip`](crate::Gossip) and their limits. Where they come from (a file,
-//! a command line) is the caller's business.
+//! Settings of a [`Gossip`](crate::Gossip) and their validation. Loading them is left to the
+//! caller.
 
 use core::time::Duration;
 
 use crate::error::Error;
 
-/// The most rings of watchers.
+/// Maximum number of watcher rings.
 const MAX_WATCHERS: usize = 16;
-/// The longest entry with the longest head around it fits.
+/// Large enough for the largest entry with the largest possible headers.
 const MIN_MESSAGE_BYTES: usize = 1200;
 
-/// How often a node gossips, with how many, and how patient it is.
+/// Gossip frequency, fan-out and failure detection timeouts.
 ///
-/// All members of a cluster should use the same values. Nothing breaks if they do not, but the more
-/// impatient ones then witness failures that the others do not see yet.
+/// All members of a cluster should use the same values. Mixed values are safe, but members with
+/// shorter timeouts report failures earlier than the others.
 ///
 /// ```
 /// use kvorum_gossip::Config;
@@ -23,79 +23,79 @@ const MIN_MESSAGE_BYTES: usize = 1200;
 /// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// Mean time from one round to the next; each is drawn within a tenth of it, so that nodes
-    /// started together do not stay in step. At least a millisecond.
+    /// Mean time between rounds. Each interval is jittered by up to 10%, so that nodes started
+    /// together do not stay synchronised. At least 1 ms.
     ///
     /// Default 200 ms.
     pub round_interval: Duration,
-    /// How many random live members a round contacts. At least 1.
+    /// Number of random live members contacted in each round. At least 1.
     ///
-    /// Default 3: a message in five may be lost and news still reaches everybody in O(log members)
-    /// rounds. Traffic grows in proportion, the number of rounds falls only with the logarithm, so
-    /// a larger value buys little.
+    /// Default 3: even with 20% message loss, an update reaches all members in O(log members)
+    /// rounds. Traffic grows linearly with the fan-out while the number of rounds falls only
+    /// logarithmically, so a larger value gains little.
     pub fan_out: usize,
-    /// By how many others each member is watched: contacted in every round, so that its silence is
-    /// noticed at first hand. At most 16. With 0 nobody is watched, and failures are noticed by
-    /// [`Evidence`](crate::Evidence) alone.
+    /// Number of members that watch each member. A watcher contacts the member in every round, and
+    /// so detects its failure directly. At most 16. With 0, failures are detected only through
+    /// [`Evidence`](crate::Evidence).
     ///
-    /// Default 4: two must testify, and two of the watchers may be dead, cut off or slow
-    /// themselves.
+    /// Default 4: two witnesses are required, and two more watchers may be dead, partitioned or
+    /// slow.
     pub watchers: usize,
-    /// How unlikely a silence must be before a watcher suspects: it has lasted for `phi * ln(10)`
-    /// times the mean interval between the signs of life that this watcher has seen (Hayashibara et
-    /// al. 2004, with Cassandra's exponential tail).
+    /// Threshold of the phi accrual failure detector (Hayashibara et al. 2004, with Cassandra's
+    /// exponential distribution). A watcher suspects a member after `phi * ln(10)` times the
+    /// observed mean heartbeat interval without a heartbeat.
     ///
-    /// Default 4: about nine rounds while nothing is lost, about fourteen when a fifth of all
-    /// messages is.
+    /// Default 4: about nine rounds without message loss, and about fourteen with 20% loss.
     pub phi: f64,
-    /// No silence shorter than this is suspicious, however regular the member was. At least two
-    /// round intervals.
+    /// Lower bound on the suspicion timeout, however regular the member's heartbeats were. At least
+    /// two round intervals.
     ///
     /// Default 1.6 s, which is eight rounds.
     pub suspect_after_min: Duration,
-    /// Every silence longer than this is suspicious, however irregular the member was; a node that
-    /// is slow itself waits up to nine times as long, and one that was wrong about a member for
-    /// longer still.
+    /// Upper bound on the suspicion timeout, however irregular the member's heartbeats were. A node
+    /// that is slow itself multiplies the timeout by up to nine, and a node that has falsely
+    /// suspected the member backs off further.
     ///
     /// Default 10 s.
     pub suspect_after_max: Duration,
-    /// How many first-hand witnesses make a member [`Down`](crate::State::Down): 1 or 2.
+    /// Number of direct witnesses required to mark a member [`Down`](crate::State::Down): 1 or 2.
     ///
-    /// Default 2: with 1, a node that cannot hear one other condemns it in the name of all.
+    /// Default 2: with 1, a single broken link marks a member down in the whole cluster.
     pub witnesses: u32,
-    /// Whether a node doubts itself (Lifeguard, Dadgar et al. 2018): is more patient while its own
-    /// rounds come late, its messages go unanswered or it is suspected; excuses everybody for the
-    /// time in which it did not run; and when it hears nobody at all, takes that for its own fault.
+    /// Enables local health awareness (Lifeguard, Dadgar et al. 2018). The node lengthens its
+    /// timeouts while its own rounds are late, its messages get no response, or it is suspected. It
+    /// also discounts the time for which it was paused, and assumes that it is isolated if it hears
+    /// from no member.
     ///
-    /// Default true. Turn it off to measure what it is good for.
+    /// Default true. Disable it only to measure its effect.
     pub lifeguard: bool,
-    /// Members that have been down or left for so long, and are not [kept](crate::Gossip::keep),
-    /// are forgotten. For as long again what was known of them is not believed when somebody else
-    /// repeats it. At least `suspect_after_max`.
+    /// Members that have been down or left for this long are forgotten, unless they are
+    /// [kept](crate::Gossip::keep). Stale gossip about them is then ignored for the same period
+    /// again. At least `suspect_after_max`.
     ///
-    /// Default 24 h: longer than the usual outage, so that a node returning from one is still
-    /// known, and far longer than any difference in when the members noticed.
+    /// Default 24 h: longer than a typical outage, so that a returning node is still known, and far
+    /// longer than any difference in detection time between members.
     pub forget_after: Duration,
-    /// While other members are live, one round in so many also contacts a member that is not, so
-    /// that the two sides of a partition find each other again. At least 1.
+    /// While other members are live, one in this many rounds also contacts a member that is not
+    /// live, so that the two sides of a network partition reconnect. At least 1.
     ///
     /// Default 5: each node tries once a second.
     pub retry_every: u32,
-    /// While other members are live, one round in so many also contacts a seed, so that two islands
-    /// founded from overlapping seeds become one cluster. At least 1.
+    /// While other members are live, one in this many rounds also contacts a seed, so that two
+    /// groups bootstrapped from overlapping seeds merge into one cluster. At least 1.
     ///
     /// Default 25: every five seconds. Seeds carry this traffic from all nodes.
     pub seed_every: u32,
-    /// A change is told `retell * log2(members + 1)` times by each node that learns of it. At
-    /// least 1.
+    /// Retransmit multiplier: each node that learns of an update sends it `retell * log2(members +
+    /// 1)` times. At least 1.
     ///
-    /// Default 1: with each message of some fourteen in a round that is enough to reach nearly all,
-    /// and what news misses the comparison of lists finds a moment later. Traffic while much
-    /// changes grows in proportion.
+    /// Default 1: with about fourteen messages per round, this reaches nearly all members, and
+    /// anti-entropy reaches the rest shortly afterwards. Traffic under frequent updates is
+    /// proportional to this value.
     pub retell: u32,
-    /// The largest message, with its [`Envelope`](crate::Envelope). At least 1 200.
+    /// Maximum message size in bytes, including the [`Envelope`](crate::Envelope). At least 1,200.
     ///
-    /// Default 1 400: it fits a datagram on any usual network.
+    /// Default 1,400, which fits in one datagram on common networks.
     pub message_bytes: usize,
 }
 
@@ -120,11 +120,11 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Checks every limit stated at the fields.
+    /// Checks the limits documented on each field.
     ///
     /// # Errors
     ///
-    /// The first limit that does not hold.
+    /// Returns the first violated limit.
     pub fn validate(&self) -> Result<(), Error> {
         let (min, max) = (self.suspect_after_min, self.suspect_after_max);
         if self.round_interval < Duration::from_millis(1) {

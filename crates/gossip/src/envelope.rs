@@ -1,9 +1,8 @@
-//! Owns what is put around a message: which cluster it belongs to, and proof that a member wrote
-//! it.
+//! The envelope around a message: a cluster tag and an optional message authentication code (MAC).
 //!
 //! ```text
 //! envelope = version:u8 (1) authenticated:u8 tag:bytes message [mac:16]
-//! mac      = blake3 keyed hash of all before it, cut to 16 bytes
+//! mac      = blake3 keyed hash of all preceding bytes, truncated to 16 bytes
 //! ```
 
 use alloc::vec::Vec;
@@ -13,18 +12,18 @@ use crate::codec::{Codec, Reader, bytes_len, put_bytes};
 use crate::error::{DecodeError, OpenError};
 use crate::message::Message;
 
-/// The version of the format that this crate speaks.
+/// The format version that this crate reads and writes.
 const VERSION: u8 = 1;
 const MAC_BYTES: usize = 16;
-/// The longest name of a cluster.
+/// Maximum length of a cluster tag.
 const MAX_TAG_BYTES: usize = 16;
-/// The most that an envelope adds to a message.
+/// Maximum overhead of an envelope.
 pub(crate) const ENVELOPE_BYTES: usize = 2 + 1 + MAX_TAG_BYTES + MAC_BYTES;
 
-/// What tells one cluster from another: up to 16 bytes, for example a UUID, or a short name.
+/// Identifies a cluster: up to 16 bytes, for example a UUID or a short name.
 ///
-/// The empty tag, which is the default, is that of a newcomer who does not know yet to which
-/// cluster its seeds belong.
+/// The default, empty tag is used by a joining node that does not yet know which cluster its seeds
+/// belong to.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterTag {
     len: u8,
@@ -32,7 +31,7 @@ pub struct ClusterTag {
 }
 
 impl ClusterTag {
-    /// The tag with these bytes; none if there are more than 16.
+    /// Creates a tag. Returns `None` if `tag` is longer than 16 bytes.
     #[must_use]
     pub fn new(tag: &[u8]) -> Option<Self> {
         let mut bytes = [0; MAX_TAG_BYTES];
@@ -40,7 +39,7 @@ impl ClusterTag {
         Some(Self { len: tag.len() as u8, bytes })
     }
 
-    /// The bytes.
+    /// Returns the tag's bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes[..usize::from(self.len)]
@@ -54,7 +53,7 @@ impl From<u128> for ClusterTag {
 }
 
 impl fmt::Display for ClusterTag {
-    /// As text if it is printable, otherwise in hexadecimal digits.
+    /// Formats the tag as text if it is printable, and as hexadecimal otherwise.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match core::str::from_utf8(self.as_bytes()) {
             Ok("") => f.write_str("(none yet)"),
@@ -70,14 +69,14 @@ impl fmt::Debug for ClusterTag {
     }
 }
 
-/// Seals messages for one cluster, and opens those of its members.
+/// Wraps outgoing messages for one cluster, and validates incoming ones.
 ///
-/// With a key, messages carry a code that only holders of the key can make, so nobody else can
-/// invent or change one. It does not hide what they say. Nor does it stop somebody from sending an
-/// old message again, which does no harm: records of a member only ever grow, so an old one changes
-/// nothing, an old counter is no sign of life, and the answer goes to where the member was. Only
-/// who has forgotten a member, and the certificate of that too, can be made to ask about it once
-/// more, and soon finds it silent.
+/// With a key, each message carries a MAC, so it cannot be forged or modified without the key.
+/// Messages are not encrypted. Replays are not prevented either, but are harmless: records only
+/// grow, so an old record changes nothing, an old heartbeat does not count as liveness, and the
+/// response goes to the address that the member had. At worst, a node that has forgotten a member,
+/// and whose death certificate for it has expired, probes that member again and soon finds it
+/// unresponsive.
 ///
 /// ```
 /// use kvorum_gossip::{ClusterTag, Envelope, Message, OpenError};
@@ -106,7 +105,7 @@ pub struct Envelope {
 }
 
 impl fmt::Debug for Envelope {
-    /// Without the key.
+    /// Omits the key.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Envelope")
             .field("tag", &self.tag)
@@ -116,23 +115,24 @@ impl fmt::Debug for Envelope {
 }
 
 impl Envelope {
-    /// For the cluster with this tag, without authentication.
+    /// Creates an unauthenticated envelope for the cluster with this tag.
     ///
-    /// With the empty tag it opens messages of every cluster, and other clusters open what it
-    /// seals: so a newcomer gets in, and learns from [`tag_of`](Envelope::tag_of) where it is. It
-    /// opens none of other newcomers.
+    /// With the empty tag, the envelope accepts messages from any cluster, and any cluster accepts
+    /// its messages. This lets a node join and learn the cluster's tag from
+    /// [`tag_of`](Envelope::tag_of). Messages from other nodes with the empty tag are rejected.
     #[must_use]
     pub fn new(tag: ClusterTag) -> Self {
         Self { tag, key: None }
     }
 
-    /// Seals and opens with a key, too, which all members must share.
+    /// Enables authentication with a key that all members must share.
     #[must_use]
     pub fn with_key(self, key: [u8; 32]) -> Self {
         Self { key: Some(key), ..self }
     }
 
-    /// The bytes to send. They are at most [`Config::message_bytes`](crate::Config::message_bytes).
+    /// Encodes a message for sending. The result is at most
+    /// [`Config::message_bytes`](crate::Config::message_bytes) long.
     #[must_use]
     pub fn seal<I: Codec, A: Codec>(&self, message: &Message<I, A>) -> Vec<u8> {
         let len = 2 + bytes_len(self.tag.as_bytes()) + message.encoded_len() + MAC_BYTES;
@@ -147,15 +147,15 @@ impl Envelope {
         bytes
     }
 
-    /// The message in `bytes`.
+    /// Validates and decodes a received message.
     ///
     /// # Errors
     ///
-    /// If it is not for this cluster, not authenticated as it should be, or no message.
+    /// Fails if the message belongs to another cluster, fails authentication, or is malformed.
     pub fn open<I: Codec, A: Codec>(&self, bytes: &[u8]) -> Result<Message<I, A>, OpenError> {
         let Opened { authenticated, tag, body } = head(bytes)?;
         let is_newcomer = |tag: ClusterTag| tag == ClusterTag::default();
-        // Of two newcomers neither can let the other in.
+        // One joining node cannot admit another.
         if is_newcomer(tag) && is_newcomer(self.tag)
             || tag != self.tag && !is_newcomer(tag) && !is_newcomer(self.tag)
         {
@@ -170,7 +170,7 @@ impl Envelope {
                     bytes.split_last_chunk::<MAC_BYTES>().ok_or(DecodeError::Truncated)?;
                 let (body, _) =
                     body.split_last_chunk::<MAC_BYTES>().ok_or(DecodeError::Truncated)?;
-                // All bytes are compared, so that the time taken does not tell how many were right.
+                // Compare in constant time, so that timing does not reveal how many bytes matched.
                 let differ =
                     mac(key, signed).iter().zip(code).fold(0, |differ, (a, b)| differ | (a ^ b));
                 if differ != 0 {
@@ -182,8 +182,8 @@ impl Envelope {
         Ok(Message::decode(body)?)
     }
 
-    /// Which cluster sealed `bytes`, if they were sealed at all. It says so itself: believe it when
-    /// it was opened.
+    /// Returns the cluster tag in `bytes`, or `None` if they do not start with a valid envelope
+    /// header. The tag is unverified until [`open`](Envelope::open) succeeds.
     #[must_use]
     pub fn tag_of(bytes: &[u8]) -> Option<ClusterTag> {
         head(bytes).ok().map(|head| head.tag)
@@ -193,7 +193,7 @@ impl Envelope {
 struct Opened<'a> {
     authenticated: bool,
     tag: ClusterTag,
-    /// The message, and the code if there is one.
+    /// The message, followed by the MAC if there is one.
     body: &'a [u8],
 }
 

@@ -1,166 +1,162 @@
-//! Owns the crate's errors. Messages cannot cause one once they are decoded: what is odd in them is
-//! ignored.
+//! The crate's errors. A decoded message never causes an error: invalid contents are ignored.
 
 use core::time::Duration;
 
 use crate::envelope::ClusterTag;
 
-/// A [`Config`](crate::Config) or [`Setup`](crate::Setup) that cannot work. The operator's fault;
-/// nothing has changed.
+/// An invalid [`Config`](crate::Config) or [`Setup`](crate::Setup). No state was changed.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// Rounds would follow each other without a pause.
-    #[error("the round interval must be at least a millisecond, and is {0:?}")]
+    /// `round_interval` is below 1 ms.
+    #[error("the round interval must be at least 1 ms, not {0:?}")]
     RoundIntervalTooShort(Duration),
-    /// No round would contact anybody.
+    /// `fan_out` is zero.
     #[error("the fan-out must be at least 1")]
     FanOutZero,
-    /// More rings of watchers than there are keys for.
+    /// `watchers` exceeds the maximum number of rings.
     #[error("there can be at most {limit} watchers of a member, not {watchers}")]
     TooManyWatchers {
-        /// The number given.
+        /// The configured number.
         watchers: usize,
-        /// The largest that works.
+        /// The maximum allowed.
         limit: usize,
     },
-    /// The threshold is no positive number.
-    #[error("the phi threshold must be a number between 0.5 and 100, and is {0}")]
+    /// `phi` is not a number between 0.5 and 100.
+    #[error("the phi threshold must be a number between 0.5 and 100, not {0}")]
     PhiOutOfRange(f64),
-    /// Every member would be suspected between two of its heartbeats, or the bounds are the wrong
-    /// way round.
+    /// The minimum suspicion timeout is so short that healthy members would be suspected between
+    /// heartbeats, or it exceeds the maximum.
     #[error(
-        "members are suspected after {min:?} at the earliest and {max:?} at the latest; that must \
-         be at least two round \
-         intervals of {round_interval:?}, and in this order"
+        "the minimum suspicion timeout ({min:?}) must not exceed the maximum ({max:?}), and must \
+         be at least two round intervals of {round_interval:?}"
     )]
     SuspectAfterOutOfRange {
-        /// The earliest given.
+        /// The configured `suspect_after_min`.
         min: Duration,
-        /// The latest given.
+        /// The configured `suspect_after_max`.
         max: Duration,
-        /// The round interval they were given with.
+        /// The configured `round_interval`.
         round_interval: Duration,
     },
-    /// No number of witnesses but one and two has a meaning.
-    #[error("a member is down by the word of 1 or 2 witnesses, not of {0}")]
+    /// `witnesses` is neither 1 nor 2.
+    #[error("the number of witnesses must be 1 or 2, not {0}")]
     WitnessesOutOfRange(u32),
-    /// A member would be forgotten before everybody has noticed that it is down.
+    /// A member could be forgotten before all nodes have detected its failure.
     #[error(
-        "members are forgotten after {forget_after:?}, which must be at least the {max:?} after \
-         which they are suspected"
+        "the time after which members are forgotten ({forget_after:?}) must be at least the \
+         maximum suspicion timeout ({max:?})"
     )]
     ForgetAfterTooShort {
-        /// The time given.
+        /// The configured `forget_after`.
         forget_after: Duration,
-        /// The latest time until a suspicion it was given with.
+        /// The configured `suspect_after_max`.
         max: Duration,
     },
-    /// `retry_every`, `seed_every` or `retell` is zero: "one round in zero" means nothing, nor does
-    /// telling nobody.
+    /// `retry_every`, `seed_every` or `retell` is zero.
     #[error("`retry_every`, `seed_every` and `retell` must be at least 1")]
     Zero,
-    /// A message could not hold the longest entry.
-    #[error("messages must have room for {limit} bytes, not only {message_bytes}")]
+    /// `message_bytes` is too small for the largest entry.
+    #[error("the message size limit must be at least {limit} bytes, not {message_bytes}")]
     MessageBytesTooFew {
-        /// The size given.
+        /// The configured size.
         message_bytes: usize,
-        /// The smallest that works.
+        /// The minimum allowed.
         limit: usize,
     },
-    /// This node's id takes too many bytes.
+    /// This node's encoded id is too long.
     #[error("an id takes at most {limit} bytes, not {len}")]
     IdTooLong {
         /// The encoded length.
         len: usize,
-        /// The longest that is allowed.
+        /// The maximum length.
         limit: usize,
     },
-    /// This node's address takes too many bytes.
+    /// This node's encoded address is too long.
     #[error("an address takes at most {limit} bytes, not {len}")]
     AddressTooLong {
         /// The encoded length.
         len: usize,
-        /// The longest that is allowed.
+        /// The maximum length.
         limit: usize,
     },
 }
 
-/// A metadata entry that cannot be set. Nothing has changed.
+/// A metadata entry could not be set. No state was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SetError {
-    /// The key takes too many bytes.
+    /// The key is too long.
     #[error("a key takes at most {limit} bytes, not {len}")]
     KeyTooLong {
         /// The key's length.
         len: usize,
-        /// The longest key that is allowed.
+        /// The maximum key length.
         limit: usize,
     },
-    /// The value takes too many bytes.
+    /// The value is too long.
     #[error("a value takes at most {limit} bytes, not {len}")]
     ValueTooLong {
         /// The value's length.
         len: usize,
-        /// The longest value that is allowed.
+        /// The maximum value length.
         limit: usize,
     },
-    /// There are too many keys already.
+    /// The member already has the maximum number of keys.
     #[error("a member has at most {limit} keys")]
     TooManyKeys {
-        /// How many keys are allowed.
+        /// The maximum number of keys.
         limit: usize,
     },
 }
 
-/// Bytes that are no message. The sender's fault, or the network's.
+/// The input is not a valid message, because of a faulty sender or network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// They end too early.
-    #[error("the bytes end too early")]
+    /// The input ends prematurely.
+    #[error("unexpected end of input")]
     Truncated,
-    /// More bytes follow than belong to it.
-    #[error("{0} bytes follow after the end")]
+    /// Extra bytes follow the message.
+    #[error("{0} trailing bytes after the end of the message")]
     TrailingBytes(usize),
     /// A number does not fit its type.
     #[error("a number does not fit its type")]
     NumberTooLarge,
-    /// Something is longer than this crate ever makes it.
-    #[error("something is longer than its limit of {limit} bytes")]
+    /// A field exceeds its maximum length.
+    #[error("a field is longer than its limit of {limit} bytes")]
     TooLong {
-        /// The longest that is allowed.
+        /// The maximum length.
         limit: usize,
     },
     /// A string is not UTF-8.
     #[error("a string is not UTF-8")]
     NotUtf8,
-    /// A tag byte has no meaning.
-    #[error("the tag {0} has no meaning here")]
+    /// A tag byte has an unknown value.
+    #[error("unknown tag {0}")]
     UnknownTag(u8),
-    /// A part of a record lies outside the versions that the delta says it spans.
-    #[error("an entry lies outside the versions of its delta")]
+    /// An entry's version is outside the version range of its delta.
+    #[error("an entry is outside the version range of its delta")]
     VersionOutOfRange,
 }
 
-/// Why [`Envelope::open`](crate::Envelope::open) did not let a message in.
+/// Why [`Envelope::open`](crate::Envelope::open) rejected a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OpenError {
-    /// The first byte names a version that this crate does not speak.
-    #[error("version {0} of the message format is not known here")]
+    /// The first byte is an unsupported format version.
+    #[error("unsupported message format version {0}")]
     UnknownVersion(u8),
-    /// It belongs to another cluster.
+    /// The message belongs to another cluster.
     #[error("the message belongs to cluster {0}")]
     OtherCluster(ClusterTag),
-    /// It has no authentication code, or not one made with the key that is set here.
+    /// The MAC is missing or was not made with this node's key.
     #[error("the message is not authenticated with the key of this cluster")]
     NotAuthenticated,
-    /// It has an authentication code, which cannot be checked.
+    /// The message has a MAC, but this node has no key to verify it.
     #[error("the message is authenticated, and no key is set here")]
     NoKeyHere,
-    /// It is from the right cluster and makes no sense.
+    /// The message cannot be decoded.
     #[error("the message is malformed: {0}")]
     Malformed(#[from] DecodeError),
 }

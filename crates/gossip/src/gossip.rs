@@ -1,7 +1,6 @@
-//! Owns the machine: its state and its verbs. What happens as time passes is `gossip/round.rs`;
-//! what is said `gossip/compose.rs`; what is heard `gossip/exchange.rs` and `gossip/merge.rs`; whom
-//! it waits for `gossip/watching.rs`; what it believes `gossip/judging.rs`; what it says of itself
-//! `gossip/own.rs`.
+//! The state machine and its public API. The submodules implement rounds (`round.rs`), outgoing
+//! messages (`compose.rs`), incoming messages (`exchange.rs`, `merge.rs`), failure detection
+//! (`watching.rs`), verdicts (`judging.rs`) and the local record (`own.rs`).
 
 mod compose;
 mod exchange;
@@ -32,26 +31,27 @@ use crate::roster::Roster;
 use crate::watch::Watch;
 use crate::zombie::ZombieGuard;
 
-/// What a node id must be able to do.
+/// The traits required of a node id.
 pub trait Id: Ord + Clone + Debug + Codec {}
 impl<T: Ord + Clone + Debug + Codec> Id for T {}
 
-/// What an address must be able to do.
+/// The traits required of an address.
 pub trait Address: Ord + Clone + Debug + Codec {}
 impl<T: Ord + Clone + Debug + Codec> Address for T {}
 
-/// One node's part in the gossip: its member list, and the rules by which it changes.
+/// One node's gossip state machine: its member list and the rules that update it.
 ///
-/// `I` is the node id, `A` the address. Feed it every message with [`handle`](Gossip::handle), call
+/// `I` is the node id and `A` the address. Pass every message to [`handle`](Gossip::handle), call
 /// [`handle_timeout`](Gossip::handle_timeout) when [`next_timeout`](Gossip::next_timeout) is due,
-/// and do what the effects say. `now` is the time since an epoch of the caller's choice, the same
-/// for all calls, counted in microseconds; it should not go back, and if it does nothing worse
-/// happens than a longer wait. Messages that arrived are handed in before a timeout that is due at
-/// the same time, above all after a pause.
+/// and execute the effects.
 ///
-/// A message of m entries takes O(m log n) at n members, and a round O((watchers + fan-out) *
-/// message size); when a member joins, goes, dies or returns, the next round adds O(n * watchers),
-/// and a change among s suspicions O(s log n).
+/// `now` is the time since an epoch of the caller's choice, with microsecond resolution. It should
+/// be monotonic; if it goes backwards, timeouts just take longer. Deliver received messages before
+/// a timeout that is due at the same time, especially after a pause.
+///
+/// With n members, a message of m entries takes O(m log n), and a round O((watchers + fan-out) *
+/// message size). When a member joins, leaves, fails or recovers, the next round takes an
+/// additional O(n * watchers). A change among s suspicions takes O(s log n).
 #[derive(Clone, Debug)]
 pub struct Gossip<I, A> {
     config: Config,
@@ -61,54 +61,54 @@ pub struct Gossip<I, A> {
     watches: BTreeMap<I, Watch>,
     charges: Charges<I>,
     news: News<I>,
-    /// Members that were suspected and are not any more: how often their counters are yet to be
-    /// told.
+    /// Members recently cleared of suspicion, with the number of times that their heartbeat is
+    /// still to be piggybacked.
     acquitted: BTreeMap<I, u32>,
-    /// Members whose state may be another the next time they are judged.
+    /// Members whose state must be re-evaluated in the next judgement.
     unwell: BTreeSet<I>,
-    /// Those that are down or have left.
+    /// Members that are down or have left.
     gone: BTreeSet<I>,
-    /// Those that are suspect.
+    /// Members in the `Suspect` state.
     suspects: BTreeSet<I>,
     kept: BTreeSet<I>,
     zombies: ZombieGuard<I>,
     seeds: Vec<A>,
-    /// Addresses from an earlier run, until their members are known to have left.
+    /// Addresses from a previous run, kept until their members are known to have left.
     known: Vec<(I, A)>,
     health: Health,
-    /// The mean interval between signs of life of those watched, in microseconds.
+    /// Mean heartbeat interval of the watched members, in microseconds.
     pace: u64,
     next_round: u64,
-    /// Up to when this node's own pauses have been excused.
+    /// The time up to which timeouts have been extended for this node's own pauses.
     excused: u64,
-    /// When anybody was last heard.
+    /// When this node last heard from any member.
     last_heard: u64,
-    /// Nobody has been heard for so long that this node must be cut off from all.
+    /// No member has been heard for so long that this node assumes it is partitioned from all.
     isolated: bool,
-    /// A peer's list differed when it was last compared.
+    /// The last comparison found that a peer's member list differed.
     differs: bool,
-    /// How many ranges may yet be sent in this round although news is on its way.
+    /// Number of ranges that may still be sent in this round while rumours are spreading.
     ranges: u32,
-    /// Where the next range begins.
+    /// Where the next range starts.
     cursor: Option<I>,
-    /// Which of the watched that are not live are contacted next, and which suspects are mentioned
-    /// next.
+    /// Rotates through the watched members that are not live, and through the suspects to
+    /// piggyback.
     turn: usize,
-    /// A process that has forgotten this node takes this life of it for over.
+    /// An incarnation of this node for which another node holds a death certificate.
     buried: Option<Incarnation>,
-    /// This round's refutation has been used.
+    /// The incarnation was already raised in this round to refute a death certificate.
     refuted: bool,
-    /// Something changed that the judgement depends on.
+    /// An input to the judgement has changed.
     unsettled: bool,
 }
 
 impl<I: Id, A: Address> Gossip<I, A> {
-    /// A node that knows nobody yet. Its first round is due at once. Say with [`set`](Gossip::set)
-    /// what the others should know of it.
+    /// Creates a node that knows no other members. Its first round is due immediately. Use
+    /// [`set`](Gossip::set) to publish metadata.
     ///
     /// # Errors
     ///
-    /// If the configuration does not hold its limits, or the id or the address is too long.
+    /// Fails if the configuration is invalid, or the id or the address is too long.
     pub fn new(config: Config, setup: Setup<I, A>, now: Duration) -> Result<Self, Error> {
         config.validate()?;
         let Setup { id, address, incarnation, seeds, mut known, random_seed } = setup;
@@ -154,7 +154,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         })
     }
 
-    /// Takes in something that happened outside.
+    /// Handles an input, and appends the resulting effects to `out`.
     pub fn handle(
         &mut self,
         now: Duration,
@@ -171,10 +171,10 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// Runs the round that is due, if one is. Suspicions fall due in rounds.
+    /// Runs a round if one is due. Suspicion timeouts are checked once per round.
     ///
-    /// A call that comes late by more than a round interval tells that this node was held up and
-    /// could not listen; by so much longer it waits for everybody else's heartbeat.
+    /// If the call is more than a round interval late, the node assumes that it was paused, and
+    /// extends all suspicion timeouts by the length of the pause.
     pub fn handle_timeout(&mut self, now: Duration, out: &mut impl Extend<Effect<I, A>>) {
         let now = micros(now);
         if now >= self.next_round {
@@ -183,17 +183,18 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// When to call [`handle_timeout`](Gossip::handle_timeout) next. There is always a next round.
+    /// Returns when to call [`handle_timeout`](Gossip::handle_timeout) next. Never `None`, since
+    /// there is always a next round.
     pub fn next_timeout(&self) -> Option<Duration> {
         Some(Duration::from_micros(self.next_round))
     }
 
-    /// Sets one of this node's metadata entries, and says whether that changed it. The change
-    /// spreads with the next rounds.
+    /// Sets one of this node's metadata entries, and returns whether it changed. The update spreads
+    /// in the following rounds.
     ///
     /// # Errors
     ///
-    /// If the key or the value is too long, or there are too many keys; then nothing changes.
+    /// Fails without effect if the key or the value is too long, or there are too many keys.
     pub fn set(
         &mut self,
         key: impl Into<Arc<str>>,
@@ -207,7 +208,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         Ok(slot.is_some())
     }
 
-    /// Removes one of this node's metadata entries, and says whether there was one.
+    /// Removes one of this node's metadata entries, and returns whether it existed.
     pub fn remove(&mut self, key: &str) -> bool {
         let slot = self.own_record().slot_of(key);
         if let Some(slot) = slot {
@@ -216,11 +217,11 @@ impl<I: Id, A: Address> Gossip<I, A> {
         slot.is_some()
     }
 
-    /// From now on this node receives gossip at another address.
+    /// Changes this node's advertised gossip address.
     ///
     /// # Errors
     ///
-    /// If it is too long; then nothing changes.
+    /// Fails without effect if the address is too long.
     pub fn set_address(&mut self, address: A) -> Result<(), Error> {
         check_address(&address)?;
         if self.own_record().address != address {
@@ -232,15 +233,15 @@ impl<I: Id, A: Address> Gossip<I, A> {
         Ok(())
     }
 
-    /// Raises this node's incarnation to at least this.
-    /// [`Event::Superseded`](crate::Event::Superseded) says what that is good for.
+    /// Raises this node's incarnation to at least `incarnation`. See
+    /// [`Event::Superseded`](crate::Event::Superseded) for its use.
     pub fn raise(&mut self, incarnation: Incarnation) {
         if incarnation > self.incarnation() {
             self.begin_life(incarnation);
         }
     }
 
-    /// From now on exactly these members are never forgotten, however long they are away.
+    /// Replaces the set of members that are never forgotten, however long they are down.
     pub fn keep(&mut self, ids: BTreeSet<I>) {
         self.kept = ids;
     }
@@ -250,49 +251,50 @@ impl<I: Id, A: Address> Gossip<I, A> {
         &self.me
     }
 
-    /// This node's incarnation: the one it started with, raised by every
+    /// This node's incarnation: the initial one, raised with every
     /// [`Event::Refuted`](crate::Event::Refuted) and
-    /// [`Event::Superseded`](crate::Event::Superseded). Remember it: its next process must start
-    /// above it.
+    /// [`Event::Superseded`](crate::Event::Superseded). Persist it, because the node must restart
+    /// with a higher one.
     pub fn incarnation(&self) -> Incarnation {
         self.own_record().incarnation
     }
 
-    /// Whether this node has heard nobody for so long that it takes all others for unreachable.
+    /// Whether this node has heard from no member for so long that it considers all of them
+    /// unreachable.
     pub fn is_isolated(&self) -> bool {
         self.isolated
     }
 
-    /// All members, this node included, in the order of their ids.
+    /// Iterates over all members in id order, including this node.
     pub fn members(&self) -> impl Iterator<Item = Member<'_, I, A>> {
         self.roster.iter().map(|(id, slot)| Member { id, slot, is_me: *id == self.me })
     }
 
-    /// The member with this id, which may be this node, if it is known.
+    /// Looks up a member, which may be this node.
     pub fn member(&self, id: &I) -> Option<Member<'_, I, A>> {
         let place = self.roster.place(id)?;
         let id = self.roster.id(place);
         Some(Member { id, slot: self.roster.slot(place), is_me: *id == self.me })
     }
 
-    /// Those whose silence this node would notice at first hand: whom the rings give it, and whom
-    /// it looks at for a while because somebody suspects them.
+    /// The members that this node monitors directly: those assigned by the rings, and those that it
+    /// watches temporarily because they are suspected.
     pub fn watched(&self) -> impl Iterator<Item = &I> {
         self.watches.keys()
     }
 
-    /// The most bytes of a message without its envelope.
+    /// Maximum message size without the envelope.
     pub(crate) fn body_bytes(&self) -> usize {
         self.config.message_bytes - ENVELOPE_BYTES
     }
 
-    /// How often a node tells what it has learnt: enough for an epidemic to reach everybody.
+    /// Number of times that a rumour is sent: enough for the epidemic to reach all members.
     pub(crate) fn enough(&self) -> u32 {
         let members = self.roster.len() as u64 + 1;
         self.config.retell.saturating_mul(u64::BITS - (members - 1).leading_zeros())
     }
 
-    /// Loses the memory of forgotten members, to see what it is good for.
+    /// Disables death certificates, so that tests can show that they are needed.
     #[cfg(test)]
     pub(crate) fn remember_no_forgotten(&mut self) {
         self.zombies = ZombieGuard::new(0);
@@ -308,7 +310,7 @@ fn check_address<A: Codec>(address: &A) -> Result<(), Error> {
     }
 }
 
-/// Microseconds, half a million years of them at most.
+/// Converts to microseconds, saturating at about half a million years.
 fn micros(time: Duration) -> u64 {
     u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }

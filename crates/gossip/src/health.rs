@@ -1,19 +1,18 @@
-//! Owns a node's doubt about itself: the local health score of Lifeguard (Dadgar et al. 2018,
-//! section IV.A).
+//! The local health score of Lifeguard (Dadgar et al. 2018, section IV.A). A higher score means a
+//! less healthy node.
 
-/// Beyond this a node is not trusted less.
 const MAX_SCORE: u32 = 8;
-/// Messages that go unanswered say no more than this: those that should answer may be dead.
+/// Missing responses raise the score no higher than this, because the peers may really be dead.
 const MAX_BY_SILENCE: u32 = 2;
-/// So many exchanges must have been opened for their answers to mean anything.
+/// Minimum number of exchanges in a round for the response rate to be meaningful.
 const ENOUGH: u32 = 4;
 
-/// How far a node may trust its own impressions. All its waits are multiplied by
+/// How far a node can trust its own observations. All its timeouts are multiplied by
 /// [`Health::factor`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Health {
     score: u32,
-    /// Exchanges opened with live members since the last round, and answers since then.
+    /// Exchanges opened with live members since the last round, and responses received since then.
     opened: u32,
     answered: u32,
 }
@@ -31,12 +30,12 @@ impl Health {
         self.answered = self.answered.saturating_add(1);
     }
 
-    /// This node is suspected, and lives.
+    /// Records that this node was falsely suspected.
     pub(crate) fn accused(&mut self) {
         self.score = (self.score + 1).min(MAX_SCORE);
     }
 
-    /// A round begins, so many whole intervals after it should have.
+    /// Starts a round that is `late` whole intervals behind schedule.
     pub(crate) fn round(&mut self, late: u64) {
         let deaf = self.opened >= ENOUGH && self.answered < self.opened / 4;
         if late > 0 {
@@ -78,7 +77,7 @@ mod tests {
             health.round(0);
             health.factor()
         };
-        assert_eq!(round(3, 0), 1, "too few to tell");
+        assert_eq!(round(3, 0), 1, "too few exchanges");
         assert_eq!(round(8, 2), 1);
         assert_eq!(round(8, 1), 2);
         assert_eq!(round(8, 0), 3);

@@ -1,5 +1,4 @@
-//! Owns what a [`Gossip`](crate::Gossip) can be told and what it can want. What the messages in
-//! them look like is `message.rs`.
+//! The inputs and effects of a [`Gossip`](crate::Gossip). The message types are in `message.rs`.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -8,27 +7,26 @@ use crate::member::{Incarnation, State};
 use crate::message::Message;
 use crate::record::Record;
 
-/// Who a node is and whom it may know, when it starts.
+/// A node's identity and initial contacts.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Setup<I, A> {
-    /// Its id.
+    /// The node's id.
     pub id: I,
-    /// Where it receives gossip.
+    /// The node's gossip address.
     pub address: A,
-    /// Must be higher than any this id has spoken with before; if it is not, the others' memory of
-    /// the earlier life wins until [`Event::Superseded`] corrects it.
+    /// Must be higher than any previous incarnation of this id. Otherwise, the other members keep
+    /// the old record until [`Event::Superseded`] corrects the incarnation.
     pub incarnation: Incarnation,
-    /// Addresses of nodes to find the others by; its own among them is ignored.
+    /// Addresses through which the node discovers the cluster. Its own address is ignored.
     pub seeds: Vec<A>,
-    /// Members, with their addresses, remembered from an earlier run; they are contacted like
-    /// seeds.
+    /// Members and addresses saved by a previous run. They are contacted like seeds.
     pub known: Vec<(I, A)>,
-    /// Determines all random choices. Give each node a different one.
+    /// Seeds all random choices. Give each node a different value.
     pub random_seed: u64,
 }
 
 impl<I, A> Setup<I, A> {
-    /// A node in its first incarnation that knows nobody, with 0 for the random seed.
+    /// Creates a setup with incarnation 1, no contacts, and a random seed of 0.
     pub fn new(id: I, address: A) -> Self {
         Self {
             id,
@@ -41,117 +39,114 @@ impl<I, A> Setup<I, A> {
     }
 }
 
-/// Something that happened outside.
+/// An input to the state machine.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Input<I, A> {
-    /// A message arrived. Messages may be lost, repeated, reordered and late.
+    /// A message arrived. Messages may be lost, duplicated, reordered or delayed.
     Message(Message<I, A>),
-    /// The caller has seen at first hand, on a path other than gossip, whether a member works.
-    /// About an unknown member, or about this node itself, it is ignored.
+    /// The caller observed a member's health directly, outside gossip. Evidence about an unknown
+    /// member or this node is ignored.
     Evidence {
-        /// The member it is about.
+        /// The observed member.
         id: I,
-        /// What was seen.
+        /// The observation.
         evidence: Evidence,
     },
-    /// Somebody may be at this address: opens one exchange with it at once.
+    /// Opens an exchange with this address immediately.
     Contact(A),
-    /// This node leaves the cluster for good. It marks itself [`State::Left`] and tells `3 *
-    /// fan_out` members at once. Its rounds go on, without a heartbeat, so that the farewell also
-    /// survives the loss of these messages: run them for a second or so before stopping. A second
-    /// `Leave` does nothing.
+    /// Leaves the cluster permanently. The node marks itself [`State::Left`] and immediately
+    /// notifies `3 * fan_out` members. Rounds continue without heartbeats, so that the announcement
+    /// survives the loss of these messages: keep running them for about a second before stopping. A
+    /// second `Leave` has no effect.
     Leave,
 }
 
-/// What the data path has seen of a member.
+/// An observation of a member on the data path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evidence {
-    /// A connection broke, a request timed out or a probe failed. This node contacts the member at
-    /// once, watches it for a while, and suspects it if it shows no sign of life within a quarter
-    /// of the usual wait from now. Of several failures since the last sign of life the first
-    /// counts.
+    /// A connection broke, a request timed out or a probe failed. This node contacts the member
+    /// immediately, watches it temporarily, and suspects it unless it shows a sign of life within a
+    /// quarter of the usual timeout. Only the first failure since the last sign of life counts.
     Failed,
-    /// A request was answered: earlier failures count no more. It does not stand in for a
-    /// heartbeat.
+    /// A request succeeded, which cancels earlier failures. This does not replace a heartbeat.
     Answered,
 }
 
-/// Something the machine wants done, or wants known.
+/// An output of the state machine.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Effect<I, A> {
-    /// Send this message, without waiting and without trying again.
+    /// Send a message, best effort and without retries.
     Send {
-        /// The address it goes to.
+        /// The destination address.
         to: A,
-        /// What it is told.
+        /// The message to send.
         message: Message<I, A>,
     },
-    /// Something the caller may want to act upon.
+    /// A membership event.
     Event(Event<I, A>),
 }
 
-/// A change in what this node believes.
+/// A change in this node's view of the cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event<I, A> {
-    /// A member was heard of for the first time, or again after it was forgotten. It is `up` until
-    /// a [`StateChanged`](Event::StateChanged), possibly in the same batch, says otherwise. Of a
-    /// long record a part may come later, as [`MetaChanged`](Event::MetaChanged).
+    /// A member was discovered, or rediscovered after it was forgotten. It is `up` unless a
+    /// [`StateChanged`](Event::StateChanged) follows, possibly in the same batch. Part of a large
+    /// record may arrive later, as [`MetaChanged`](Event::MetaChanged).
     Joined {
         /// The member.
         id: I,
     },
-    /// The judgement about a member changed; about this node itself only when it leaves.
+    /// A member's state changed. This node's own state changes only when it leaves.
     StateChanged {
         /// The member.
         id: I,
-        /// The state before.
+        /// The previous state.
         from: State,
-        /// The state now.
+        /// The new state.
         to: State,
     },
     /// A member has set or removed metadata entries.
     MetaChanged {
         /// The member.
         id: I,
-        /// Which, in order and without repetition.
+        /// The changed keys, sorted and deduplicated.
         keys: Vec<Arc<str>>,
     },
-    /// A member receives gossip elsewhere.
+    /// A member's gossip address changed.
     AddressChanged {
         /// The member.
         id: I,
     },
-    /// A known member speaks with a higher incarnation: it was restarted, or had to contradict its
-    /// own death. Both look alike from outside, so treat it as a new process. Its metadata begin
-    /// anew.
+    /// A known member has a higher incarnation: it restarted, or refuted its own death. The two
+    /// cases are indistinguishable, so treat it as a new process. Its metadata is replaced
+    /// entirely.
     Restarted {
         /// The member.
         id: I,
     },
-    /// A member was down or gone for `forget_after` and is in the list no more.
+    /// A member was removed from the list after being down or left for `forget_after`.
     Forgotten {
         /// The member.
         id: I,
     },
-    /// Others hold on to the belief that this node is dead, which says with a raised incarnation
-    /// that it is not. (A suspicion that is merely wrong is refuted by a jump of the heartbeat, and
-    /// makes no event.)
+    /// Other members considered this node permanently dead, and it raised its incarnation to refute
+    /// that. An ordinary false suspicion is refuted by a heartbeat jump and causes no event.
     Refuted {
-        /// The new incarnation. Remember it: the next process of this node must start above it.
+        /// The new incarnation. Persist it, because the node must restart with a higher one.
         incarnation: Incarnation,
     },
-    /// Somebody speaks for this node's id as no record it ever issued could: another live process
-    /// has the same id, or others remember a later life than this one was started with. This node's
-    /// incarnation is now higher than that; see
+    /// This node saw a record with its id that it never issued. Either another live process has the
+    /// same id, or other members remember a later incarnation than the one this node started with.
+    /// This node has raised its incarnation above that record's; see
     /// [`Gossip::incarnation`](crate::Gossip::incarnation).
     ///
-    /// Whether the other is alive shows when it answers in turn: who starts with, or
-    /// [raises](crate::Gossip::raise) to, an incarnation that nobody can guess, is outranked by the
-    /// one next to it only by somebody who has heard of it.
+    /// To distinguish the cases, start with, or [raise](crate::Gossip::raise) to, an unguessable
+    /// incarnation. Only a live process that has seen it can supersede it with the next higher one.
     Superseded {
-        /// The foreign incarnation.
+        /// The incarnation of the conflicting record.
         incarnation: Incarnation,
-        /// What the other says of itself, as much of it as one message holds, if anybody knows.
+        /// The conflicting record, if available. It is limited to the part that fits in one
+        /// message.
         record: Option<Arc<Record<I, A>>>,
     },
 }

@@ -1,43 +1,44 @@
-//! Owns the verdict on every member, from what all members say: pure functions. When they are
-//! asked, and what follows, is `gossip/judging.rs`.
+//! Pure functions that derive member states from the suspicions of all members. `gossip/judging.rs`
+//! calls them and applies the verdicts.
 //!
-//! A member is judged by *witnesses*: credible members that suspect it. Who is credible depends on
-//! the verdicts, and the verdicts on who is credible. Left to itself that circle can turn for ever
-//! (three that accuse each other in a ring, and a fourth that accuses all three), so it is walked
-//! exactly twice: first everybody counts whom the observer itself neither suspects nor knows to
-//! have left or died, then those convicted the first time count no more.
+//! A member is judged by its *witnesses*: the credible members that suspect it. Credibility depends
+//! on the verdicts, and the verdicts depend on credibility. Iterating may never converge (for
+//! example, three members suspect each other in a cycle and a fourth suspects all three), so there
+//! are exactly two passes. The first counts every member that has not left, is not down and is not
+//! suspected by the observer. The second also excludes the members that the first pass found not
+//! live.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::member::State;
 
-/// One member that somebody suspects.
+/// A suspected member and its witnesses.
 #[derive(Clone, Debug)]
 pub(crate) struct Case<I> {
     pub(crate) target: I,
-    /// The members whose suspicions of it hold, each once; the observer among them if it suspects
-    /// it.
+    /// The distinct members whose suspicions of the target hold, possibly including the observer.
     pub(crate) witnesses: Vec<I>,
 }
 
-/// What an observer knows of the rest.
+/// The observer's view of the other members.
 pub(crate) trait Court<I> {
-    /// Whether what this member says counts at first: it is known, has neither left nor died, and
-    /// is not suspected by the observer.
+    /// Whether this member's suspicions count in the first pass: it is known, has not left, is not
+    /// down, and is not suspected by the observer.
     fn is_credible(&self, member: &I) -> bool;
-    /// How many are credible.
+    /// Number of credible members.
     fn credible(&self) -> usize;
-    /// How many witnesses convict.
+    /// Number of witnesses required to mark a member down.
     fn needed(&self) -> usize;
 }
 
-/// The verdict on a member that did not leave.
+/// Returns the state of a member that has not left.
 ///
-/// `witnesses` of the `usable` members, that is those that could be witnesses, suspect it. As many
-/// are `needed`, or one if there is no second: then nobody can tell a dead member from a cut line.
+/// `usable` members could be witnesses, and `witnesses` of them suspect the member. `needed`
+/// witnesses make it `Down`. With only one possible witness, a crash cannot be distinguished from a
+/// network partition, so the member is `Unreachable`.
 pub(crate) fn verdict(witnesses: usize, usable: usize, needed: usize) -> State {
-    assert!(witnesses <= usable, "a witness is one of those that could be");
+    assert!(witnesses <= usable, "every witness is a usable member");
     match (witnesses, usable) {
         (0, _) => State::Up,
         (1, 1) => State::Unreachable,
@@ -46,7 +47,7 @@ pub(crate) fn verdict(witnesses: usize, usable: usize, needed: usize) -> State {
     }
 }
 
-/// The verdicts on all `cases`, in their order. Everybody else is up.
+/// Returns the verdicts for `cases`, in order. All other members are up.
 ///
 /// Takes O(suspicions * log(members)).
 pub(crate) fn judge<I: Ord + Clone>(cases: &[Case<I>], court: &impl Court<I>) -> Vec<State> {
@@ -60,7 +61,7 @@ pub(crate) fn judge<I: Ord + Clone>(cases: &[Case<I>], court: &impl Court<I>) ->
     hear(cases, court, &convicted, credible)
 }
 
-/// The verdicts if those credible count, except these.
+/// Runs one pass, counting all credible members that are not in `except`.
 fn hear<I: Ord>(
     cases: &[Case<I>],
     court: &impl Court<I>,

@@ -1,48 +1,48 @@
 //! Cluster membership and failure detection by gossip, for ten nodes or thousands, as a pure state
 //! machine.
 //!
-//! Every node keeps a list of members. In every round it raises its own heartbeat, exchanges news
-//! with a few random members, and contacts those few that it *watches*. A watched member that stays
-//! silent for longer than is likely makes its watcher a *witness*; a member is `down` only when two
-//! witnesses agree, or `unreachable` when there is nobody left to be the second. A member that is
-//! suspected and lives says so, and is believed.
+//! Every node keeps a member list. In each round it increments its heartbeat, exchanges updates
+//! with a few random members, and contacts the few members that it *watches*. A watcher whose phi
+//! accrual timeout for a member expires becomes a *witness* against it. A member is `down` only
+//! when two witnesses agree, or `unreachable` when no second witness is possible. A live member
+//! refutes any suspicion of itself.
 //!
-//! [`Gossip`] is the machine. It owns no clock, socket, thread or source of randomness: it is told
-//! the time as a [`Duration`](core::time::Duration) since an epoch of the caller's choice, is given
-//! a seed once, and hands back [`Effect`]s. Equal calls therefore give equal effects, and a whole
-//! cluster can run inside one test in virtual time.
+//! The state machine is [`Gossip`]. It has no clock, socket, thread or source of randomness. The
+//! caller passes the time as a [`Duration`](core::time::Duration) since an epoch of its choice,
+//! supplies a random seed, and executes the returned [`Effect`]s. It is deterministic, so a whole
+//! cluster can run in one test in virtual time.
 //!
-//! | what | where |
+//! | Topic | Types |
 //! |---|---|
-//! | the machine and its verbs | [`Gossip`], [`Setup`] |
-//! | what it is told, what it wants | [`Input`], [`Evidence`]; [`Effect`], [`Event`] |
-//! | what travels | [`Message`], [`Digest`], [`Delta`], [`Range`]; [`Envelope`], [`ClusterTag`] |
-//! | how ids and addresses become bytes | [`Codec`], [`Reader`] |
-//! | what it knows of each node | [`Member`], [`Record`], [`State`], [`Incarnation`] |
-//! | its settings | [`Config`] |
-//! | what can be wrong | [`Error`], [`SetError`], [`DecodeError`], [`OpenError`] |
+//! | state machine | [`Gossip`], [`Setup`] |
+//! | inputs and outputs | [`Input`], [`Evidence`]; [`Effect`], [`Event`] |
+//! | messages | [`Message`], [`Digest`], [`Delta`], [`Range`]; [`Envelope`], [`ClusterTag`] |
+//! | encoding of ids and addresses | [`Codec`], [`Reader`] |
+//! | member list | [`Member`], [`Record`], [`State`], [`Incarnation`] |
+//! | settings | [`Config`] |
+//! | errors | [`Error`], [`SetError`], [`DecodeError`], [`OpenError`] |
 //!
-//! `ALGORITHM.md`, next to the sources, says what is guaranteed and why.
+//! `ALGORITHM.md`, in the crate's root, describes the protocol and its guarantees.
 //!
 //! # Sources
 //!
 //! - R. van Renesse, Y. Minsky, M. Hayden, *A Gossip-Style Failure Detection Service* (Middleware
-//!   1998): heartbeat counters spread by gossip; forgetting the dead, but not so soon that others
-//!   bring them back.
+//!   1998): heartbeat counters spread by gossip; delayed cleanup, so that stale gossip does not
+//!   resurrect failed members.
 //! - R. van Renesse, D. Dumitriu, V. Gough, C. Thomas, *Efficient Reconciliation and Flow Control
-//!   for Anti-Entropy Protocols* (LADIS 2008), known as Scuttlebutt: what a member says has
-//!   versions, and travels in their order.
+//!   for Anti-Entropy Protocols* (LADIS 2008), known as Scuttlebutt: versioned member state, sent
+//!   in version order.
 //! - A. Demers et al., *Epidemic Algorithms for Replicated Database Maintenance* (PODC 1987):
-//!   push-pull anti-entropy, hot news, death certificates.
+//!   push-pull anti-entropy, rumour mongering, death certificates.
 //! - A. Das, I. Gupta, A. Motivala, *SWIM* (DSN 2002): incarnations, and the refutation of a
 //!   suspicion.
 //! - A. Dadgar, J. Phillips, J. Currey, *Lifeguard: Local Health Awareness for More Accurate
-//!   Failure Detection* (2018): a node that is slow itself doubts itself first.
+//!   Failure Detection* (2018): a slow node lengthens its own timeouts.
 //! - N. Hayashibara, X. Défago, R. Yared, T. Katayama, *The φ Accrual Failure Detector* (SRDS
-//!   2004): how long a silence is too long, from the intervals seen before.
+//!   2004): timeouts derived from observed heartbeat intervals.
 //! - L. Suresh et al., *Stable and Consistent Membership at Scale with Rapid* (ATC 2018): watchers
 //!   from several pseudo-random rings.
-//! - G. DeCandia et al., *Dynamo* (SOSP 2007): seeds against logically split rings (section 4.8).
+//! - G. DeCandia et al., *Dynamo* (SOSP 2007): seeds to prevent logical partitions (section 4.8).
 #![no_std]
 #![forbid(unsafe_code)]
 

@@ -1,5 +1,4 @@
-//! Owns how a member looks from outside: its state and what is known of it. It judges nobody: see
-//! `judgement.rs`.
+//! The public view of a member. `judgement.rs` determines its state.
 
 use alloc::sync::Arc;
 use core::fmt;
@@ -8,10 +7,11 @@ use core::time::Duration;
 use crate::record::Record;
 use crate::roster::Slot;
 
-/// Which life of a node a record speaks of.
+/// Orders the successive records of a node. A higher incarnation replaces a lower one.
 ///
-/// A node's next process must start with a higher one than any before: a counter on disk, raised at
-/// every start and whenever [`Event::Refuted`](crate::Event::Refuted) says so, will do.
+/// A node must restart with a higher incarnation than any it has used. A counter on disk is
+/// sufficient, if it is raised at every start and on every
+/// [`Event::Refuted`](crate::Event::Refuted).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Incarnation(pub u64);
 
@@ -21,24 +21,25 @@ impl fmt::Display for Incarnation {
     }
 }
 
-/// What a node believes of a member's health.
+/// A member's health, as seen by one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
-    /// Nobody who counts as a witness suspects it.
+    /// No credible witness suspects the member.
     Up,
-    /// A witness suspects it, and a second one could but does not. Go on using it.
+    /// One witness suspects the member, and no other possible witness has confirmed it. Keep using
+    /// the member.
     Suspect,
-    /// The only possible witness, mostly this node itself, suspects it. It may be the member that
-    /// failed or this node that is cut off: there is nobody to ask.
+    /// The only possible witness, usually this node, suspects the member. Either the member has
+    /// failed or this node is partitioned; there is no other node to ask.
     Unreachable,
-    /// Enough witnesses suspected it, and it has shown no sign of life since.
+    /// Enough witnesses suspected the member, and it has shown no sign of life since.
     Down,
-    /// It said goodbye. That is no failure.
+    /// The member left gracefully.
     Left,
 }
 
 impl State {
-    /// Whether the member is worth talking to: `Up` or `Suspect`.
+    /// Whether the state is `Up` or `Suspect`.
     #[must_use]
     pub fn is_live(self) -> bool {
         matches!(self, Self::Up | Self::Suspect)
@@ -57,12 +58,12 @@ impl fmt::Display for State {
     }
 }
 
-/// What a node knows of one member.
+/// A node's view of one member.
 #[derive(Debug)]
 pub struct Member<'a, I, A> {
     pub(crate) id: &'a I,
     pub(crate) slot: &'a Slot<I, A>,
-    /// It is the node that is asked.
+    /// Whether this member is the local node.
     pub(crate) is_me: bool,
 }
 
@@ -75,53 +76,53 @@ impl<I, A> Clone for Member<'_, I, A> {
 impl<I, A> Copy for Member<'_, I, A> {}
 
 impl<'a, I, A> Member<'a, I, A> {
-    /// Its node id.
+    /// The member's node id.
     pub fn id(&self) -> &'a I {
         self.id
     }
 
-    /// What it says. Cheap to clone, and to keep.
+    /// The member's record. Cheap to clone and to keep.
     pub fn record(&self) -> &'a Arc<Record<I, A>> {
         &self.slot.record
     }
 
-    /// Its highest incarnation known.
+    /// The member's highest known incarnation.
     pub fn incarnation(&self) -> Incarnation {
         self.slot.record.incarnation
     }
 
-    /// The highest heartbeat known of that incarnation. It rises by one a round, and jumps when the
-    /// member is suspected while it lives.
+    /// The highest known heartbeat of that incarnation. It increases by one per round, and jumps
+    /// when the member refutes a suspicion.
     pub fn heartbeat(&self) -> u64 {
         self.slot.heartbeat
     }
 
-    /// What this node believes of its health.
+    /// The member's health, as seen by this node.
     pub fn state(&self) -> State {
         self.slot.state
     }
 
-    /// Where it receives gossip.
+    /// The member's gossip address.
     pub fn address(&self) -> &'a A {
         &self.slot.record.address
     }
 
-    /// The value of one of its metadata entries.
+    /// Returns the value of one of the member's metadata entries.
     pub fn get(&self, key: &str) -> Option<&'a [u8]> {
         self.slot.record.get(key).map(|value| &**value)
     }
 
-    /// All its metadata entries, in no particular order.
+    /// Iterates over the member's metadata entries, in no particular order.
     pub fn metadata(&self) -> impl Iterator<Item = (&'a str, &'a [u8])> + use<'a, I, A> {
         self.slot.record.metadata().map(|(key, value)| (&**key, &**value))
     }
 
-    /// Time since its heartbeat last rose here, by whatever way that was heard; zero for this node
-    /// itself.
+    /// Time since this node last saw the member's heartbeat increase, directly or indirectly. Zero
+    /// for this node itself.
     ///
-    /// A node hears of those that it watches in every round. Of the others it hears by chance, in a
-    /// cluster of a thousand about every ten rounds: a silence that is long here may be none
-    /// elsewhere. The state says what matters.
+    /// A node sees the heartbeats of watched members in every round, but others only at random:
+    /// about every ten rounds in a cluster of 1,000. A high age therefore does not imply a failure;
+    /// use the state for that.
     pub fn heartbeat_age(&self, now: Duration) -> Duration {
         if self.is_me {
             return Duration::ZERO;

@@ -1,9 +1,9 @@
-//! Owns what travels between nodes. Its bytes are `codec/message.rs`, what goes into one is
-//! `gossip/compose.rs`, and what is done with it `gossip/exchange.rs`.
+//! Message types. `codec/message.rs` encodes them, `gossip/compose.rs` builds them, and
+//! `gossip/exchange.rs` handles them.
 //!
-//! An exchange is push-pull: a [`MessageKind::Syn`] is always answered by an [`MessageKind::Ack`],
-//! and that by an [`MessageKind::Ack2`] if there is something to answer. All carry the same parts,
-//! most of them empty most of the time.
+//! An exchange is push-pull. A [`MessageKind::Syn`] always gets an [`MessageKind::Ack`], which gets
+//! an [`MessageKind::Ack2`] if needed. All three have the same fields, most of which are usually
+//! empty.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -11,78 +11,80 @@ use alloc::vec::Vec;
 use crate::member::Incarnation;
 use crate::record::Record;
 
-/// What one node sends to another.
+/// A gossip message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Message<I, A> {
-    /// Its place in the exchange.
+    /// The message's step in the exchange.
     pub kind: MessageKind,
-    /// The sender's own record in brief. Its counter is a sign of life at first hand.
+    /// A digest of the sender's own record. Its heartbeat is direct evidence of liveness.
     pub sender: Digest<I>,
-    /// Where the sender wants its answer.
+    /// The address for the response.
     pub address: A,
-    /// How many members the sender knows that are neither down nor gone, itself included.
+    /// Number of members that the sender considers neither down nor left, including itself.
     pub members: u32,
-    /// A sum over what it knows of those. Equal lists have equal sums.
+    /// A checksum over those members' ids, incarnations and versions. Equal lists have equal
+    /// checksums.
     pub list: u64,
     /// Records, or parts of records.
     pub deltas: Vec<Delta<I, A>>,
-    /// Other members in brief.
+    /// Digests of other members.
     pub digests: Vec<Digest<I>>,
-    /// All members between two ids in brief, when the lists differ.
+    /// Digests of all members in an id range, sent when the lists differ.
     pub range: Option<Range<I>>,
-    /// Members of which the sender wants what is newer than this.
+    /// Requests for records that are newer than these digests.
     pub wanted: Vec<Digest<I>>,
 }
 
-/// A message's place in an exchange.
+/// A step in an exchange.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MessageKind {
-    /// It opens an exchange.
+    /// Opens an exchange.
     Syn,
-    /// Answers a `Syn`, always and at once.
+    /// The immediate response to every `Syn`.
     Ack,
-    /// Says what was asked for, or asks for what was offered. Also sent unasked, as a farewell.
+    /// Delivers requested records, or requests offered ones. Also sent unsolicited to announce a
+    /// leave.
     Ack2,
 }
 
-/// What a node knows of a member, in brief.
+/// A summary of a node's knowledge of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Digest<I> {
     /// The member.
     pub id: I,
-    /// Its highest incarnation known.
+    /// The highest known incarnation.
     pub incarnation: Incarnation,
-    /// The highest heartbeat known of that incarnation.
+    /// The highest known heartbeat of that incarnation.
     pub heartbeat: u64,
-    /// How much of its record is known.
+    /// The highest known version of the record.
     pub version: u64,
 }
 
-/// All that the sender knows with ids greater than `after`, up to the last digest's id or to the
-/// end of all ids.
+/// The sender's members with ids greater than `after`, up to the last digest's id or the end of the
+/// id space.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range<I> {
-    /// Where it begins, exclusive; at the smallest id if there is none.
+    /// The exclusive lower bound, or `None` to start at the smallest id.
     pub after: Option<I>,
-    /// The members, in the order of their ids.
+    /// The members, in id order.
     pub digests: Vec<Digest<I>>,
-    /// Whether no larger id is known.
+    /// Whether the range extends to the end of the id space.
     pub to_end: bool,
 }
 
-/// A part of a member's record: all that changed in it after one version, up to another.
+/// The changes to a member's record in the version range `(after, upto]`.
 ///
-/// Who has at least `after` of that incarnation has `upto` when it has taken it in; others must
-/// ask.
+/// A receiver that has at least version `after` of the same incarnation applies the delta and
+/// reaches `upto`. Any other receiver must request the missing versions.
 #[derive(Clone, Debug)]
 pub struct Delta<I, A> {
     pub(crate) id: I,
     pub(crate) heartbeat: u64,
     pub(crate) after: u64,
     pub(crate) upto: u64,
-    /// What holds the entries. It may hold more, which is no part of the delta.
+    /// The source of the entries. Entries outside the version range are not part of the delta.
     pub(crate) record: Arc<Record<I, A>>,
-    /// Whether the record holds everything up to its version, so that it can be shared as it is.
+    /// Whether `record` is complete up to its version, and so can be shared without copying.
     pub(crate) whole: bool,
 }
 
@@ -92,28 +94,28 @@ impl<I, A> Delta<I, A> {
         &self.id
     }
 
-    /// Its incarnation.
+    /// The member's incarnation.
     pub fn incarnation(&self) -> Incarnation {
         self.record.incarnation
     }
 
-    /// Its heartbeat.
+    /// The member's heartbeat.
     pub fn heartbeat(&self) -> u64 {
         self.heartbeat
     }
 
-    /// What the receiver must have already.
+    /// The version that the receiver must already have.
     pub fn after(&self) -> u64 {
         self.after
     }
 
-    /// What it has then.
+    /// The version that the receiver has after applying the delta.
     pub fn upto(&self) -> u64 {
         self.upto
     }
 }
 
-/// Equal if their encodings are.
+/// Deltas are equal if their encodings are equal.
 impl<I: PartialEq, A: PartialEq> PartialEq for Delta<I, A> {
     fn eq(&self, other: &Self) -> bool {
         let numbers = |it: &Self| {

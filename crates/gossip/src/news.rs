@@ -1,24 +1,24 @@
-//! Owns what is new and has not been told often enough.
+//! Rumour mongering: the queue of recent updates that are still being retransmitted.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-/// Records that have changed, each with how often it was told. The least told go first.
+/// Changed records with their transmission counts, least transmitted first.
 #[derive(Clone, Debug)]
 pub(crate) struct News<I> {
     items: BTreeMap<I, Item>,
     order: BTreeSet<(u32, I)>,
-    /// How many peers in a row have come with the same list, since the last change.
+    /// Number of consecutive peers with an identical member list since the last update.
     agreements: u32,
 }
 
-/// When so many peers in a row knew it all already, nobody needs to be told any more (Demers et al.
-/// 1987, section 1.4: who meets those that know loses interest). The few that do not are found when
-/// lists are compared.
+/// All rumours are dropped after this many consecutive peers already knew them (the feedback and
+/// counter variant in Demers et al. 1987, section 1.4). Anti-entropy reaches the few remaining
+/// nodes.
 const AGREEMENTS: u32 = 8;
 
 #[derive(Clone, Copy, Debug)]
 struct Item {
-    /// Everybody had this version before, as far as this node can tell.
+    /// The version that all members are assumed to have.
     after: u64,
     told: u32,
 }
@@ -32,7 +32,7 @@ impl<I: Ord + Clone> News<I> {
         self.items.is_empty()
     }
 
-    /// The record of `id` has changed since this version.
+    /// Starts a rumour: the record of `id` has changed since version `after`.
     pub(crate) fn add(&mut self, id: &I, after: u64) {
         self.agreements = 0;
         let mut item = Item { after, told: 0 };
@@ -44,12 +44,12 @@ impl<I: Ord + Clone> News<I> {
         self.order.insert((0, id.clone()));
     }
 
-    /// The least told first, each with the version after which it is news.
+    /// Iterates over the rumours, least transmitted first, each with its base version.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&I, u64)> {
         self.order.iter().filter_map(|(_, id)| self.items.get(id).map(|item| (id, item.after)))
     }
 
-    /// It was told once more, and is no news any longer after so many times.
+    /// Counts one transmission, and drops the rumour once it reaches the limit.
     pub(crate) fn told(&mut self, id: &I, enough: u32) {
         let Some(item) = self.items.get_mut(id) else { return };
         self.order.remove(&(item.told, id.clone()));
@@ -61,7 +61,7 @@ impl<I: Ord + Clone> News<I> {
         }
     }
 
-    /// A peer has come by itself, with the same list or another.
+    /// Records whether a peer that opened an exchange had an identical member list.
     pub(crate) fn compared(&mut self, equal: bool) {
         self.agreements = if equal { self.agreements.saturating_add(1) } else { 0 };
         if self.agreements >= AGREEMENTS {
@@ -92,7 +92,7 @@ mod tests {
         assert_eq!(news.iter().collect::<Vec<_>>(), vec![(&'b', 0), (&'a', 3)]);
         news.told(&'a', 3);
         news.told(&'b', 3);
-        // A further change of the same record is told from where the first began.
+        // A further update of the same record keeps the earlier base version.
         news.add(&'a', 5);
         assert_eq!(news.iter().collect::<Vec<_>>(), vec![(&'a', 3), (&'b', 0)]);
         (0..3).for_each(|_| news.told(&'a', 3));
@@ -109,10 +109,10 @@ mod tests {
         (1..AGREEMENTS).for_each(|_| news.compared(true));
         news.compared(false);
         (1..AGREEMENTS).for_each(|_| news.compared(true));
-        assert!(!news.is_empty(), "one in a row did not agree");
+        assert!(!news.is_empty(), "a differing peer resets the count");
         news.add(&'b', 3);
         news.compared(true);
-        assert!(!news.is_empty(), "nobody can agree about the latest yet");
+        assert!(!news.is_empty(), "a new rumour resets the count");
         (1..AGREEMENTS).for_each(|_| news.compared(true));
         assert!(news.is_empty() && news.order.is_empty());
     }

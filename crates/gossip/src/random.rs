@@ -1,9 +1,9 @@
-//! Owns the machine's randomness: SplitMix64 (Steele, Lea, Flood, *Fast Splittable Pseudorandom
-//! Number Generators*, OOPSLA 2014). Good enough to choose peers; not for secrets.
+//! The SplitMix64 PRNG (Steele, Lea, Flood, *Fast Splittable Pseudorandom Number Generators*,
+//! OOPSLA 2014). Suitable for peer selection, not for cryptography.
 
 use alloc::vec::Vec;
 
-/// A generator whose whole future is its seed.
+/// A deterministic generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 
@@ -17,24 +17,24 @@ impl Random {
         mix(self.0)
     }
 
-    /// A number in `0..bound`. Multiplying instead of dividing leaves a bias of at most
-    /// `bound / 2^64`, which choosing peers does not notice.
+    /// Returns a number in `0..bound`. Multiplying instead of dividing leaves a bias of at most
+    /// `bound / 2^64`, which is negligible for peer selection.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "there is no number below zero");
+        assert!(bound > 0, "the bound must be positive");
         let product = u128::from(self.next()) * u128::from(bound);
         (product >> 64) as u64
     }
 
-    /// True once in `n` on average.
+    /// Returns true with probability 1/`n`.
     pub(crate) fn one_in(&mut self, n: u32) -> bool {
         self.below(u64::from(n)) == 0
     }
 
-    /// Up to `count` different elements of `pool`, in random order.
+    /// Returns up to `count` distinct elements of `pool`, in random order.
     pub(crate) fn sample<T: Copy + PartialEq>(&mut self, pool: &[T], count: usize) -> Vec<T> {
         let count = count.min(pool.len());
         if count * 4 <= pool.len() {
-            // Few of many: those drawn twice are drawn again.
+            // For a small sample of a large pool, redraw duplicates.
             let mut chosen: Vec<T> = Vec::with_capacity(count);
             while chosen.len() < count {
                 let one = pool[self.below(pool.len() as u64) as usize];
@@ -44,7 +44,7 @@ impl Random {
             }
             return chosen;
         }
-        // A Fisher-Yates shuffle that stops when it has enough.
+        // A partial Fisher-Yates shuffle.
         let mut pool = pool.to_vec();
         for chosen in 0..count {
             let rest = (pool.len() - chosen) as u64;
@@ -55,14 +55,14 @@ impl Random {
     }
 }
 
-/// Scatters the bits of a number (the finalizer of SplitMix64).
+/// The SplitMix64 finalizer.
 pub(crate) fn mix(number: u64) -> u64 {
     let z = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     z ^ (z >> 31)
 }
 
-/// A hash of some bytes that is the same everywhere: FNV-1a, scattered. It need not resist anybody.
+/// A portable, non-cryptographic hash: FNV-1a followed by [`mix`].
 pub(crate) fn hash(bytes: &[u8]) -> u64 {
     let fold = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
     mix(bytes.iter().fold(0xcbf2_9ce4_8422_2325, fold))

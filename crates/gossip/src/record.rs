@@ -1,12 +1,10 @@
-//! Owns what a member says of itself and others, and the order in which records of it replace each
-//! other.
+//! A member's versioned record, and how deltas are merged into it.
 //!
-//! A record is a list of *slots*. Each holds one statement (a metadata entry, or a suspicion) and
-//! the version at which the member put it there; the record's version grows with every change. So
-//! what changed since a version is what lies in slots with a higher one, and can be told in pieces,
-//! in the order of versions. What is taken back leaves an empty slot, which the next statement
-//! uses: there are no tombstones to collect, and a record never grows beyond the most that was said
-//! at once.
+//! A record is a list of *slots*. Each slot holds a metadata entry or a suspicion, with the version
+//! at which it was written. Every update increments the record's version, so the changes since a
+//! version are the slots with a higher one, and they can be sent in pieces, in version order.
+//! Removing an entry leaves an empty slot for the next entry to reuse. There are no tombstones to
+//! collect, and a record never has more slots than its peak number of entries.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,19 +13,19 @@ use crate::error::SetError;
 use crate::member::Incarnation;
 use crate::message::Delta;
 
-/// The longest key of a metadata entry, in bytes.
+/// Maximum length of a metadata key, in bytes.
 pub const MAX_KEY_BYTES: usize = 128;
-/// The longest value of a metadata entry, in bytes.
+/// Maximum length of a metadata value, in bytes.
 pub const MAX_VALUE_BYTES: usize = 512;
-/// The most metadata entries of a member.
+/// Maximum number of metadata entries per member.
 pub const MAX_KEYS: usize = 64;
-/// The most suspicions that a member tells at once.
+/// Maximum number of suspicions in a record.
 pub(crate) const MAX_SUSPICIONS: usize = 128;
-/// The most slots of a record: their numbers take a byte.
+/// Maximum number of slots in a record. A slot number is encoded in one byte.
 pub(crate) const MAX_SLOTS: usize = MAX_KEYS + MAX_SUSPICIONS;
 
-/// What a member says: where it is, what else it wants known, and whom it suspects. It alone
-/// changes this; all others repeat it.
+/// The state that a member publishes: its address, metadata and suspicions. Only the member itself
+/// updates its record; the others relay it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record<I, A> {
     pub(crate) incarnation: Incarnation,
@@ -40,7 +38,7 @@ pub struct Record<I, A> {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Slot<I> {
-    /// When the content came here; 0 if it never did.
+    /// The version at which the slot was last written, or 0 if it never was.
     pub(crate) version: u64,
     pub(crate) content: Content<I>,
 }
@@ -52,13 +50,14 @@ pub(crate) enum Content<I> {
     Suspicion(Suspicion<I>),
 }
 
-/// A member says that it has waited for another one in vain, at first hand.
+/// A member's statement that it has directly observed another member time out.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Suspicion<I> {
     pub(crate) target: I,
     pub(crate) incarnation: Incarnation,
-    /// The counter at which it stood still. A counter well above it is proof of life. `u64::MAX`
-    /// says that the member was forgotten, and only a new incarnation is believed.
+    /// The target's last known heartbeat. A heartbeat more than `SLACK` above it refutes the
+    /// suspicion. `u64::MAX` marks a death certificate: the target was forgotten, and only a new
+    /// incarnation refutes that.
     pub(crate) heartbeat: u64,
 }
 
@@ -72,17 +71,17 @@ impl<I> Content<I> {
 }
 
 impl<I, A> Record<I, A> {
-    /// The incarnation that says it.
+    /// The incarnation that issued the record.
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation
     }
 
-    /// How many changes it has seen.
+    /// The record's version, which increases with every update.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// Where the member receives gossip.
+    /// The member's gossip address.
     pub fn address(&self) -> &A {
         &self.address
     }
@@ -95,11 +94,10 @@ impl<I, A> Record<I, A> {
             .map(|(.., value)| value)
     }
 
-    /// All metadata entries, in no particular order. Takes O(entries^2), of which there are at most
-    /// [`MAX_KEYS`].
+    /// All metadata entries, in no particular order. Takes O(entries^2), with at most [`MAX_KEYS`]
+    /// entries.
     pub fn metadata(&self) -> impl Iterator<Item = (&Arc<str>, &Arc<[u8]>)> {
-        // While a record arrives in pieces, a key may for a moment stand in two slots: the later
-        // one counts.
+        // While a record arrives in pieces, a key can briefly be in two slots. The newer one wins.
         let is_newest = |version: u64, key: &Arc<str>| {
             !self.entries().any(|(other, it, _)| other > version && it == key)
         };
@@ -122,8 +120,8 @@ impl<I, A> Record<I, A> {
         })
     }
 
-    /// The slots that changed between two versions, with their numbers, in the order of their
-    /// numbers.
+    /// Iterates over the slots that changed between two versions, with their slot numbers, in slot
+    /// order.
     pub(crate) fn between(&self, after: u64, upto: u64) -> impl Iterator<Item = (usize, &Slot<I>)> {
         self.slots
             .iter()
@@ -142,7 +140,7 @@ impl<I, A> Record<I, A> {
         }
     }
 
-    /// Puts a content into this slot, as a change of its own.
+    /// Writes a slot and increments the version.
     pub(crate) fn put(&mut self, slot: usize, content: Content<I>) {
         self.version = self.version.saturating_add(1);
         self.place(slot, Slot { version: self.version, content });
@@ -155,13 +153,13 @@ impl<I, A> Record<I, A> {
         self.slots[number] = slot;
     }
 
-    /// A slot for something new, if there is room.
+    /// Returns an unused slot, unless the record is full.
     pub(crate) fn free_slot(&self) -> Option<usize> {
         let empty = self.slots.iter().position(|slot| matches!(slot.content, Content::Empty));
         empty.or_else(|| (self.slots.len() < MAX_SLOTS).then_some(self.slots.len()))
     }
 
-    /// Where a key is to be set; none if it has this value already.
+    /// Returns the slot in which to set `key`, or `None` if it already has this value.
     pub(crate) fn slot_for(&self, key: &str, value: &[u8]) -> Result<Option<usize>, SetError> {
         if key.len() > MAX_KEY_BYTES {
             return Err(SetError::KeyTooLong { len: key.len(), limit: MAX_KEY_BYTES });
@@ -182,13 +180,13 @@ impl<I, A> Record<I, A> {
         self.free_slot().map(Some).ok_or(SetError::TooManyKeys { limit: MAX_KEYS })
     }
 
-    /// Where a key stands in this node's own record, which has each but once.
+    /// Finds the slot of `key` in this node's own record, where keys are unique.
     pub(crate) fn slot_of(&self, key: &str) -> Option<usize> {
         self.slots.iter().position(|slot| slot.content.key().is_some_and(|it| **it == *key))
     }
 }
 
-/// What a delta changed in a record.
+/// The effect of a delta on a record.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
     pub(crate) keys: Vec<Arc<str>>,
@@ -197,11 +195,11 @@ pub(crate) struct Changes {
 }
 
 impl<I: Clone + PartialEq, A: Clone + PartialEq> Record<I, A> {
-    /// Joins a delta of the same incarnation that begins at or below this record's version.
+    /// Merges a delta of the same incarnation that starts at or below this record's version.
     pub(crate) fn join(self: &mut Arc<Self>, delta: &Delta<I, A>) -> Changes {
         assert!(
             delta.record.incarnation == self.incarnation && delta.after <= self.version,
-            "no gap is left open"
+            "a delta must not leave a gap"
         );
         let mut changes = Changes { left: delta.record.left && !self.left, ..Changes::default() };
         let moved = delta.record.address_version > self.address_version;
@@ -222,7 +220,8 @@ impl<I: Clone + PartialEq, A: Clone + PartialEq> Record<I, A> {
         }
         let takes_nothing_back =
             delta.record.left >= self.left && delta.record.address_version >= self.address_version;
-        // It may be the first piece of a record that has changed since the last one.
+        // The delta may be the first piece of a record that has changed since the last piece
+        // arrived.
         let has_all = || {
             let told = |number: usize| delta.record.slots.get(number).map(|slot| slot.version);
             self.slots.iter().enumerate().all(|(number, slot)| told(number) >= Some(slot.version))
@@ -249,7 +248,8 @@ impl<I: Clone + PartialEq, A: Clone + PartialEq> Record<I, A> {
         changes
     }
 
-    /// What a delta says of a new incarnation, by itself.
+    /// Creates the record of a new incarnation from a delta. Returns `None` unless the delta starts
+    /// at version 0 and is not empty.
     pub(crate) fn begin(delta: &Delta<I, A>) -> Option<Arc<Self>> {
         if delta.after > 0 || delta.upto == 0 {
             return None;

@@ -1,6 +1,5 @@
-//! Owns the list of members: who there is, in the order of their ids, with the sum by which two
-//! lists are compared, and what follows from it: who is live, and whom the rings give this node to
-//! watch.
+//! The member list, sorted by id, with its checksum and derived data: the live members, and the
+//! members that the rings assign to this node.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -12,59 +11,56 @@ use crate::message::{Delta, Digest};
 use crate::random::{hash, mix};
 use crate::record::Record;
 
-/// A node knows at most so many members. What exceeds it is ignored, so that nobody can fill the
-/// memory.
+/// Maximum number of members. Further members are ignored, which bounds memory use.
 pub const MAX_MEMBERS: usize = 65_536;
-/// Up to so many per ring, all others are watched, so that in a small cluster everybody watches
-/// everybody.
+/// With at most this many other members per ring, a node watches all of them.
 const ALL_PER_RING: usize = 2;
-/// So many that are not live are watched between this node and the live member before it, in each
-/// ring.
+/// Maximum number of members that are not live to watch per ring, between this node and its live
+/// predecessor.
 const MAX_LOST: usize = 16;
 
-/// What a node knows and believes of one member. What the member says is shared, this is not: it is
-/// kept small.
+/// This node's state for one member. It is kept small, because unlike the record it is not shared.
 #[derive(Clone, Debug)]
 pub(crate) struct Slot<I, A> {
     pub(crate) record: Arc<Record<I, A>>,
     pub(crate) heartbeat: u64,
-    /// Of the id.
+    /// Hash of the id.
     hash: u64,
-    /// When the heartbeat last rose here, in microseconds.
+    /// When this node last saw the heartbeat increase, in microseconds.
     pub(crate) last_rise: u64,
     /// When the state last changed.
     pub(crate) since: u64,
-    /// The counter at which it was found dead, and which it must clearly exceed to be taken for
-    /// alive again.
+    /// The heartbeat at which the member was marked down. It must exceed this by more than `SLACK`
+    /// to be up again.
     pub(crate) fallen_at: u64,
     pub(crate) has_fallen: bool,
     pub(crate) state: State,
-    /// This node itself has waited for it in vain.
+    /// This node's own timeout for the member has expired.
     pub(crate) stalled: bool,
 }
 
 impl<I, A> Slot<I, A> {
-    /// Whether this member's testimony may count.
+    /// Whether this member is excluded as a witness.
     fn is_absent(&self) -> bool {
         self.record.left || self.stalled || self.has_fallen
     }
 
-    /// Neither down nor gone.
+    /// Whether the member is neither down nor left.
     pub(crate) fn is_counted(&self) -> bool {
         !matches!(self.state, State::Down | State::Left)
     }
 
-    /// Its part of the sum over the list.
+    /// The member's contribution to the list checksum.
     fn term(&self) -> u64 {
         let Record { incarnation: Incarnation(incarnation), version, .. } = *self.record;
         mix(mix(self.hash ^ incarnation).wrapping_add(version))
     }
 }
 
-/// All members, the node itself included.
+/// All members, including this node.
 #[derive(Clone, Debug)]
 pub(crate) struct Roster<I, A> {
-    /// Sorted. Parallel to the slots, so that a search touches nothing else.
+    /// Sorted. Stored apart from the slots, so that a binary search touches only ids.
     ids: Vec<I>,
     slots: Vec<Slot<I, A>>,
     sum: u64,
@@ -75,10 +71,10 @@ pub(crate) struct Roster<I, A> {
     rings_stale: bool,
 }
 
-/// What follows from the members and their states. Places are positions in the roster.
+/// Roster indices, grouped by member state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lists {
-    /// Up or suspect, without this node.
+    /// Up or suspect, excluding this node.
     pub(crate) live: Vec<u32>,
     /// Unreachable or down.
     pub(crate) lost: Vec<u32>,
@@ -107,12 +103,12 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         self.sum
     }
 
-    /// How many are neither down nor gone.
+    /// Number of members that are neither down nor left.
     pub(crate) fn counted(&self) -> u32 {
         self.counted
     }
 
-    /// How many have neither left nor been found dead, and are not suspected by this node itself.
+    /// Number of members that have not left, are not down, and are not suspected by this node.
     pub(crate) fn present(&self) -> usize {
         self.len() - self.absent
     }
@@ -121,7 +117,7 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         self.ids.binary_search(id).ok()
     }
 
-    /// The first place with an id greater than this.
+    /// Returns the index of the first id greater than `id`.
     pub(crate) fn place_after(&self, id: &I) -> usize {
         self.ids.partition_point(|it| it <= id)
     }
@@ -142,7 +138,7 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         self.ids.iter().zip(&self.slots)
     }
 
-    /// Changes a member, whose id is not part of it, and keeps the sums.
+    /// Updates a member's slot, and maintains the checksum and the counts.
     pub(crate) fn change<R>(
         &mut self,
         place: usize,
@@ -159,7 +155,7 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         result
     }
 
-    /// A sign of life changes none of the sums.
+    /// Records a heartbeat, which affects neither the checksum nor the counts.
     pub(crate) fn beat(&mut self, place: usize, heartbeat: u64, now: u64) {
         let slot = &mut self.slots[place];
         (slot.heartbeat, slot.last_rise) = (heartbeat, now);
@@ -179,10 +175,10 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         }
     }
 
-    /// A member that was not known. Takes O(members): what lies behind it moves up.
+    /// Inserts an unknown member. Takes O(members), because later members are shifted.
     pub(crate) fn insert(&mut self, id: I, record: Arc<Record<I, A>>, heartbeat: u64, now: u64) {
         let Err(place) = self.ids.binary_search(&id) else {
-            unreachable!("only members that are not known are inserted");
+            unreachable!("only unknown members are inserted");
         };
         let mut bytes = Vec::with_capacity(id.encoded_len());
         id.encode(&mut bytes);
@@ -199,7 +195,7 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
             stalled: false,
         };
         if self.ids.len() == self.ids.capacity() {
-            // An eighth more, instead of as much again: members come seldom, and stay.
+            // Grow by an eighth instead of doubling, since members are rarely added.
             let room = self.ids.len() / 8 + 8;
             self.ids.reserve_exact(room);
             self.slots.reserve_exact(room);
@@ -222,7 +218,7 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         Digest { id: id.clone(), incarnation, heartbeat: slot.heartbeat, version }
     }
 
-    /// All that changed in this record after a version.
+    /// Returns the changes to a member's record since version `after`.
     pub(crate) fn delta(&self, place: usize, after: u64) -> Delta<I, A> {
         let (id, slot) = (&self.ids[place], &self.slots[place]);
         let (id, heartbeat, record) = (id.clone(), slot.heartbeat, Arc::clone(&slot.record));
@@ -230,13 +226,13 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         Delta { id, heartbeat, after: after.min(upto), upto, record, whole: true }
     }
 
-    /// Whom there is to talk to.
+    /// Returns the candidates for peer selection.
     pub(crate) fn lists(&self) -> &Lists {
-        assert!(!self.lists_stale, "the lists are renewed before they are used");
+        assert!(!self.lists_stale, "the lists are rebuilt before use");
         &self.lists
     }
 
-    /// Makes the lists anew if anything has changed: O(members).
+    /// Rebuilds the lists if they are stale, in O(members).
     pub(crate) fn renew_lists(&mut self, me: &I) {
         if !core::mem::take(&mut self.lists_stale) {
             return;
@@ -254,15 +250,15 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         self.lists = Lists { live, lost };
     }
 
-    /// Whom the rings give this node to watch, if that may have changed since the last time:
-    /// O(members * rings).
+    /// Returns the members that the rings assign to this node, or `None` if the assignment cannot
+    /// have changed since the last call. Takes O(members * rings).
     pub(crate) fn renew_rings(&mut self, me: &I, rings: usize) -> Option<Vec<u32>> {
         self.renew_lists(me);
         core::mem::take(&mut self.rings_stale).then(|| self.ring(me, rings))
     }
 
-    /// Whom this node watches: in each ring the member before it, and if that is not live or
-    /// suspected by this node, those before that one as well.
+    /// Returns this node's predecessor in each ring. If a predecessor is not live or is suspected
+    /// by this node, the members before it are included as well, up to the first healthy one.
     fn ring(&self, me: &I, rings: usize) -> Vec<u32> {
         let Lists { live, lost } = &self.lists;
         let mut watched = Vec::new();

@@ -1,6 +1,6 @@
-//! Tests of one machine alone: what it does (`machine`), what it says of itself and hears of itself
-//! (`own`), how it meets odd and hostile input (`hostile`), whom it has forgotten (`zombies`).
-//! Whole clusters are in `tests/cluster`.
+//! Tests of a single state machine: general behaviour (`machine`), its own record (`own`),
+//! malformed and hostile input (`hostile`), and forgotten members (`zombies`). Cluster tests are in
+//! `tests/cluster`.
 
 mod hostile;
 mod machine;
@@ -26,7 +26,7 @@ fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// Node `id` listens at this address.
+/// The address of node `id`.
 fn address(id: u32) -> u32 {
     10_000 + id
 }
@@ -39,7 +39,7 @@ fn node(id: u32, incarnation: u64, seeds: &[u32]) -> Node {
     Gossip::new(Config::default(), setup, ms(0)).unwrap()
 }
 
-/// What a member says, from the beginning, with one entry per version after the first.
+/// A complete record, with one update for each version after the first.
 fn record(id: u32, incarnation: u64, version: u64) -> Record<u32, u32> {
     let mut record = Record::new(Incarnation(incarnation), address(id));
     for entry in 2..=version {
@@ -60,14 +60,14 @@ fn delta(id: u32, incarnation: u64, heartbeat: u64, version: u64) -> Delta<u32, 
     delta_of(id, heartbeat, record(id, incarnation, version))
 }
 
-/// A member that suspects these, each in an incarnation and at a counter.
+/// A delta in which member `id` suspects `targets`, given as (id, incarnation, heartbeat).
 fn accuser(id: u32, heartbeat: u64, targets: &[(u32, u64, u64)]) -> Delta<u32, u32> {
     let mut record = record(id, 1, 1);
     for (slot, (target, incarnation, heartbeat)) in targets.iter().enumerate() {
         let (target, incarnation, heartbeat) = (*target, Incarnation(*incarnation), *heartbeat);
         record.put(slot, Content::Suspicion(Suspicion { target, incarnation, heartbeat }));
     }
-    // Its versions grow with what it has to say, so that a later accusation is news.
+    // Tie the version to the heartbeat, so that a later accusation is a newer record.
     record.version += heartbeat;
     delta_of(id, heartbeat, record)
 }
@@ -76,7 +76,7 @@ fn digest(id: u32, incarnation: u64, heartbeat: u64, version: u64) -> Digest<u32
     Digest { id, incarnation: Incarnation(incarnation), heartbeat, version }
 }
 
-/// A message of member 99, which the receiver need not know.
+/// A message from member 99, which the receiver need not know.
 fn message(kind: MessageKind, deltas: Vec<Delta<u32, u32>>) -> Packet {
     let (digests, wanted) = (vec![], vec![]);
     let sender = digest(99, 1, 0, 0);
@@ -93,14 +93,14 @@ fn message(kind: MessageKind, deltas: Vec<Delta<u32, u32>>) -> Packet {
     }
 }
 
-/// Tells a node this at that time.
+/// Delivers `deltas` to a node at time `at`, and returns the events.
 fn told(node: &mut Node, at: u64, deltas: Vec<Delta<u32, u32>>) -> Vec<Event<u32, u32>> {
     let mut out = Vec::new();
     node.handle(ms(at), Input::Message(message(MessageKind::Ack2, deltas)), &mut out);
     events(&out)
 }
 
-/// Member `id` itself is heard with this counter.
+/// Delivers a heartbeat directly from member `id`.
 fn heard(node: &mut Node, at: u64, id: u32, heartbeat: u64) -> Vec<Event<u32, u32>> {
     let mut out = Vec::new();
     let held = node.member(&id).unwrap();
@@ -139,7 +139,7 @@ fn sent(effects: &Effects) -> Vec<(u32, &Packet)> {
     sent.collect()
 }
 
-/// Whom a node says it suspects.
+/// The targets of a node's published suspicions.
 fn suspects(node: &Node) -> Vec<u32> {
     node.member(node.me()).unwrap().record().suspicions().map(|it| it.target).collect()
 }

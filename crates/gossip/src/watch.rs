@@ -1,49 +1,49 @@
-//! Owns the wait for one member's next sign of life, and how long is too long: a phi accrual
-//! estimate (Hayashibara et al. 2004) with the exponential tail that Cassandra uses, in integers.
-//! Whom to watch is `gossip/watching.rs`.
+//! The suspicion timeout for one watched member: a phi accrual failure detector (Hayashibara et al.
+//! 2004) with Cassandra's exponential distribution, using integer times. `gossip/watching.rs`
+//! selects the members to watch.
 
 use crate::config::Config;
 
-/// Counters that differ by no more may have been read in the same breath, by others on other ways.
-/// A suspicion is only contradicted by a counter that is further ahead.
+/// Heartbeats that differ by at most this much may have been observed at the same time through
+/// different paths. Only a heartbeat that is further ahead refutes a suspicion.
 pub(crate) const SLACK: u64 = 4;
-/// How many intervals are remembered.
+/// Number of heartbeat intervals in the sliding window.
 const WINDOW: usize = 32;
-/// How many intervals like everybody's a watcher assumes to have seen at the start.
+/// Weight of the mean over all watched members in a watch's own mean, in samples.
 const PRIOR: u64 = 4;
-/// Patience doubles at most so often.
+/// Maximum number of times that the timeout is doubled.
 const MAX_BACKOFF: u32 = 6;
-/// A doubling is taken back after so many signs of life at first hand.
+/// One doubling is undone after this many direct heartbeats.
 const CALM: u32 = 64;
 
-/// A wait, in microseconds since the caller's epoch.
+/// The failure detector state for one member. Times are in microseconds since the caller's epoch.
 #[derive(Clone, Debug)]
 pub(crate) struct Watch {
-    /// It follows from the rings, and ends when the rings change.
+    /// The watch is assigned by the rings, and lasts until they change.
     pub(crate) ring: bool,
-    /// Otherwise it ends then.
+    /// When the watch ends, unless it is assigned by the rings.
     pub(crate) until: u64,
-    /// The last sign of life, and the counter at that time.
+    /// The time of the last sign of life. `counter` is the heartbeat at that time.
     alive_at: u64,
     counter: u64,
-    /// When a first-hand rise was last seen; what comes next is an interval.
+    /// When the last direct heartbeat arrived. The next one completes an interval.
     rose_at: Option<u64>,
     /// The first failure seen on the data path since then.
     failed_at: Option<u64>,
-    /// When this node was called upon to check somebody else's suspicion.
+    /// When this node started to verify another node's suspicion.
     called_at: Option<u64>,
     intervals: [u32; WINDOW],
-    /// How many were ever seen.
+    /// Total number of intervals observed.
     seen: usize,
     sum: u64,
     backoff: u32,
     calm: u32,
 }
 
-/// What is the same for all waits of a node.
+/// The timeout parameters shared by all of a node's watches.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
-    /// The mean interval over all members it watches, in microseconds.
+    /// Mean heartbeat interval over all watched members, in microseconds.
     pub(crate) pace: u64,
     factor: f64,
     min: u64,
@@ -64,7 +64,7 @@ impl Patience {
         }
     }
 
-    /// How long a silence may last if signs of life come at this mean interval.
+    /// Returns the suspicion timeout for a mean heartbeat interval.
     pub(crate) fn wait(&self, mean: u64) -> u64 {
         let wait = (mean as f64 * self.factor) as u64;
         wait.clamp(self.min, self.max).saturating_mul(self.health)
@@ -72,7 +72,7 @@ impl Patience {
 }
 
 impl Watch {
-    /// The wait begins now, with what is known by then.
+    /// Starts a watch at `now`, from the member's last known heartbeat.
     pub(crate) fn new(counter: u64, now: u64) -> Self {
         Self {
             ring: false,
@@ -94,8 +94,8 @@ impl Watch {
         self.counter
     }
 
-    /// The member itself was heard with this counter. Returns the interval since it was the last
-    /// time, if that is one.
+    /// Records a direct heartbeat. Returns the interval since the previous one, if the heartbeat is
+    /// new and there was one.
     pub(crate) fn hear(&mut self, counter: u64, patience: &Patience, now: u64) -> Option<u64> {
         if counter <= self.counter {
             return None;
@@ -118,21 +118,21 @@ impl Watch {
         interval
     }
 
-    /// Others have heard it with this counter. True if that is a sign of life.
+    /// Records a heartbeat relayed by another member. Returns whether it counts as a sign of life.
     pub(crate) fn hear_say(&mut self, counter: u64, suspected: bool, now: u64) -> bool {
         if counter <= self.counter.saturating_add(SLACK) {
             return false;
         }
         self.live(counter, now);
         if suspected {
-            // Only this node does not hear it: that is worth remembering.
+            // Only this node cannot hear the member, so back off.
             self.backoff = (self.backoff + 1).min(MAX_BACKOFF);
             self.calm = 0;
         }
         true
     }
 
-    /// It began a new life, with this counter.
+    /// Restarts the timeout for a new incarnation of the member.
     pub(crate) fn reborn(&mut self, counter: u64, now: u64) {
         self.rose_at = None;
         self.live(counter, now);
@@ -144,7 +144,7 @@ impl Watch {
         (self.failed_at, self.called_at) = (None, None);
     }
 
-    /// A request to it failed. True if that is the first since its last sign of life.
+    /// Records a failed request. Returns whether it is the first since the last sign of life.
     pub(crate) fn failed(&mut self, now: u64) -> bool {
         let is_first = self.failed_at.is_none();
         self.failed_at.get_or_insert(now);
@@ -155,7 +155,7 @@ impl Watch {
         self.failed_at = None;
     }
 
-    /// Somebody else suspects it, at this counter.
+    /// Records that another node suspects the member at this heartbeat.
     pub(crate) fn call(&mut self, counter: u64, now: u64) {
         self.called_at.get_or_insert(now);
         self.counter = self.counter.max(counter);
@@ -167,8 +167,8 @@ impl Watch {
         patience.wait(mean.max(patience.pace)).saturating_mul(1 << self.backoff)
     }
 
-    /// When the wait has lasted too long. What is already suspicious is believed sooner: half the
-    /// time if somebody else suspects it, a quarter if this node's own requests fail.
+    /// Returns when the member becomes suspected. The timeout is halved if another node suspects
+    /// it, and quartered if this node's own requests to it fail.
     pub(crate) fn due(&self, patience: &Patience) -> u64 {
         let wait = self.wait(patience);
         let called = self.called_at.map(|at| at.saturating_add(wait / 2));
@@ -177,7 +177,7 @@ impl Watch {
         due.min(self.alive_at.saturating_add(wait))
     }
 
-    /// `span` passed in which this node could not listen: it is not held against the member.
+    /// Extends the timeout by `span`, during which this node could not receive messages.
     pub(crate) fn excuse(&mut self, span: u64, now: u64) {
         let moments =
             [&mut self.rose_at, &mut self.failed_at, &mut self.called_at].into_iter().flatten();

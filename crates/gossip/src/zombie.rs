@@ -1,5 +1,5 @@
-//! Owns the memory of forgotten members, so that an old record of one does not bring it back. Whom
-//! to forget is `gossip/round.rs`.
+//! Death certificates, which keep stale records from resurrecting forgotten members.
+//! `gossip/round.rs` decides when to forget a member.
 
 use alloc::collections::BTreeMap;
 
@@ -7,23 +7,23 @@ use crate::member::Incarnation;
 
 /// A death certificate (Demers et al. 1987, section 2) for each forgotten member.
 ///
-/// Members do not forget at the same moment, and one may never. Therefore a certificate is renewed
-/// while somebody still spreads the old record; and who is told of a dead member as if it lived, or
-/// is contacted by it, testifies against it, so that the one who does not know better learns it, be
-/// it the member itself.
+/// Nodes forget a member at different times, and some never do. A certificate is therefore renewed
+/// while the old record is still being gossiped. A node that receives gossip about a dead member,
+/// or a message from it, also publishes the certificate as a suspicion. This informs the sender,
+/// which may be the member itself.
 #[derive(Clone, Debug)]
 pub(crate) struct ZombieGuard<I> {
     certificates: BTreeMap<I, Certificate>,
-    /// How long a certificate lasts, in microseconds.
+    /// The TTL of a certificate, in microseconds.
     lifetime: u64,
 }
 
 #[derive(Clone, Debug)]
 struct Certificate {
     incarnation: Incarnation,
-    /// It was down. Otherwise it left, which its record says by itself.
+    /// The member was down. Otherwise it left, which its record already shows.
     down: bool,
-    /// This node testifies against it.
+    /// This node publishes the certificate as a suspicion.
     accused: bool,
     expires: u64,
 }
@@ -33,14 +33,14 @@ impl<I: Ord> ZombieGuard<I> {
         Self { certificates: BTreeMap::new(), lifetime }
     }
 
-    /// From now on refuses `id` up to this incarnation.
+    /// Issues a certificate that rejects `id` up to this incarnation.
     pub(crate) fn bury(&mut self, id: I, incarnation: Incarnation, down: bool, now: u64) {
         let expires = now.saturating_add(self.lifetime);
         self.certificates.insert(id, Certificate { incarnation, down, accused: false, expires });
     }
 
-    /// Whether a record of `id` is that of a zombie. If it lives after all, it comes back with a
-    /// higher incarnation.
+    /// Whether a certificate rejects this record; if so, renews the certificate. A member that is
+    /// in fact alive returns with a higher incarnation.
     pub(crate) fn refuses(&mut self, id: &I, incarnation: Incarnation, now: u64) -> bool {
         match self.certificates.get_mut(id) {
             Some(certificate) if incarnation <= certificate.incarnation => {
@@ -51,25 +51,26 @@ impl<I: Ord> ZombieGuard<I> {
         }
     }
 
-    /// Testifies against a forgotten member that was down. True if that is new.
+    /// Publishes the certificate of a forgotten member that was down. Returns false if there is
+    /// none or it was already published.
     pub(crate) fn accuse(&mut self, id: &I) -> bool {
         let certificate = self.certificates.get_mut(id).filter(|it| it.down && !it.accused);
         certificate.map(|it| it.accused = true).is_some()
     }
 
-    /// It lives again, as a member. True if there was a testimony against it.
+    /// Drops the certificate of a member that has rejoined. Returns whether it was published.
     pub(crate) fn release(&mut self, id: &I) -> bool {
         self.certificates.remove(id).is_some_and(|it| it.accused)
     }
 
-    /// Drops the certificates that have expired. True if there was a testimony among them.
+    /// Drops expired certificates. Returns whether any of them was published.
     pub(crate) fn expire(&mut self, now: u64) -> bool {
         let before = self.accused().count();
         self.certificates.retain(|_, it| it.expires > now);
         self.accused().count() < before
     }
 
-    /// Those against whom this node testifies.
+    /// Iterates over the published certificates.
     pub(crate) fn accused(&self) -> impl Iterator<Item = (&I, Incarnation)> {
         let accused = self.certificates.iter().filter(|(_, it)| it.accused);
         accused.map(|(id, it)| (id, it.incarnation))
@@ -100,7 +101,7 @@ mod tests {
         guard.bury('x', Incarnation(3), true, HOUR);
         assert!(!guard.refuses(&'x', Incarnation(4), HOUR));
         assert!(!guard.refuses(&'y', Incarnation(0), HOUR));
-        assert!(!guard.release(&'x'), "nobody testified");
+        assert!(!guard.release(&'x'), "the certificate was not published");
         assert!(!guard.refuses(&'x', Incarnation(1), HOUR));
     }
 

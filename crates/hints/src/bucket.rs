@@ -1,16 +1,15 @@
-//! [`Bucket`]: the token bucket that bounds how many bytes are sent a second. It does not know to
-//! whom.
+//! [`Bucket`]: the token bucket that limits the replay rate over all targets.
 
 use core::time::Duration;
 
-/// How long the bucket takes to fill: so much of the rate may be sent at once.
+/// The burst size, as the time that the bucket takes to fill.
 pub(crate) const BURST: Duration = Duration::from_millis(100);
 
-/// A token bucket, kept as the time at which it is full again (the "theoretical arrival time" of
-/// the generic cell rate algorithm): nothing has to be filled as time goes by.
+/// A token bucket, stored as the time at which it is full again (the "theoretical arrival time" of
+/// the generic cell rate algorithm), so it needs no periodic refill.
 ///
-/// It gives while it is not empty and may go into debt by what it gave last, so that a hint larger
-/// than the bucket passes as well, and is paid for afterwards.
+/// It allows a send whenever it is not empty, and may go into debt. A hint larger than the bucket
+/// therefore passes too, and delays the following ones.
 #[derive(Clone, Debug)]
 pub(crate) struct Bucket {
     bytes_per_second: u64,
@@ -26,7 +25,7 @@ impl Bucket {
         self.gives_at() <= now
     }
 
-    /// When it gives again.
+    /// The earliest time at which the next send is allowed.
     pub(crate) fn gives_at(&self) -> Duration {
         self.full_at.saturating_sub(BURST)
     }

@@ -1,11 +1,10 @@
-//! Owns the settings of [`Hints`](crate::Hints). Where they come from (a file, a command line) is
-//! the caller's business.
+//! Settings of [`Hints`](crate::Hints). Loading them is left to the caller.
 
 use core::time::Duration;
 
 use crate::Seq;
 
-/// How much is kept, for how long, and how it is sent.
+/// Limits on the size and age of hints, and on their replay.
 ///
 /// ```
 /// use kvorum_hints::Config;
@@ -15,38 +14,38 @@ use crate::Seq;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// How many bytes all hints together may have. Nothing is evicted to make room: past this, a
-    /// hint is refused, and with it a write that needed this node to stand in.
+    /// Maximum total size of all hints. Hints are never evicted: beyond this limit a new hint is
+    /// rejected, and so is a write that needs this node as a fallback.
     ///
-    /// Default 1 GiB: half an hour of 500 KiB a second, which outlasts a restart or an upgrade.
+    /// Default 1 GiB: half an hour at 500 KiB/s, which outlasts a restart or an upgrade.
     pub bytes: u64,
-    /// A spare hint older than this is dropped undelivered. Owed ones are kept however old they
-    /// are.
+    /// A best-effort hint older than this is dropped undelivered. Counted hints never expire.
     ///
-    /// Default 3 h: after a longer absence most keys were written again anyhow, and comparing the
-    /// replicas costs less than sending every write.
+    /// Default 3 h: after a longer outage most keys have been overwritten, and anti-entropy repair
+    /// is cheaper than replaying every write.
     pub max_age: Duration,
-    /// How many hints may be sent to one target and not answered; at least 1, and 0 counts as 1.
+    /// Maximum number of unacknowledged hints per target. 0 is treated as 1.
     ///
-    /// Default 64: it hides the round trip, and a returning node has no more than these from each
-    /// holder to deal with at once.
+    /// Default 64: enough to hide the round trip, while limiting the load that each sender puts on
+    /// a returning node.
     pub in_flight: usize,
-    /// How many bytes of hints are sent a second, to all targets together; at least 1, and 0 counts
-    /// as 1. A tenth of a second's worth may be sent at once.
+    /// Replay rate limit over all targets. 0 is treated as 1. Bursts of up to 100 ms at this rate
+    /// are allowed.
     ///
-    /// Default 32 MiB: a full store is sent in half a minute, and clients keep most of the network.
+    /// Default 32 MiB/s: a full hint store is replayed in half a minute, and most of the bandwidth
+    /// is left for clients.
     pub bytes_per_second: u64,
-    /// How long a target is left alone after a failed delivery, or after its hints could not be
-    /// read. It doubles with each failure in a row, up to 30 s (or up to this value, if it is
-    /// longer). At least 1 ms, and less counts as 1 ms.
+    /// Initial backoff for a target after a failed delivery or a failed read of its hints. It
+    /// doubles with each consecutive failure, up to 30 s or this value, whichever is longer. Less
+    /// than 1 ms is treated as 1 ms.
     ///
-    /// Default 500 ms: a target that is up and fails is overloaded, or gone and not yet known to
-    /// be.
+    /// Default 500 ms: a target that is up but fails is overloaded, or its failure has not been
+    /// detected yet.
     pub retry_after: Duration,
-    /// How many rows are read at a time; at least 1, and 0 counts as 1. So many numbers are held in
-    /// memory per target, beside `in_flight`.
+    /// Number of index entries per read. 0 is treated as 1. This many entries are held in memory
+    /// per target, in addition to `in_flight`.
     ///
-    /// Default 256: a read serves four full windows of hints.
+    /// Default 256: one read fills the in-flight window four times.
     pub page: usize,
 }
 
@@ -64,7 +63,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// This configuration, with what cannot work raised to the least that does.
+    /// Returns this configuration with each value raised to its minimum.
     pub(crate) fn raised(self) -> Self {
         Self {
             in_flight: self.in_flight.max(1),
@@ -75,7 +74,7 @@ impl Config {
         }
     }
 
-    /// Spare hints before this number are too old at that time.
+    /// Returns the sequence number below which best-effort hints have expired at `unix_ms`.
     pub(crate) fn too_old_before(&self, unix_ms: u64) -> Seq {
         let max_age_ms = u64::try_from(self.max_age.as_millis()).unwrap_or(u64::MAX);
         Seq::first_of(unix_ms.saturating_sub(max_age_ms))

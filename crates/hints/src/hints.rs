@@ -1,5 +1,5 @@
-//! [`Hints`]: all hints of one holder. It owns admission, numbering, the sums over all targets, the
-//! throttle, whose turn it is, and when a sweep begins; what concerns one target is in `target`.
+//! [`Hints`]: all hints on one node. Handles admission, sequence numbers, totals, rate limiting,
+//! round-robin scheduling of targets, and starting sweeps. Per-target state is in `target`.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -12,55 +12,56 @@ use crate::partition::Sums;
 use crate::target::{Act, Target, Wanted};
 use crate::{Config, Effect, Input, Kind, Seq, Summary, Taken};
 
-/// How long it is from one sweep for spare hints that are too old to the next.
+/// Interval between sweeps for expired best-effort hints.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
 
-/// The hints that one node keeps for others (Dynamo, section 4.6).
+/// The hints that one node stores for others (Dynamo, section 4.6).
 ///
-/// `T` names a target, `P` a partition. The caller keeps the hints in its store: for each (target,
-/// partition, key) one *content* row with the merged record, and one *order* row, whose key ends in
-/// the hint's [`Seq`] and which names the key. A second write of the key merges into the content
-/// row and is no new hint ([`grew`](Hints::grew)); the order rows in key order are oldest first.
+/// `T` identifies a target and `P` a partition. The caller stores the hints. For each (target,
+/// partition, key), it keeps a *content entry* with the merged record, and an *index entry* that
+/// points to the key and whose own key ends in the hint's [`Seq`]. The index therefore sorts oldest
+/// first. A further write to the key merges into the content entry instead of creating a hint (see
+/// [`grew`](Hints::grew)).
 ///
-/// **Order.** Of a target's partitions the one with the oldest hint comes first, and within it the
-/// oldest hint; this is decided page by page. A hint that failed is the first to be sent again.
-/// **Progress.** While a target is up and has hints, some of them are in flight, or a read is
-/// outstanding, or [`next_timeout`](Hints::next_timeout) says when it goes on.
+/// **Order.** For each page, the target's partition with the oldest hint is read first, oldest hint
+/// first. Failed hints are retried before new ones.
 ///
-/// It holds counters for each (target, partition) that has hints, and of the hints themselves the
-/// numbers of at most `in_flight + page` per target (in a rare case twice as many). An input costs
-/// O(targets) at least, and O(partitions of a target) when the next of its partitions to be read is
-/// chosen.
+/// **Progress.** While a target is up and has hints, a hint is in flight, a read is outstanding, or
+/// [`next_timeout`](Hints::next_timeout) returns the time at which replay resumes.
+///
+/// Memory holds counters for each (target, partition) with hints, and at most `in_flight + page`
+/// sequence numbers per target (rarely twice as many). An input costs at least O(targets), plus
+/// O(partitions of a target) when the next partition to read is chosen.
 ///
 /// ```
 /// use core::time::Duration;
 /// use kvorum_hints::{Config, Effect, Hints, Input, Kind, Taken};
 ///
 /// let mut hints = Hints::new(Config { bytes: 100, ..Config::default() });
-/// let Taken::New(_) = hints.take(1, "b", 7, 60, Kind::Owed) else { panic!("there is room") };
-/// // There is no room for this one; the target will have to compare partition 8 with others.
+/// let Taken::New(_) = hints.take(1, "b", 7, 60, Kind::Owed) else { panic!("the hint fits") };
+/// // This hint does not fit, so partition 8 needs anti-entropy repair on the target.
 /// assert_eq!(hints.take(1, "b", 8, 60, Kind::Spare), Taken::Refused);
 /// assert_eq!(hints.take_dirty(), [("b", 8)]);
 /// ```
 #[derive(Clone, Debug)]
 pub struct Hints<T, P> {
     config: Config,
-    /// The latest time that was told.
+    /// The latest time passed in.
     now: Duration,
     last: Option<Seq>,
     sums: Sums,
     targets: BTreeMap<T, Target<P>>,
     dirty: BTreeSet<(T, P)>,
     bucket: Bucket,
-    /// Whose turn it was last.
+    /// The target that was served last, for round-robin scheduling.
     turn: Option<T>,
     swept_at: Option<Duration>,
-    /// Whether a hint was taken for a target that is up.
+    /// A target that is up has changed, so the next timeout is due immediately.
     look: bool,
 }
 
 impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
-    /// No hints yet, and no target that could be reached.
+    /// Creates an instance with no hints. All targets are initially down.
     pub fn new(config: Config) -> Self {
         let config = config.raised();
         Self {
@@ -77,15 +78,16 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         }
     }
 
-    /// Whether one more hint is kept, of so many bytes (keys and rows included), and under which
-    /// number.
+    /// Decides whether to accept a new hint of `bytes` bytes, including its keys and entries, and
+    /// assigns its sequence number.
     ///
-    /// It counts from now on: the caller stores its rows, in the order of their numbers. A spare
-    /// hint that is refused makes (target, partition) dirty. An owed one that is refused has not
-    /// stood in for anybody, and must not be counted towards W.
+    /// An accepted hint is counted immediately, and the caller must store hints in sequence order.
+    /// Rejecting a best-effort hint marks (target, partition) dirty. A rejected counted hint must
+    /// not count towards W.
     pub fn take(&mut self, unix_ms: u64, target: T, partition: P, bytes: u32, kind: Kind) -> Taken {
         let fits = self.sums.bytes.saturating_add(u64::from(bytes)) <= self.config.bytes;
-        // After a leap of the clock numbers are dated too late: a spare hint would not grow old.
+        // After the clock has jumped forward and back, sequence numbers are dated in the future, so
+        // a best-effort hint would not expire in time.
         let max_age = u64::try_from(self.config.max_age.as_millis()).unwrap_or(u64::MAX);
         let grows_old = kind == Kind::Owed
             || self.last.is_none_or(|last| last.unix_ms() <= unix_ms.saturating_add(max_age));
@@ -101,11 +103,12 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         Taken::New(seq)
     }
 
-    /// A further write merged into a hint that is kept: its size and kind before and after.
+    /// Records that a further write was merged into a stored hint, given the hint's size and kind
+    /// before and after.
     ///
-    /// This is not refused for lack of room, so that [`bytes`](Hints::bytes) may come to exceed the
-    /// limit; then no further hint is taken. What is owed stays owed, whatever `after` says. A hint
-    /// that was reported [`Input::Delivered`] is not kept any more: the write is a new one.
+    /// This is never rejected, so [`bytes`](Hints::bytes) may exceed the limit, in which case new
+    /// hints are rejected. A counted hint stays counted regardless of `after`. Once a hint was
+    /// reported as [`Input::Delivered`], a further write is a new hint.
     pub fn grew(
         &mut self,
         target: &T,
@@ -117,10 +120,10 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         self.change(target, |it| it.grew(partition, seq, before, after));
     }
 
-    /// Counts what has happened, and says what is to be done next.
+    /// Handles an input, and appends the resulting effects to `out`.
     ///
-    /// What makes no sense is ignored: an answer to what was not asked or was answered before, a
-    /// target or partition without hints, rows out of order.
+    /// Invalid input is ignored: unsolicited or duplicate responses, targets or partitions without
+    /// hints, and entries that are out of order.
     pub fn handle(
         &mut self,
         now: Duration,
@@ -157,7 +160,7 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         self.go_on(unix_ms, out);
     }
 
-    /// Says what is to be done by now; too early, nothing.
+    /// Appends the effects that are due by `now`. An early call has no effect.
     pub fn handle_timeout(
         &mut self,
         now: Duration,
@@ -168,8 +171,8 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         self.go_on(unix_ms, out);
     }
 
-    /// When to call [`handle_timeout`](Hints::handle_timeout), which may be at once; `None` when
-    /// there is nothing to wait for. [`take`](Hints::take) can make it earlier. Costs as much as an
+    /// Returns when to call [`handle_timeout`](Hints::handle_timeout), possibly immediately, or
+    /// `None` if no timer is needed. [`take`](Hints::take) can move it earlier. Costs as much as an
     /// input.
     pub fn next_timeout(&self) -> Option<Duration> {
         let look = self.look.then_some(self.now);
@@ -180,7 +183,7 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         [look, sweep, throttled, targets].into_iter().flatten().min()
     }
 
-    /// The targets that have hints, in order. Costs O(partitions) for each.
+    /// Summarises each target that has hints, in target order. Costs O(partitions) per target.
     pub fn summaries(&self) -> impl Iterator<Item = Summary<T>> {
         let with_any = self.targets.iter().filter(|(_, it)| it.sums().count > 0);
         with_any.map(|(target, it)| {
@@ -189,12 +192,12 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         })
     }
 
-    /// The bytes of all hints.
+    /// Total size of all hints.
     pub fn bytes(&self) -> u64 {
         self.sums.bytes
     }
 
-    /// The number of all hints.
+    /// Total number of hints.
     pub fn len(&self) -> u64 {
         self.sums.count
     }
@@ -204,9 +207,9 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         self.sums.count == 0
     }
 
-    /// What became dirty since the last call, each once, in order: a spare hint was refused or
-    /// dropped, and the target lacks the write unless it learns it by comparing its replica with
-    /// another.
+    /// Returns the (target, partition) pairs that became dirty since the last call, sorted and
+    /// deduplicated. Dirty means that a best-effort hint was rejected or dropped, so the target is
+    /// missing a write until anti-entropy repairs it.
     pub fn take_dirty(&mut self) -> Vec<(T, P)> {
         core::mem::take(&mut self.dirty).into_iter().collect()
     }
@@ -248,7 +251,7 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         }
     }
 
-    /// The first target after the one whose turn was last, in a circle, that has something to send.
+    /// Returns the next target, in round-robin order, that has a hint to send.
     fn next_turn(&self) -> Option<T> {
         let mut behind =
             self.turn.as_ref().map(|turn| self.targets.range((Excluded(turn), Unbounded)));
@@ -273,8 +276,8 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         self.change(&target, change);
     }
 
-    /// Changes a target, if there is one, and with it the sums. A target that is down and has no
-    /// hints is removed.
+    /// Updates a target, if it exists, and the totals. Removes a target that is down and has no
+    /// hints.
     fn change(&mut self, target: &T, change: impl FnOnce(&mut Target<P>)) {
         let Some(it) = self.targets.get_mut(target) else { return };
         let before = *it.sums();
@@ -289,7 +292,7 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
 
 #[cfg(test)]
 impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
-    /// Every sum is that of its parts, and no more numbers are in memory than promised.
+    /// Asserts that the totals match their parts and that the memory bounds hold.
     pub(crate) fn assert_consistent(&self) {
         let mut sums = Sums::default();
         for it in self.targets.values() {

@@ -1,79 +1,79 @@
-//! The words exchanged with the caller: what it asks and is answered, what it tells, what it is to
-//! do.
+//! The inputs and effects exchanged with the caller.
 //!
-//! It owns no behaviour, and no payload: keys and records stay with the caller.
+//! They carry no payload: keys and records stay with the caller.
 
 use alloc::vec::Vec;
 
 use crate::Seq;
 
-/// What a hint is good for.
+/// Whether a hint counted towards the write quorum.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum Kind {
-    /// It stood in for a replica and was counted towards W: somebody was told that the write is
-    /// safe because of it. Never dropped, only delivered.
+    /// A counted hint. It counted towards W in a sloppy quorum, so an acknowledged write depends on
+    /// it. It is never dropped.
     Owed,
-    /// W true replicas hold the write; the hint only spares the target a comparison of replicas
-    /// later. Dropped when it is too old.
+    /// A best-effort hint. W replicas already have the write, and the hint only saves the target an
+    /// anti-entropy repair. It is dropped when it expires.
     Spare,
 }
 
-/// The answer of [`Hints::take`](crate::Hints::take).
+/// The result of [`Hints::take`](crate::Hints::take).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub enum Taken {
-    /// Keep it under this number.
+    /// Store the hint under this sequence number.
     New(Seq),
-    /// There is no room.
+    /// The hint is rejected, usually because the size limit is reached.
     Refused,
 }
 
-/// What has happened.
+/// An event reported by the caller.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Input<T, P> {
-    /// At start: a hint that a process before this one kept. Each is to be reported once; if a hint
-    /// is reported twice, counters are too high until its partition has been read to the end.
+    /// Reports a hint stored by a previous process, at startup. Report each hint once; a duplicate
+    /// inflates the counters until its partition has been read to the end.
     Recovered {
-        /// For whom it is.
+        /// The hint's target.
         target: T,
-        /// The partition of its key.
+        /// The partition of the hint's key.
         partition: P,
-        /// The hint's number.
+        /// The hint's sequence number.
         seq: Seq,
-        /// How large it is.
+        /// The hint's size.
         bytes: u32,
-        /// What it is good for.
+        /// The hint's kind.
         kind: Kind,
     },
-    /// The target can be reached (again). Until this is said, it cannot.
+    /// The target is reachable. Targets are down until this is reported.
     Up(T),
-    /// The target cannot be reached. What is in flight fails by [`Input::Failed`], or is delivered
-    /// after all.
+    /// The target is unreachable. Hints in flight still get a response, either [`Input::Failed`] or
+    /// a late delivery.
     Down(T),
-    /// The target will never be one again. Its hints are not counted any more, and answers about
-    /// them are ignored; their rows, and what is owed by them, are the caller's to move.
+    /// The target was removed permanently. Its hints are no longer counted, and responses about
+    /// them are ignored. The caller must deal with the stored hints, and hand off the counted ones.
     Forgotten(T),
-    /// The answer to [`Effect::Read`]: rows in ascending order. Rows may become visible to reads
-    /// late, but only in the order of their numbers; a row that was visible has to stay until the
+    /// The response to [`Effect::Read`]: index entries in ascending order. Entries may become
+    /// visible to reads late, but only in sequence order. A visible entry must remain until its
     /// hint is delivered or dropped.
     Page {
         /// As in the effect.
         target: T,
         /// As in the effect.
         partition: P,
-        /// At most as many as asked for, each with its size.
+        /// At most the requested number of entries, each with the hint's size and kind.
         rows: Vec<(Seq, u32, Kind)>,
-        /// Whether there are more behind the last.
+        /// Whether more entries follow the last one.
         more: bool,
     },
-    /// The answer to [`Effect::Read`] that could not be done.
+    /// An [`Effect::Read`] failed.
     PageFailed {
         /// As in the effect.
         target: T,
         /// As in the effect.
         partition: P,
     },
-    /// An answer to [`Effect::Send`]: the hint is durable at the target. To [`Effect::Drop`]: done.
-    /// Either way the caller is erasing its rows. Also right when there was no such hint.
+    /// After [`Effect::Send`]: the hint is durable on the target. After [`Effect::Drop`]: the hint
+    /// was dropped. In both cases the caller deletes its entries. This is also the response if the
+    /// hint does not exist.
     Delivered {
         /// As in the effect.
         target: T,
@@ -82,9 +82,9 @@ pub enum Input<T, P> {
         /// As in the effect.
         seq: Seq,
     },
-    /// An answer to [`Effect::Send`]: it was delivered, but a newer write had merged into it
-    /// meanwhile, so that it stays and must be sent again. To [`Effect::Drop`]: it has become owed
-    /// meanwhile, and stays.
+    /// After [`Effect::Send`]: the hint was delivered, but a newer write merged into it meanwhile,
+    /// so it must be sent again. After [`Effect::Drop`]: the hint has become a counted hint
+    /// meanwhile, and is kept.
     Changed {
         /// As in the effect.
         target: T,
@@ -93,7 +93,7 @@ pub enum Input<T, P> {
         /// As in the effect.
         seq: Seq,
     },
-    /// An answer to [`Effect::Send`] or [`Effect::Drop`]: it was not done, as far as is known.
+    /// An [`Effect::Send`] or [`Effect::Drop`] failed, or is not known to have succeeded.
     Failed {
         /// As in the effect.
         target: T,
@@ -104,56 +104,55 @@ pub enum Input<T, P> {
     },
 }
 
-/// What the caller has to do, in the order given.
+/// An action for the caller. Execute effects in order.
 #[derive(Clone, PartialEq, Eq, Debug, Hash)]
 pub enum Effect<T, P> {
-    /// Read order rows of this partition. To be answered with [`Input::Page`] or
-    /// [`Input::PageFailed`].
+    /// Read a partition's index entries. Respond with [`Input::Page`] or [`Input::PageFailed`].
     Read {
         /// The target whose hints are read.
         target: T,
-        /// Which of them.
+        /// The partition to read.
         partition: P,
-        /// Only rows after this number; all when it is `None`.
+        /// Read entries after this sequence number, or from the start if `None`.
         after: Option<Seq>,
-        /// At most so many rows.
+        /// Maximum number of entries.
         limit: usize,
     },
-    /// Send this hint to the target. To be answered with [`Input::Delivered`], [`Input::Changed`]
-    /// or [`Input::Failed`].
+    /// Send a hint to its target. Respond with [`Input::Delivered`], [`Input::Changed`] or
+    /// [`Input::Failed`].
     Send {
         /// The target that gets the hint.
         target: T,
-        /// The partition of its key.
+        /// The partition of the hint's key.
         partition: P,
-        /// The hint's number.
+        /// The hint's sequence number.
         seq: Seq,
     },
-    /// Erase it undelivered: it is spare and too old. (target, partition) is dirty now. To be
-    /// answered like [`Effect::Send`]: with [`Input::Changed`], and without erasing anything, if
-    /// the caller knows that the hint has become owed, which a row read before that does not show.
+    /// Delete an expired best-effort hint without delivering it. (target, partition) is now dirty.
+    /// Respond as for [`Effect::Send`]. If the hint has become a counted hint since its entry was
+    /// read, keep it and respond with [`Input::Changed`].
     Drop {
         /// The target whose hint is dropped.
         target: T,
-        /// The partition of its key.
+        /// The partition of the hint's key.
         partition: P,
-        /// The hint's number.
+        /// The hint's sequence number.
         seq: Seq,
     },
 }
 
-/// What is kept for one target.
+/// Statistics of one target's hints.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Hash)]
 pub struct Summary<T> {
     /// The target that these hints are for.
     pub target: T,
-    /// How many hints.
+    /// Number of hints.
     pub count: u64,
-    /// How large they are together.
+    /// Total size of the hints.
     pub bytes: u64,
-    /// How many of them are owed.
+    /// Number of counted hints ([`Kind::Owed`]).
     pub owed: u64,
-    /// The oldest; while hints are delivered, a number between the last one sent and the next one,
-    /// which is not read yet. `None` when there are none.
+    /// The oldest hint's sequence number, or `None` if there are no hints. During replay it may be
+    /// a lower bound, between the last hint sent and the next unread one.
     pub oldest: Option<Seq>,
 }

@@ -1,22 +1,22 @@
-//! Hinted handoff: which missed writes a node keeps for an absent replica, and when it sends them.
+//! Hinted handoff: decides which missed writes a node stores for an unavailable replica, and when
+//! to replay them.
 //!
-//! A node (the *holder*) keeps, durably, what an absent replica (the *target*) has missed.
-//! [`Hints`] decides and counts: whether one more hint is taken, in which order the hints of a
-//! target are read back and sent once it returns, how fast, and when one is dropped. It
-//! deliberately owns no record, key, row, clock or socket: the caller stores the hints, carries out
-//! each [`Effect`] and hands back each [`Input`].
+//! A node durably stores the writes that an unavailable replica (the *target*) has missed.
+//! [`Hints`] decides whether to accept a hint, in which order and how fast to replay a target's
+//! hints when it returns, and when to drop a hint. It holds no records or keys, and has no clock or
+//! socket: the caller stores the hints, executes each [`Effect`] and reports each [`Input`].
 //!
-//! Everything here is deterministic; time is an argument, twice: as a [`core::time::Duration`]
-//! since an epoch of the caller's choice that never goes back, for waiting, and in milliseconds of
-//! the Unix epoch, for the age of hints, which must survive a restart.
+//! The crate is deterministic, and takes two kinds of time as arguments. A monotonic
+//! [`core::time::Duration`] since an epoch of the caller's choice drives timers. Unix time in
+//! milliseconds gives the age of hints, which must survive a restart.
 //!
-//! | what | where |
+//! | Topic | Types |
 //! |---|---|
-//! | the machine | [`Hints`] |
-//! | what it answers, is told, and wants | [`Taken`]; [`Input`]; [`Effect`] |
-//! | what is known of a hint | [`Seq`], [`Kind`] |
-//! | what is known of a target | [`Summary`] |
-//! | its settings | [`Config`] |
+//! | state machine | [`Hints`] |
+//! | admission results, inputs and effects | [`Taken`]; [`Input`]; [`Effect`] |
+//! | hint attributes | [`Seq`], [`Kind`] |
+//! | per-target statistics | [`Summary`] |
+//! | settings | [`Config`] |
 //!
 #![doc = include_str!("../README.md")]
 #![no_std]

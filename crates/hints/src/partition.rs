@@ -1,23 +1,23 @@
-//! [`Partition`]: the counters of one (target, partition), and how far its rows were read. It does
-//! not know which of the hints are in memory, only how many.
+//! [`Partition`]: the counters and read cursors of one (target, partition). It tracks how many
+//! hints are in memory, but not which.
 
 use core::time::Duration;
 
 use crate::{Kind, Seq};
 
-/// Sums over some hints. Every change saturates: what a caller says twice, or a number that is out
-/// of all proportion, makes a sum wrong and not the machine.
+/// Totals over a set of hints. All arithmetic saturates, so duplicate or absurd input skews a total
+/// but cannot cause a panic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sums {
-    /// How many hints there are.
+    /// Number of hints.
     pub(crate) count: u64,
-    /// How large they are.
+    /// Total size of the hints.
     pub(crate) bytes: u64,
-    /// How many of them are owed.
+    /// Number of counted hints.
     pub(crate) owed: u64,
-    /// How many of them are held in memory: read, and not delivered or dropped yet.
+    /// Number of hints in memory: read, but not yet delivered or dropped.
     pub(crate) held: u64,
-    /// Partitions with more rows behind the last one read than `count` says.
+    /// Number of partitions with more unread entries than `count` accounts for.
     pub(crate) uncounted: u64,
 }
 
@@ -31,7 +31,7 @@ impl Sums {
         self.count > self.held || self.uncounted > 0
     }
 
-    /// These sums after a part of them changed.
+    /// Updates the totals after one of their parts changed from `before` to `after`.
     pub(crate) fn replace(&mut self, before: Sums, after: Sums) {
         let replaced =
             |sum: u64, before: u64, after: u64| sum.saturating_sub(before).saturating_add(after);
@@ -42,7 +42,7 @@ impl Sums {
         self.uncounted = replaced(self.uncounted, before.uncounted, after.uncounted);
     }
 
-    /// One more hint, which is held in memory.
+    /// Adds a hint that is held in memory.
     pub(crate) fn hold(&mut self, bytes: u32, kind: Kind) {
         self.add(bytes, kind);
         self.held = self.held.saturating_add(1);
@@ -55,34 +55,33 @@ impl Sums {
     }
 }
 
-/// When counted hints were first not found.
+/// When reads first failed to find hints that are in the totals, and when to read again.
 #[derive(Clone, Copy, Debug)]
 struct Missing {
     since: Duration,
     again_at: Duration,
 }
 
-/// How long hints that this process took may be invisible to reads before they are taken to be
-/// lost.
+/// How long a hint accepted by this process may be invisible to reads before it is considered lost.
 const VISIBLE_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Partition {
     pub(crate) sums: Sums,
-    /// Every row at or before this was read for delivery: it is held in memory, or gone for good.
+    /// Every entry up to here has been read for replay, and is in memory or deleted.
     pub(crate) cursor: Option<Seq>,
-    /// Every row at or before this that is spare is held in memory, or gone for good.
+    /// Every best-effort entry up to here is in memory or deleted.
     pub(crate) swept: Option<Seq>,
-    /// At or before this, the sweep that is under way has nothing more to do.
+    /// The current sweep has finished with all entries up to here.
     pub(crate) looked: Option<Seq>,
-    /// Whether this process took one of the hints. Its rows may not be visible yet.
+    /// Whether this process accepted one of the hints, whose entries may not be visible yet.
     taken: bool,
     missing: Option<Missing>,
 }
 
 impl Partition {
-    /// A partition about to get `first`, which is its only hint. Rows before it, which may still be
-    /// seen on their way out, are none of its.
+    /// Creates a partition whose only hint will be `first`. Earlier entries, which may still be
+    /// visible while they are being deleted, are skipped.
     pub(crate) fn new(first: Seq) -> Self {
         let cursor = first.before();
         Self {
@@ -120,7 +119,7 @@ impl Partition {
         }
     }
 
-    /// A hint is held in memory from now on; one that nobody had counted is counted.
+    /// Marks a hint as held in memory, and adds it to the totals if they did not include it.
     pub(crate) fn hold(&mut self, bytes: u32, kind: Kind) {
         if self.sums.held == self.sums.count {
             self.sums.add(bytes, kind);
@@ -128,7 +127,7 @@ impl Partition {
         self.sums.held += 1;
     }
 
-    /// A hint that was held in memory is gone for good.
+    /// Removes a hint that was held in memory.
     pub(crate) fn gone(&mut self, bytes: u32, kind: Kind) {
         let sums = &mut self.sums;
         sums.held = sums.held.saturating_sub(1);
@@ -137,9 +136,9 @@ impl Partition {
         sums.owed = sums.owed.saturating_sub(u64::from(kind == Kind::Owed)).min(sums.count);
     }
 
-    /// The last row is read. What is counted and was not found either is not visible yet, and is
-    /// read for once more after a while, or does not exist: then the counters become `held`, the
-    /// sums over what is in memory.
+    /// Handles the end of the index. Hints that are in the totals but were not found are either not
+    /// visible yet, and are read again later, or do not exist. In the latter case the totals are
+    /// reset to `held`, the totals of the hints in memory.
     pub(crate) fn ended(
         &mut self,
         now: Duration,
@@ -160,7 +159,8 @@ impl Partition {
         }
     }
 
-    /// When its rows can be read, if it has any that were not: at once, unless they were not found.
+    /// When to read the partition, if it has unread entries: immediately, unless the last read did
+    /// not find them.
     pub(crate) fn readable_at(&self) -> Option<Duration> {
         self.sums.unread().then(|| self.missing.map_or(Duration::ZERO, |missing| missing.again_at))
     }

@@ -1,42 +1,41 @@
-//! [`Seq`]: the number of a hint, which orders it and dates it. Minting the next one is here as
-//! well.
+//! [`Seq`]: a hint's sequence number, which also encodes its creation time.
 
-/// How many of the lower bits are a counter.
+/// Number of low bits used for the counter.
 const COUNTER_BITS: u32 = 20;
 
-/// The number of a hint. Later hints of one [`Hints`](crate::Hints) have larger numbers.
+/// A hint's sequence number. Later hints of one [`Hints`](crate::Hints) have larger numbers.
 ///
-/// The upper 44 bits are the milliseconds since the Unix epoch at which the hint was kept, the
-/// lower 20 a counter. When the wall clock goes back, or more than a million hints are kept in a
-/// millisecond, numbers go on rising by one: the order is exact, the date at least about right.
+/// The upper 44 bits are the creation time in Unix milliseconds, and the lower 20 a counter. If the
+/// wall clock goes back, or more than a million hints arrive in one millisecond, numbers keep
+/// increasing by one: the order is exact, and the time approximate.
 ///
-/// Written as eight bytes in big-endian order, numbers sort as they should in a store.
+/// Encoded as eight big-endian bytes, sequence numbers sort correctly in a store.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Hash)]
 pub struct Seq(pub u64);
 
 impl Seq {
-    /// When the hint was kept, in milliseconds since the Unix epoch.
+    /// The hint's creation time, in milliseconds since the Unix epoch.
     pub fn unix_ms(self) -> u64 {
         self.0 >> COUNTER_BITS
     }
 
-    /// The first number of that millisecond. Times after the year 2527 count as the last that fits.
+    /// The first number of a millisecond. Times after the year 2527 are clamped.
     pub(crate) fn first_of(unix_ms: u64) -> Self {
         Self(unix_ms.min(u64::MAX >> COUNTER_BITS) << COUNTER_BITS)
     }
 
-    /// The number to be minted after `last`; `None` when there is none left.
+    /// The number to assign after `last`, or `None` if the numbers are exhausted.
     pub(crate) fn next(last: Option<Self>, unix_ms: u64) -> Option<Self> {
         let first = Self::first_of(unix_ms);
         last.map_or(Some(first), |last| Some(first.max(Self(last.0.checked_add(1)?))))
     }
 
-    /// The number before this one; `None` when it is the first.
+    /// The preceding number, or `None` for 0.
     pub(crate) fn before(self) -> Option<Self> {
         self.0.checked_sub(1).map(Self)
     }
 
-    /// The number after `this`; the last number has none and is its own.
+    /// The number after `this`, saturating at the maximum.
     pub(crate) fn after(this: Option<Self>) -> Self {
         this.map_or(Self(0), |this| Self(this.0.saturating_add(1)))
     }

@@ -1,7 +1,6 @@
-//! [`Target`]: the hints of one target: what is counted, what is held in memory, and what is in
-//! flight. Reading rows is in `read`, whose turn it is and when the target is left alone in `turn`,
-//! dropping what is too old while it cannot be sent to in `sweep`. It does not know the other
-//! targets, nor how fast they may be sent to together.
+//! [`Target`]: one target's totals, in-memory hints and in-flight hints. `read` loads index
+//! entries, `turn` schedules sends and backoff, and `sweep` drops expired hints while the target is
+//! unavailable. Scheduling and rate limiting across targets are in `hints.rs`.
 
 mod read;
 mod sweep;
@@ -18,15 +17,15 @@ pub(crate) use turn::Act;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Sent under this attempt, and not answered.
+    /// Sent in this attempt; awaiting the response.
     Sent(u64),
-    /// To be dropped, and not answered.
+    /// Being dropped; awaiting the response.
     Dropping,
-    /// Failed or changed, or found to be too old: its turn comes before that of any row not read.
+    /// Failed, changed or found expired. Processed before any new entry.
     Waiting,
 }
 
-/// A hint held in memory that has left the page.
+/// An in-memory hint that has been taken from the page.
 #[derive(Clone, Copy, Debug)]
 struct Open {
     bytes: u32,
@@ -34,26 +33,27 @@ struct Open {
     state: State,
 }
 
-/// Rows of one partition that were read, and whose turn has not come.
+/// Entries of one partition that have been read but not yet processed.
 #[derive(Clone, Debug)]
 struct Page<P> {
     partition: P,
     rows: VecDeque<(Seq, u32, Kind)>,
-    /// Up to where the partition was read.
+    /// The last sequence number read.
     end: Seq,
 }
 
-/// A read that is not answered.
+/// An outstanding read.
 #[derive(Clone, Debug)]
 struct Reading<P> {
     partition: P,
     after: Option<Seq>,
     limit: usize,
-    /// Whether the rows are to be delivered, or only looked at for their age.
+    /// Whether the read is for a sweep rather than for replay.
     sweep: bool,
-    /// Whether a hint before `after` came to light meanwhile.
+    /// A hint at or before `after` was recovered meanwhile, so the result must be discarded.
     void: bool,
-    /// Hints that the rows may show as they were before a write merged in.
+    /// Hints that a write has merged into since the read started. The read may return their old
+    /// state.
     grown: BTreeMap<Seq, (u32, Kind)>,
 }
 
@@ -63,20 +63,22 @@ pub(crate) struct Target<P> {
     sums: Sums,
     partitions: BTreeMap<P, Partition>,
     open: BTreeMap<(P, Seq), Open>,
-    /// How many of `open` are waiting.
+    /// Number of hints in `open` that are `Waiting`.
     waiting: usize,
-    /// Hints that a sweep held, that turned out to be owed, and that were delivered before reading
-    /// came to where they stood: their rows may still be seen there.
+    /// Hints that a sweep loaded, that turned out to be counted, and that were delivered before the
+    /// replay cursor reached them. Reads may still return their entries.
     ahead: BTreeSet<(P, Seq)>,
     page: Option<Page<P>>,
     reading: Option<Reading<P>>,
-    /// Spare hints before this are to be dropped, although the target cannot be sent to.
+    /// The bound of the current sweep: best-effort hints before it are dropped, even though the
+    /// target is unavailable.
     sweep: Option<Seq>,
-    /// Until when it is left alone.
+    /// End of the current backoff.
     paused_until: Duration,
-    /// Failures in a row, of different attempts.
+    /// Number of consecutive failed attempts.
     failures: u32,
-    /// Tells failures of hints that were in flight together, which count once, from later ones.
+    /// Identifies the current attempt, so that hints that were in flight together count as one
+    /// failure.
     attempt: u64,
 }
 
@@ -106,7 +108,7 @@ impl<P: Ord + Clone> Target<P> {
         &self.sums
     }
 
-    /// The oldest hint as far as it is known.
+    /// The oldest hint's sequence number, or a lower bound for it.
     pub(crate) fn oldest(&self) -> Option<Seq> {
         let open = self.open.keys().map(|(_, seq)| *seq).min();
         let page = self.page.as_ref().and_then(|page| page.rows.front()).map(|row| row.0);
@@ -124,7 +126,7 @@ impl<P: Ord + Clone> Target<P> {
         let cursor =
             self.partitions.entry(partition.clone()).or_insert_with(|| Partition::new(seq)).cursor;
         if cursor >= Some(seq) {
-            // It lies before what was read: reading goes back to it.
+            // The hint is behind the cursor, so rewind.
             self.void_reads(&partition, seq);
         }
         self.change(&partition, |it| it.recover(seq, bytes, kind));
@@ -202,7 +204,8 @@ impl<P: Ord + Clone> Target<P> {
         }
     }
 
-    /// An answer came, and the hint waits. The state it had; `None` if there was nothing to answer.
+    /// Moves an in-flight hint to `Waiting` after a response. Returns its previous state, or `None`
+    /// if it was not in flight.
     fn land(&mut self, partition: &P, seq: Seq) -> Option<(State, &mut Open)> {
         let open = self
             .open
@@ -213,7 +216,7 @@ impl<P: Ord + Clone> Target<P> {
         Some((state, open))
     }
 
-    /// Forgets the rows whose turn has not come; they will be read again.
+    /// Discards the unprocessed entries of the page. They will be read again.
     fn drop_page(&mut self) {
         if let Some(page) = self.page.take() {
             let rows = page.rows.len() as u64;
@@ -232,8 +235,7 @@ impl<P: Ord + Clone> Target<P> {
         }
     }
 
-    /// Changes a partition, if there is one, and with it the sums. A partition without hints is
-    /// removed.
+    /// Updates a partition, if it exists, and the totals. Removes a partition without hints.
     fn change(&mut self, partition: &P, change: impl FnOnce(&mut Partition)) {
         let Some(it) = self.partitions.get_mut(partition) else { return };
         let before = it.sums;

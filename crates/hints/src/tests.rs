@@ -1,4 +1,5 @@
-//! Behaviour of the whole machine: examples for every rule, and random runs against a model store.
+//! Tests of the whole state machine: an example for each rule, and random runs against a model
+//! store.
 
 mod admission;
 mod counting;
@@ -19,7 +20,7 @@ fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// A machine whose clocks agree: its time is the wall clock's.
+/// A state machine whose monotonic and wall clocks are equal.
 struct Bench {
     hints: Hints<char, u8>,
     now: u64,
@@ -33,11 +34,11 @@ impl Bench {
     fn take(&mut self, target: char, partition: u8, bytes: u32, kind: Kind) -> Seq {
         match self.hints.take(self.now, target, partition, bytes, kind) {
             Taken::New(seq) => seq,
-            Taken::Refused => panic!("there is room for a hint for {target:?}"),
+            Taken::Refused => panic!("the hint for {target:?} was rejected"),
         }
     }
 
-    /// Takes so many owed hints of ten bytes.
+    /// Adds `count` counted hints of 10 bytes each.
     fn owed(&mut self, target: char, partition: u8, count: usize) -> Vec<Seq> {
         (0..count).map(|_| self.take(target, partition, 10, Kind::Owed)).collect()
     }
@@ -57,7 +58,7 @@ impl Bench {
         out
     }
 
-    /// Answers a read with owed hints of ten bytes.
+    /// Responds to a read with counted hints of 10 bytes each.
     fn rows(&mut self, target: char, partition: u8, seqs: &[Seq], more: bool) -> Effects {
         let rows = seqs.iter().map(|seq| (*seq, 10, Kind::Owed)).collect();
         self.tell(Input::Page { target, partition, rows, more })

@@ -1,4 +1,4 @@
-//! Finding the parts in which two sides differ.
+//! The Merkle tree exchange, which finds the hash ranges in which two replicas differ.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -6,84 +6,85 @@ use alloc::vec::Vec;
 use crate::part::{FAN_OUT, Part};
 use crate::tree::Tree;
 
-/// Who gets what the other lacks.
+/// The direction in which data is repaired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Direction {
-    /// The other side gets what this one holds.
+    /// Send local data to the peer.
     Push,
-    /// This side gets what the other one holds.
+    /// Fetch the peer's data.
     Pull,
-    /// Both.
+    /// Both directions.
     PushPull,
 }
 
-/// What one side asks about a part of a tree. `T` names the tree, so that one message can ask about
-/// many.
+/// A query about one hash range of a tree. `T` identifies the tree, so that one message can cover
+/// many trees.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question<T> {
     /// The tree.
     pub tree: T,
-    /// The part of it.
+    /// The hash range.
     pub part: Part,
-    /// What the asker has there.
+    /// The sender's hashes for the range.
     pub mine: Mine,
 }
 
-/// What the asker has in a part.
+/// The sender's hashes for a range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mine {
-    /// The sum of it: do both hold the same?
+    /// The range's 64-bit hash. Asks whether the peer's is equal.
     Sum(u64),
-    /// 16 bits of each sum of the 4 or 16 parts that lie one or two levels below: which differ?
+    /// A 16-bit fingerprint of each of the 4 or 16 subranges one or two levels down. Asks which of
+    /// them differ.
     Checks(Vec<u16>),
 }
 
-/// The answer to one [`Question`].
+/// The response to one [`Question`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// Both hold the same.
+    /// The hashes are equal.
     Same,
-    /// They differ, and no more is known.
+    /// The hashes differ, and no finer information is available.
     Differs,
-    /// They differ, and these are 16 bits of each sum of the 4 or 16 parts that lie one or two
-    /// levels below.
+    /// The hashes differ. Contains a 16-bit fingerprint of each of the 4 or 16 subranges one or two
+    /// levels down.
     Checks(Vec<u16>),
-    /// These of the smaller parts differ, the first being the lowest bit.
+    /// A bitmask of the subranges that differ, with the first in the lowest bit.
     Parts(u16),
-    /// There is no such tree, or not yet.
+    /// The tree does not exist, or is not built yet.
     Unknown,
 }
 
-/// What is to be done next.
+/// The next action for the caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step<T> {
-    /// Ask the other side, and hand its answers to [`Comparison::answered`].
+    /// Send these queries to the peer, and pass its responses to [`Comparison::answered`].
     Ask(Vec<Question<T>>),
-    /// This part differs: have the other side send what is not in this side's
-    /// [`Listing`](crate::Listing).
+    /// This range differs. Send the local [`Listing`](crate::Listing), so that the peer can send
+    /// the entries that it is missing.
     Pull(T, Part),
-    /// This part differs: ask for the other side's [`Listing`](crate::Listing), and send what is
-    /// not in it.
+    /// This range differs. Fetch the peer's [`Listing`](crate::Listing), and send the entries that
+    /// it is missing.
     Push(T, Part),
-    /// One of the sides has no such tree, or not yet.
+    /// One side does not have this tree, or has not built it yet.
     Unknown(T),
 }
 
-/// One side's comparison of its trees with another's. The other side needs no state: it calls
+/// The initiator's state while comparing its trees with a peer's. The peer is stateless and calls
 /// [`answer`].
 ///
-/// Two sums of 64 bits that are equal mean that both sides hold the same. On the way down only 16
-/// bits of each are compared, which are others for each `salt`, so a difference can be overlooked.
-/// Compare once more when you have exchanged what was found, until [`is_same`](Self::is_same).
+/// Equal 64-bit hashes are taken to mean equal contents. The descent compares only 16-bit
+/// fingerprints, which depend on `salt`, so it can miss a difference. After repairing the ranges
+/// found, compare again until [`is_same`](Self::is_same).
 #[derive(Clone, Debug)]
 pub struct Comparison<T> {
     direction: Direction,
-    /// What is to be asked.
+    /// Ranges still to query.
     open: VecDeque<Open<T>>,
-    /// What was asked and is not answered; of checks, how many levels below the part they were.
+    /// Outstanding queries, each with the depth of its fingerprints below the range.
     asked: Vec<(Open<T>, u8)>,
     found: VecDeque<Step<T>>,
-    /// Of the last questions.
+    /// The salt of the last queries.
     salt: u64,
     is_same: bool,
 }
@@ -92,15 +93,14 @@ pub struct Comparison<T> {
 struct Open<T> {
     tree: T,
     part: Part,
-    /// Whether it differs, as far as is known, and its parts are asked about.
+    /// Whether the range is known to differ, so that the query is about its subranges.
     differs: bool,
 }
 
-/// How many levels a question goes down at once.
+/// Number of levels that one query descends.
 const STEP: u8 = 2;
 
-/// Answers another side's questions: the first answer belongs to the first question. `salt` is the
-/// one that they were asked with.
+/// Responds to a peer's queries, in order. `salt` must be the salt that the peer used.
 pub fn answer<'a, T>(
     questions: &[Question<T>],
     salt: u64,
@@ -116,7 +116,7 @@ pub fn answer<'a, T>(
                 checks.map_or(Answer::Differs, Answer::Checks)
             }
             Mine::Checks(theirs) => {
-                // It is coarser, or nobody asks like that.
+                // `Differs` if this tree is too coarse, or the number of fingerprints is invalid.
                 differing(tree, question.part, theirs, salt).map_or(Answer::Differs, Answer::Parts)
             }
         }
@@ -124,8 +124,8 @@ pub fn answer<'a, T>(
     questions.iter().map(one).collect()
 }
 
-/// Which of the parts below a part differ from what these checks tell; none if the tree does not
-/// tell them apart.
+/// Returns a bitmask of the subranges whose fingerprints differ from `theirs`, or `None` if the
+/// tree cannot resolve them.
 fn differing(tree: &Tree, part: Part, theirs: &[u16], salt: u64) -> Option<u16> {
     let finer = if theirs.len() == FAN_OUT { 1 } else { STEP };
     let mine = tree.checks(part, finer, salt).filter(|mine| mine.len() == theirs.len())?;
@@ -134,22 +134,22 @@ fn differing(tree: &Tree, part: Part, theirs: &[u16], salt: u64) -> Option<u16> 
 }
 
 impl<T: Clone> Comparison<T> {
-    /// Compares these parts of these trees: [`Part::WHOLE`] as a rule.
+    /// Starts a comparison of the given ranges of the given trees, usually [`Part::WHOLE`].
     pub fn new(direction: Direction, parts: impl IntoIterator<Item = (T, Part)>) -> Self {
         let open = parts.into_iter().map(|(tree, part)| Open { tree, part, differs: false });
         let (open, asked, found) = (open.collect(), Vec::new(), VecDeque::new());
         Self { direction, open, asked, found, salt: 0, is_same: true }
     }
 
-    /// Whether both sides were found to hold the same, as far as they were compared.
+    /// Whether all ranges compared so far are equal.
     #[must_use]
     pub fn is_same(&self) -> bool {
         self.is_same
     }
 
-    /// What is to be done next; none when all is. `tree` gives this side's trees, and a message has
-    /// at most so many questions. The other side must be told the `salt`; draw another for each
-    /// message, a counter will do. Questions that were not answered are asked again.
+    /// Returns the next step, or `None` when the comparison is finished. `tree` looks up the local
+    /// trees, and `most` limits the queries per message. Use a new `salt` for each message (a
+    /// counter is sufficient), and send it to the peer. Queries without a response are repeated.
     pub fn next<'a>(
         &mut self,
         tree: impl Fn(&T) -> Option<&'a Tree>,
@@ -183,18 +183,18 @@ impl<T: Clone> Comparison<T> {
                     questions.push(Question { tree, part, mine });
                     self.asked.push((open, finer));
                 }
-                // What cannot be told apart any more counts as different.
+                // A range that cannot be subdivided is reported as different.
                 None => self.differs(open.tree, open.part),
             }
         }
         if questions.is_empty() { self.found.pop_front() } else { Some(Step::Ask(questions)) }
     }
 
-    /// The other side has answered the questions of the last [`Step::Ask`]. What it left out is
-    /// asked again, and a second answer is ignored.
+    /// Handles the peer's responses to the last [`Step::Ask`]. Queries without a response are
+    /// repeated, and a duplicate response is ignored.
     ///
-    /// Answers to earlier questions must not come here, however late: they would be taken for
-    /// answers to the last ones, and could hide a difference.
+    /// Never pass in late responses to earlier queries: they would be matched with the last
+    /// queries, and could hide a difference.
     pub fn answered<'a>(&mut self, answers: &[Answer], tree: impl Fn(&T) -> Option<&'a Tree>) {
         let mut asked = core::mem::take(&mut self.asked);
         let unanswered = asked.split_off(answers.len().min(asked.len()));
@@ -234,15 +234,15 @@ impl<T: Clone> Comparison<T> {
         }
     }
 
-    /// These of the parts below a part differ.
+    /// Descends into the subranges that are set in the bitmask `parts`.
     fn go_down(&mut self, own: &Tree, open: &Open<T>, finer: u8, parts: u16) {
         let below = (0..).zip(open.part.below(finer)).filter(|(at, _)| parts >> at & 1 == 1);
         for (_, part) in below {
-            // This side knows no more of a bucket.
+            // A leaf bucket cannot be subdivided.
             if part.level() >= own.level() {
                 self.differs(open.tree.clone(), part);
             } else {
-                // Down first, or all parts of a level would wait here.
+                // Depth first, or the queue would grow to a whole level.
                 self.open.push_front(Open { tree: open.tree.clone(), part, differs: true });
             }
         }

@@ -1,22 +1,22 @@
-//! Keys and versions as numbers. They depend on a secret, so that nobody who does not know it can
-//! choose keys whose sums cancel out.
+//! Keyed hashes of keys and versions. Without the secret, an attacker cannot choose keys whose
+//! hashes cancel out.
 
 use core::fmt;
 
 use siphasher::sip::SipHasher13;
 
-/// What both sides hash with. Sums of different secrets cannot be compared.
+/// The hash key that both sides share. Hashes made with different secrets are not comparable.
 #[derive(Clone)]
 pub struct Secret {
     keys: SipHasher13,
     versions: [u64; 2],
 }
 
-/// A key, hashed. It decides where in a tree the key belongs.
+/// A key's hash, which determines its bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyHash(pub(crate) u64);
 
-/// A key at a version, hashed: what a tree sums up.
+/// The hash of a key and its version: the element of a [`Tree`](crate::Tree).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Item {
     pub(crate) key: KeyHash,
@@ -24,7 +24,7 @@ pub struct Item {
 }
 
 impl Secret {
-    /// A secret of 16 random bytes, the same on both sides.
+    /// Creates a secret from 16 random bytes, which must be the same on both sides.
     #[must_use]
     pub fn new(secret: &[u8; 16]) -> Self {
         let keys = SipHasher13::new_with_key(secret);
@@ -35,15 +35,17 @@ impl Secret {
     #[must_use]
     pub fn key(&self, key: &[u8]) -> KeyHash {
         let hash = self.keys.hash(key);
-        // With the hash of its own constant a version would fold to nothing.
+        // If the key's hash equalled one of the version constants, the digest could collapse to
+        // zero.
         let is_constant = self.versions.contains(&hash);
         KeyHash(if is_constant { hash.rotate_left(32) } else { hash })
     }
 
-    /// Hashes a key at a version: any bytes that are the same where the content is.
+    /// Hashes a key and its version. The version can be any bytes that are equal for equal
+    /// contents.
     ///
-    /// The version is folded into the hash of its key, which nobody can foresee. So a key that is
-    /// written again costs one hash, not three.
+    /// The version is folded into the key's unpredictable hash, so overwriting a key costs one
+    /// SipHash instead of three.
     #[must_use]
     pub fn item(&self, key: KeyHash, version: &[u8]) -> Item {
         let [first, last] = self.versions;
@@ -64,7 +66,8 @@ fn fold_in(digest: u64, block: &[u8; 16], secret: u64) -> u64 {
     fold(digest ^ block as u64, secret ^ (block >> 64) as u64)
 }
 
-/// The two halves of a product, added up: each of its bits depends on all of both numbers.
+/// A folded multiply: the XOR of the two halves of the 128-bit product, which mixes all bits of
+/// both inputs.
 fn fold(a: u64, b: u64) -> u64 {
     let product = u128::from(a) * u128::from(b);
     product as u64 ^ (product >> 64) as u64
@@ -77,7 +80,7 @@ impl fmt::Debug for Secret {
 }
 
 impl Item {
-    /// The key of the item.
+    /// The hash of the item's key.
     #[must_use]
     pub fn key(&self) -> KeyHash {
         self.key

@@ -1,15 +1,16 @@
-//! Anti-entropy: finds out where two replicas differ, with little talk.
+//! Anti-entropy with Merkle trees: finds where two replicas differ, using little traffic.
 //!
-//! Each side keeps a [`Tree`] of what it holds. A [`Comparison`] asks the other side for sums of
-//! ever smaller parts of the key space, until it knows which parts differ. Of these a [`Listing`]
-//! tells in a few bytes a key what one side holds, and the other side sends what that one lacks.
+//! Each replica maintains a [`Tree`] of its keys. A [`Comparison`] exchanges the hashes of
+//! successively smaller hash ranges ([`Part`]s) until it has found the ranges that differ. For each
+//! of those, one side sends a [`Listing`] with a few bytes per key, and the other side sends the
+//! entries that are missing or outdated.
 //!
-//! | what | where |
+//! | Topic | Types |
 //! |---|---|
-//! | keys and versions as numbers that nobody outside can foresee | [`Secret`], [`KeyHash`], [`Item`] |
-//! | what a side holds, summed up | [`Tree`], [`Part`] |
-//! | finding the parts that differ | [`Comparison`], [`Question`], [`Answer`], [`answer`] |
-//! | who gives and who takes | [`Direction`], [`Step`] |
+//! | keyed hashes of keys and versions | [`Secret`], [`KeyHash`], [`Item`] |
+//! | the tree and its hash ranges | [`Tree`], [`Part`] |
+//! | finding the ranges that differ | [`Comparison`], [`Question`], [`Answer`], [`answer`] |
+//! | push and pull | [`Direction`], [`Step`] |
 //! | finding the keys that differ | [`Listing`], [`Held`] |
 //!
 #![doc = include_str!("../README.md")]

@@ -1,4 +1,4 @@
-//! What one side holds of some parts, in a few bytes for each key.
+//! A compact list of the keys and versions that a replica has in some hash ranges.
 
 use alloc::vec::Vec;
 
@@ -6,15 +6,16 @@ use siphasher::sip::SipHasher13;
 
 use crate::Item;
 
-/// A key's mark, its version, and a mark of its content.
+/// A key fingerprint, a version and a content fingerprint.
 const ENTRY_BYTES: usize = 4 + 8 + 2;
 
-/// Tells another side what this one holds, in 14 bytes for each key, so that it can send what is
-/// missing or newer.
+/// Describes a replica's keys in 14 bytes each, so that a peer can send the entries that are
+/// missing or outdated.
 ///
-/// A version is a number that grows, or 0 where there is no order. Keys are told apart by 32 bits,
-/// contents of one version by 16. So of 65 536 keys with two contents under one version, about one
-/// passes for the same. With another salt it is another one: the next listing finds the difference.
+/// A version is an increasing number, or 0 if versions are unordered. Keys have 32-bit
+/// fingerprints, and contents 16-bit ones. If a key has different contents under the same version,
+/// the difference is therefore missed with probability 1/65,536. Fingerprints depend on the salt,
+/// so the next listing finds it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listing {
     salt: u64,
@@ -29,63 +30,67 @@ struct Entry {
     content: u16,
 }
 
-/// What a side that sent a listing holds of a key, beside what this side holds.
+/// The state of a key in a peer's listing, relative to the local version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Held {
-    /// The key is missing there.
+    /// The peer does not have the key.
     Nothing,
-    /// Both sides hold one version.
+    /// The peer has the same version and content.
     Same,
-    /// This side has a newer one to give.
+    /// The peer has an older version.
     Older,
-    /// This side lacks what that one has.
+    /// The peer has a newer version.
     Newer,
-    /// The same version with another content.
+    /// The peer has the same version with different content.
     Other,
 }
 
-/// The bytes are no listing.
+/// The input is not a valid listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BadListing {
-    /// How many there were.
+    /// The length of the input.
     pub len: usize,
 }
 
 impl core::fmt::Display for BadListing {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "a listing has {ENTRY_BYTES} bytes for each key, but this one has {}", self.len)
+        write!(
+            f,
+            "invalid listing: its length must be a multiple of {ENTRY_BYTES} bytes, not {}",
+            self.len
+        )
     }
 }
 
 impl core::error::Error for BadListing {}
 
 impl Listing {
-    /// An empty listing. Each needs another salt; a counter will do.
+    /// Creates an empty listing. Use a new salt for each listing; a counter is sufficient.
     #[must_use]
     pub fn new(salt: u64) -> Self {
         Self { salt, entries: Vec::new(), is_sorted: true }
     }
 
-    /// How many keys it has.
+    /// Number of keys.
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether it has no key.
+    /// Whether the listing has no keys.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// Adds what this side holds of a key.
+    /// Adds a key and its local version.
     pub fn add(&mut self, item: Item, version: u64) {
         let entry = self.entry(item, version);
         self.is_sorted &= self.entries.last().is_none_or(|last| *last <= entry);
         self.entries.push(entry);
     }
 
-    /// Sorts it, as it must be to be asked.
+    /// Sorts the listing, which [`look`](Self::look) requires.
     #[must_use]
     pub fn sorted(mut self) -> Self {
         if !self.is_sorted {
@@ -95,13 +100,13 @@ impl Listing {
         self
     }
 
-    /// What the side that made the listing holds of a key, which this side holds at that version.
+    /// Compares the listing's entry for a key with the local `item` and `version`.
     ///
     /// # Panics
     /// If keys were added since it was [sorted](Self::sorted).
     #[must_use]
     pub fn look(&self, item: Item, version: u64) -> Held {
-        assert!(self.is_sorted, "a listing is sorted before it is asked");
+        assert!(self.is_sorted, "a listing must be sorted before lookups");
         let Entry { key, content, .. } = self.entry(item, version);
         let first = self.entries.partition_point(|entry| entry.key < key);
         match self.entries.get(first).filter(|entry| entry.key == key) {
@@ -113,7 +118,7 @@ impl Listing {
         }
     }
 
-    /// The salt, and 14 bytes for each key.
+    /// Encodes the listing as its salt and 14 bytes per key.
     #[must_use]
     pub fn to_bytes(&self) -> (u64, Vec<u8>) {
         let mut bytes = Vec::with_capacity(self.entries.len() * ENTRY_BYTES);
@@ -125,10 +130,10 @@ impl Listing {
         (self.salt, bytes)
     }
 
-    /// What [`Self::to_bytes`] gave on the other side.
+    /// Decodes the output of [`Self::to_bytes`].
     ///
     /// # Errors
-    /// When the bytes end within a key.
+    /// Fails if the length is not a multiple of 14.
     pub fn from_bytes(salt: u64, bytes: &[u8]) -> Result<Self, BadListing> {
         let (entries, rest) = bytes.as_chunks::<ENTRY_BYTES>();
         if !rest.is_empty() {
@@ -148,7 +153,7 @@ impl Listing {
     }
 
     fn entry(&self, item: Item, version: u64) -> Entry {
-        // Keys of one bucket begin with the same bits: these alone would not tell them apart.
+        // Keys in one bucket share their leading bits, so rehash before truncating.
         let hasher = SipHasher13::new_with_keys(self.salt, 0);
         let mark = |number: u64| hasher.hash(&number.to_le_bytes());
         let (key, content) = (mark(item.key.0) >> 32, mark(item.digest) >> 48);

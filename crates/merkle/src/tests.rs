@@ -1,4 +1,4 @@
-//! Laws: what two trees tell of two sets.
+//! Properties of trees, comparisons and listings, checked against plain sets.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
@@ -25,7 +25,7 @@ fn tree(level: u8, set: &Set) -> Tree {
     tree
 }
 
-/// Compares two trees; loses every `lossy`th message, and repeats the others.
+/// Compares two trees. Drops every `lossy`th message, and duplicates the others.
 fn compare(
     direction: Direction,
     (mine, theirs): (&Tree, &Tree),
@@ -40,12 +40,12 @@ fn compare(
             Step::Ask(questions) => {
                 let salt = sent;
                 sent += 1;
-                assert!(sent < salts + 100_000, "a comparison comes to an end");
+                assert!(sent < salts + 100_000, "the comparison terminates");
                 assert!(questions.len() <= most.max(1));
                 if lossy == 0 || !sent.is_multiple_of(lossy) {
                     let answers = answer(&questions, salt, |()| Some(theirs));
                     comparison.answered(&answers, |()| Some(mine));
-                    // What comes twice changes nothing.
+                    // A duplicate response has no effect.
                     comparison.answered(&answers, |()| Some(mine));
                 }
             }
@@ -58,14 +58,13 @@ fn compare(
 fn pulled(steps: &[Step<()>]) -> BTreeSet<Part> {
     let part = |step: &Step<()>| match step {
         Step::Pull((), part) => *part,
-        other => panic!("{other:?} is no pull"),
+        other => panic!("{other:?} is not a pull"),
     };
     steps.iter().map(part).collect()
 }
 
 proptest! {
-    /// Exactly the buckets with a difference are found, by trees of any two sizes, in messages of
-    /// any length, whatever is lost.
+    /// Exactly the differing buckets are found, for any tree sizes, message sizes and message loss.
     #[test]
     fn a_comparison_finds_the_parts_that_differ_and_no_others(
         mine: Set, theirs: Set,
@@ -77,7 +76,7 @@ proptest! {
         let differ = keys.filter(|key| mine.get(key) != theirs.get(key));
         let differ: Vec<KeyHash> = differ.map(|key| item(*key, 0).key()).collect();
         let (a, b) = (tree(levels.0, &mine), tree(levels.1, &theirs));
-        // Of 65 536 differences one is overlooked; with other salts it is another one.
+        // One in 65,536 differences is missed, but not the same one under another salt.
         let mut found = BTreeSet::new();
         for salts in [0, 1 << 20, 1 << 40] {
             let (steps, is_same) = compare(Direction::Pull, (&a, &b), most, lossy, salts);
@@ -89,7 +88,7 @@ proptest! {
         }
         for part in &found {
             prop_assert!(differ.iter().any(|key| part.contains(*key)));
-            // Two levels are asked about at once, and the coarser tree may know only one of them.
+            // A query descends two levels, of which the coarser tree may have only one.
             let is_exact = part.level() == level || levels.0 > level && part.level() + 1 == level;
             prop_assert!(is_exact, "{part:?} of level {level}");
         }
@@ -126,8 +125,8 @@ proptest! {
         prop_assert_eq!(coarse, tree(levels.0.min(levels.1), &set));
     }
 
-    /// Whatever the other side answers, and though the own tree changes its size: each part is
-    /// asked about once at most, and only parts that exist are found.
+    /// For any responses, and even if the local tree is resized, each range is queried at most once
+    /// and only valid ranges are reported.
     #[test]
     fn a_comparison_with_a_liar_ends(
         mine: Set, levels in prop::collection::vec(0..5u8, 1..9), most in 1..9usize,
@@ -160,7 +159,7 @@ proptest! {
                 Step::Pull((), part) => {
                     prop_assert!(part.level() < 5 && found.insert(part));
                 }
-                Step::Push(..) => panic!("it only pulls"),
+                Step::Push(..) => panic!("unexpected push"),
                 Step::Unknown(()) => {}
             }
         }
@@ -200,7 +199,7 @@ proptest! {
     }
 }
 
-/// After a push, a pull and a push-pull each side has what it should.
+/// Push, pull and push-pull each update the right sides.
 #[test]
 fn each_direction_brings_what_it_says() {
     let mine: Set = (0..300).map(|key| (key, 1)).collect();
@@ -225,7 +224,7 @@ fn each_direction_brings_what_it_says() {
     }
 }
 
-/// One side sends what the other's listing of a part lacks.
+/// Sends the entries of a range that the receiver's listing shows as missing or outdated.
 fn send(from: &Set, to: &mut Set, part: Part) {
     let within = |key: &u16| part.contains(item(*key, 0).key());
     let mut listing = Listing::new(part.index().into());
@@ -248,13 +247,13 @@ fn what_the_other_side_does_not_know_is_said_and_never_taken_for_the_same() {
     let mine = tree(2, &[(1, 1)].into());
     let mut comparison = Comparison::new(Direction::Pull, [(1, Part::WHOLE), (2, Part::WHOLE)]);
     let trees = |name: &i32| (*name == 1).then_some(&mine);
-    let Some(Step::Ask(questions)) = comparison.next(trees, 9, 1) else { panic!("it asks") };
-    assert_eq!(questions.len(), 1, "of tree 2 it knows nothing itself");
+    let Some(Step::Ask(questions)) = comparison.next(trees, 9, 1) else { panic!("expected `Ask`") };
+    assert_eq!(questions.len(), 1, "tree 2 is missing locally");
     comparison.answered(&answer(&questions, 1, |_| None), trees);
     assert_eq!(comparison.next(trees, 9, 1), Some(Step::Unknown(2)));
     assert_eq!(comparison.next(trees, 9, 1), Some(Step::Unknown(1)));
     assert_eq!(comparison.next(trees, 9, 1), None);
-    // An answer that nobody waits for changes nothing.
+    // An unsolicited response has no effect.
     comparison.answered(&[Answer::Differs], trees);
     assert_eq!(comparison.next(trees, 9, 1), None);
 }
@@ -269,7 +268,7 @@ fn equal_content_under_one_version_is_told_apart_and_so_are_sums_of_other_secret
     assert_eq!(listing.look(other, 1), Held::Other);
     let foreign = Secret::new(&[8; 16]);
     assert_ne!(foreign.key(b"k"), key);
-    assert_eq!(format!("{foreign:?}"), "Secret", "it is not shown");
+    assert_eq!(format!("{foreign:?}"), "Secret", "the key is redacted");
     assert_eq!(Listing::from_bytes(1, &[0; 15]), Err(BadListing { len: 15 }));
 }
 
@@ -302,7 +301,7 @@ fn the_finest_trees_are_compared_with_each_other_and_with_the_coarsest() {
     assert_eq!(found(&tree(0, &[(1, 1)].into())), [].into());
 }
 
-/// So what waits in a comparison is bounded by the length of a message, not by the tree.
+/// This bounds a comparison's queue by the message size rather than the tree size.
 #[test]
 fn a_difference_is_told_before_all_the_rest_was_asked_about() {
     let (mine, theirs) = (tree(5, &(0..9_999).map(|key| (key, 1)).collect()), Tree::new(5));
@@ -314,7 +313,7 @@ fn a_difference_is_told_before_all_the_rest_was_asked_about() {
     assert!(matches!(comparison.next(|()| Some(&mine), 1, 1), Some(Step::Pull((), _))));
 }
 
-/// With a salt that is no random number, too.
+/// This must also hold for small, non-random salts.
 #[test]
 fn a_listing_tells_keys_of_one_bucket_apart() {
     let item = |n| Item { key: KeyHash(n), digest: n };

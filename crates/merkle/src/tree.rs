@@ -1,4 +1,4 @@
-//! What one side holds, summed up.
+//! The Merkle tree of one replica.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -9,57 +9,56 @@ use crate::{Item, KeyHash};
 
 /// A hash tree over buckets of keys.
 ///
-/// A bucket is the XOR of the digests of its items, and an inner node would be the XOR of what is
-/// below it. So nothing but the buckets is kept, an update changes one number, and the sum of any
-/// part is found by adding up its buckets. Sums are equal where the same items were inserted, in
-/// whatever order.
+/// A bucket's hash is the XOR of its items' digests, and an inner node's hash is the XOR of its
+/// children. Only the buckets are stored: an update changes one word, and the hash of a range is
+/// computed from its buckets on demand. Hashes do not depend on insertion order.
 #[derive(Clone, Debug, Default)]
 pub struct Tree {
     level: u8,
-    /// None before the first item.
+    /// Allocated on the first insert.
     buckets: Vec<u64>,
     items: u64,
 }
 
 impl Tree {
-    /// A tree of `4^level` buckets, 8 bytes each; at most [`MAX_LEVEL`]. It takes no memory before
-    /// the first item.
+    /// Creates a tree with `4^level` buckets of 8 bytes each. `level` is capped at [`MAX_LEVEL`].
+    /// No memory is allocated before the first insert.
     #[must_use]
     pub fn new(level: u8) -> Self {
         Self { level: level.min(MAX_LEVEL), buckets: Vec::new(), items: 0 }
     }
 
-    /// The finest level whose parts it tells apart.
+    /// The level of the leaf buckets.
     #[must_use]
     pub fn level(&self) -> u8 {
         self.level
     }
 
-    /// How many items it sums up.
+    /// Number of items.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.items
     }
 
-    /// Whether it sums up nothing.
+    /// Whether the tree has no items.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.items == 0
     }
 
-    /// The bytes that its buckets take.
+    /// Heap memory used by the buckets, in bytes.
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         self.buckets.capacity() * size_of::<u64>()
     }
 
-    /// Adds an item that is not in it.
+    /// Inserts an item, which must not be in the tree.
     pub fn insert(&mut self, item: Item) {
         self.items += 1;
         self.toggle(item);
     }
 
-    /// Takes away an item that is in it.
+    /// Removes an item, which must be in the tree.
     pub fn remove(&mut self, item: Item) {
         self.items = self.items.saturating_sub(1);
         self.toggle(item);
@@ -72,7 +71,7 @@ impl Tree {
         self.buckets[Part::of(key, self.level).index() as usize] ^= digest;
     }
 
-    /// The sum of a part; none if it does not tell parts of that level apart.
+    /// Returns the hash of a range, or `None` if the range is finer than the buckets.
     #[must_use]
     pub fn sum(&self, part: Part) -> Option<u64> {
         let finer = self.level.checked_sub(part.level())?;
@@ -82,10 +81,10 @@ impl Tree {
         Some(self.buckets[below(part, finer)].iter().fold(0, |sum, bucket| sum ^ bucket))
     }
 
-    /// 16 bits of the sum of each part so many levels below a part, others for each salt; none if
-    /// it does not tell these apart.
+    /// Returns a salted 16-bit fingerprint of each subrange `levels` levels down, or `None` if
+    /// those are finer than the buckets.
     pub(crate) fn checks(&self, part: Part, levels: u8, salt: u64) -> Option<Vec<u16>> {
-        // Salts may be small, and differ little.
+        // Scramble the salt, which may be a small counter.
         let salt = salt.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let salt = (salt ^ salt >> 32) | 1;
         let check = |part| Some((self.sum(part)?.wrapping_mul(salt) >> 48) as u16);
@@ -98,7 +97,7 @@ impl Tree {
         Part::of(key, self.level)
     }
 
-    /// Merges buckets until there are `4^level`: it takes less memory, and tells less.
+    /// Merges buckets down to `4^level`, trading resolution for memory.
     pub fn coarsen(&mut self, level: u8) {
         if level >= self.level {
             return;
@@ -112,7 +111,7 @@ impl Tree {
     }
 }
 
-/// Equal trees have the same level and sum up the same items.
+/// Trees are equal if they have the same level and the same items.
 impl PartialEq for Tree {
     fn eq(&self, other: &Self) -> bool {
         let is_zero = |tree: &Self| tree.buckets.iter().all(|bucket| *bucket == 0);
@@ -127,7 +126,7 @@ fn buckets(level: u8) -> usize {
     FAN_OUT.pow(u32::from(level))
 }
 
-/// The buckets of a part in a tree that is finer by so many levels.
+/// Returns the bucket indices of a range, in a tree whose leaves are `finer` levels below it.
 fn below(part: Part, finer: u8) -> Range<usize> {
     let width = buckets(finer);
     let first = part.index() as usize * width;

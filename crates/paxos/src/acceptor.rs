@@ -1,39 +1,39 @@
-//! The part of a voter, and what is said to it.
+//! The acceptor role and its messages.
 
-/// What a voter is asked.
+/// A proposer's request to an acceptor.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Request<B, V> {
-    /// Promise to accept nothing below this ballot, and say what you have accepted.
+    /// Phase 1a: promise to accept no lower ballot, and report the last accepted value.
     Prepare(B),
-    /// Accept this value.
+    /// Phase 2a: accept this value.
     Accept(B, V),
 }
 
-/// What it answers. Each answer names the ballot that asked.
+/// An acceptor's response. Each response carries the ballot of its request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Answer<B, V> {
-    /// It accepts nothing below this ballot any more.
+    /// Phase 1b: the acceptor will accept no lower ballot.
     Promised {
         /// The ballot.
         ballot: B,
-        /// What it has accepted last, and under which ballot.
+        /// The last accepted value, with its ballot.
         accepted: Option<(B, V)>,
     },
-    /// It has accepted the value of this ballot.
+    /// Phase 2b: the acceptor has accepted this ballot's value.
     Accepted(B),
-    /// It has promised a higher one.
+    /// The acceptor has promised a higher ballot.
     Refused {
-        /// The ballot that asked.
+        /// The ballot of the request.
         ballot: B,
-        /// The higher one.
+        /// The higher, promised ballot.
         promised: B,
     },
 }
 
-/// What a voter has promised and accepted.
+/// An acceptor's state: its promised ballot and accepted value.
 ///
-/// After [`Acceptor::hear`] it must be durable *before* the answer leaves. A voter that has lost it
-/// must never vote on the same decision again.
+/// After [`Acceptor::hear`], the state must be durable *before* the response is sent. An acceptor
+/// that has lost its state must never vote in the same instance again.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Acceptor<B, V> {
     promised: Option<B>,
@@ -47,26 +47,26 @@ impl<B, V> Default for Acceptor<B, V> {
 }
 
 impl<B: Ord + Clone, V: Clone> Acceptor<B, V> {
-    /// One that was stored or sent in parts.
+    /// Restores an acceptor from stored or received state.
     #[must_use]
     pub fn from_parts(promised: Option<B>, accepted: Option<(B, V)>) -> Self {
         let promised = promised.max(accepted.as_ref().map(|(ballot, _)| ballot.clone()));
         Self { promised, accepted }
     }
 
-    /// The highest ballot that it has promised.
+    /// The highest promised ballot.
     #[must_use]
     pub fn promised(&self) -> Option<&B> {
         self.promised.as_ref()
     }
 
-    /// What it has accepted last, and under which ballot.
+    /// The last accepted value, with its ballot.
     #[must_use]
     pub fn accepted(&self) -> Option<&(B, V)> {
         self.accepted.as_ref()
     }
 
-    /// Takes a request. One that comes twice gets the same answer.
+    /// Handles a request. Duplicate requests are idempotent.
     pub fn hear(&mut self, request: &Request<B, V>) -> Answer<B, V> {
         let (Request::Prepare(ballot) | Request::Accept(ballot, _)) = request;
         if let Some(promised) = self.promised.as_ref().filter(|promised| *promised > ballot) {

@@ -1,21 +1,21 @@
-//! Numbers that rank proposals.
+//! Ballot numbers, which order proposals.
 
-/// The rank of a proposal. No two proposers have the same, for each carries its own name. A
-/// proposer uses each once. If it does not remember after a restart which it has used, it takes a
-/// new name.
+/// A ballot number. Ballots are unique, because each includes its proposer's id. A proposer must
+/// use each ballot only once; if it does not remember its ballots across a restart, it must take a
+/// new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ballot<N> {
-    /// Counts more than the name.
+    /// The round, which takes precedence over `by`.
     pub round: u64,
-    /// Whose it is.
+    /// The proposer's id.
     pub by: N,
 }
 
 impl<N> Ballot<N> {
-    /// The lowest of a proposer's ballots that is above `seen`.
+    /// Returns the proposer's ballot in the round after `seen`.
     ///
-    /// There is none above the last round, and the same one would be used again. So believe no
-    /// ballot that is further ahead than others can have counted.
+    /// The round saturates at `u64::MAX`, where a ballot would be reused. Callers should therefore
+    /// ignore ballots with implausibly high rounds.
     #[must_use]
     pub fn above<M>(seen: Option<&Ballot<M>>, by: N) -> Self {
         Self { round: seen.map_or(1, |seen| seen.round.saturating_add(1)), by }

@@ -1,12 +1,12 @@
-//! Agreement of several nodes on one value, although nodes and messages fail.
+//! Paxos consensus, which tolerates crashed nodes and lost messages.
 //!
-//! | what | where |
+//! | Topic | Types |
 //! |---|---|
-//! | what a voter has promised and accepted | [`Acceptor`] |
-//! | who wants a value decided, and counts the votes | [`Proposer`], [`Step`] |
-//! | what they say to each other | [`Request`], [`Answer`] |
-//! | numbers that rank proposals | [`Ballot`] |
-//! | decisions one after the other, each with voters of its own | [`Seat`], [`Heard`] |
+//! | acceptor | [`Acceptor`] |
+//! | proposer | [`Proposer`], [`Step`] |
+//! | messages | [`Request`], [`Answer`] |
+//! | ballot numbers | [`Ballot`] |
+//! | a sequence of instances, each with its own acceptors | [`Seat`], [`Heard`] |
 //!
 #![doc = include_str!("../README.md")]
 #![no_std]

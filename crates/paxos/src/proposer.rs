@@ -1,59 +1,60 @@
-//! The part of who wants something decided.
+//! The proposer role.
 
 use alloc::collections::BTreeSet;
 
 use crate::{Answer, Request};
 
-/// How many of so many voters are more than half.
+/// Returns the size of the smallest majority of `voters`.
 #[must_use]
 pub const fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-/// Asks voters under one ballot. When it is outbid, a new one begins with a higher ballot.
+/// Runs both phases of Paxos for one ballot. If it is preempted, create a new proposer with a
+/// higher ballot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Proposer<N, B, V> {
     voters: BTreeSet<N>,
     needed: usize,
     ballot: B,
     phase: Phase<B, V>,
-    /// Who has said yes in this phase.
+    /// The acceptors that have responded positively in this phase.
     in_favour: BTreeSet<N>,
     has_proposed: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Phase<B, V> {
-    /// Promises are collected, and the newest of what was accepted before.
+    /// Phase 1: collecting promises, and the accepted value with the highest ballot.
     Preparing {
         newest: Option<(B, V)>,
     },
-    /// Enough have promised; the caller has not said yet what to propose.
+    /// A quorum has promised, and the caller has not yet proposed a value.
     Free,
     Accepting(V),
     Ended,
 }
 
-/// What follows from an answer.
+/// The result of handling a response.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Step<B, V> {
-    /// Nothing yet.
+    /// Wait for more responses.
     Wait,
-    /// Enough have promised. Now call [`Proposer::propose`].
+    /// A quorum has promised. Call [`Proposer::propose`].
     ///
-    /// If a value comes with it, that one may have been chosen already. To come to a single
-    /// decision, propose just that. To change a register, propose what follows from it.
+    /// A value returned here may already have been chosen. For single-decree Paxos, propose exactly
+    /// that value. For a register (CASPaxos), propose the new value derived from it.
     Propose(Option<V>),
-    /// The value is decided, for ever.
+    /// The value is chosen. This is final.
     Chosen(V),
-    /// Somebody proposes under this higher ballot. Begin anew above it, after a while that is drawn
-    /// at random, or two proposers may outbid each other for ever.
+    /// The proposer was preempted by this higher ballot. Retry above it after a random delay, or
+    /// two proposers may livelock.
     Outbid(B),
 }
 
 impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
-    /// Begins to ask. `needed` voters must agree, and any two such groups must have a voter in
-    /// common: a [`majority`], or more.
+    /// Starts phase 1. `needed` is the quorum size. Any two quorums must intersect, so it must be
+    /// at least a [`majority`].
     #[must_use]
     pub fn new(voters: impl IntoIterator<Item = N>, needed: usize, ballot: B) -> Self {
         Self {
@@ -66,14 +67,14 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
         }
     }
 
-    /// The ballot under which it asks.
+    /// The proposer's ballot.
     #[must_use]
     pub fn ballot(&self) -> &B {
         &self.ballot
     }
 
-    /// What to ask now, and ask again when an answer may have been lost; none if there is nothing
-    /// to ask.
+    /// The request to send in the current phase, or `None` if there is none. Resend it if a
+    /// response may have been lost.
     #[must_use]
     pub fn request(&self) -> Option<Request<B, V>> {
         match &self.phase {
@@ -83,18 +84,19 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
         }
     }
 
-    /// Who has not said yes to that yet.
+    /// The acceptors that have not yet responded positively in this phase.
     pub fn unanswered(&self) -> impl Iterator<Item = &N> {
         self.voters.difference(&self.in_favour)
     }
 
-    /// Whether a value was proposed: it may be chosen, whatever is heard or not heard from now on.
+    /// Whether a value has been proposed. From then on it may be chosen, regardless of the
+    /// responses that this proposer receives.
     #[must_use]
     pub fn may_be_chosen(&self) -> bool {
         self.has_proposed
     }
 
-    /// Proposes a value, once enough have promised.
+    /// Starts phase 2 with `value`. Has no effect unless a quorum has promised.
     pub fn propose(&mut self, value: V) {
         if matches!(self.phase, Phase::Free) {
             self.phase = Phase::Accepting(value);
@@ -103,7 +105,7 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
         }
     }
 
-    /// A voter answers. What does not belong to this ballot or phase changes nothing.
+    /// Handles an acceptor's response. Responses for another ballot or phase are ignored.
     pub fn answered(&mut self, from: &N, answer: Answer<B, V>) -> Step<B, V> {
         if !self.voters.contains(from) {
             return Step::Wait;

@@ -1,54 +1,54 @@
-//! Decisions one after the other: the part of a voter.
+//! The acceptor role for a sequence of Paxos instances.
 
 use crate::{Acceptor, Answer, Request};
 
-/// A voter's seat in a sequence of decisions, each of which names the voters of the next.
+/// An acceptor for a sequence of instances, each of which determines the acceptors of the next.
 ///
-/// It votes on one decision only: the one that follows all that it knows. So what was decided
-/// before is known to every majority that goes on, and cannot be lost with whoever proposed it.
+/// It votes in only one instance: the one after the last decision that it has learnt. Any majority
+/// that advances therefore knows the previous decision, which survives the loss of its proposer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Seat<S, B, V> {
     place: S,
     acceptor: Acceptor<B, V>,
 }
 
-/// What becomes of a request for one decision of a sequence.
+/// The result of a request for one instance of a sequence.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Heard<B, V> {
-    /// The voter answers. The seat must be durable before that leaves.
+    /// The acceptor's response. The `Seat` must be durable before it is sent.
     Vote(Answer<B, V>),
-    /// That was decided long ago: who asks must learn it first.
+    /// The instance is already decided. The proposer must catch up first.
     Decided,
-    /// This voter lacks what was decided before, and must learn it first.
+    /// This acceptor is missing earlier decisions, and must catch up first.
     Behind,
 }
 
 impl<S: Ord + Clone, B: Ord + Clone, V: Clone> Seat<S, B, V> {
-    /// A voter on the decision at this place of the sequence; it has not voted yet.
+    /// Creates an acceptor that has not yet voted in instance `place`.
     #[must_use]
     pub fn new(place: S) -> Self {
         Self::from_parts(place, Acceptor::default())
     }
 
-    /// One that was stored in parts.
+    /// Restores an acceptor from stored state.
     #[must_use]
     pub fn from_parts(place: S, acceptor: Acceptor<B, V>) -> Self {
         Self { place, acceptor }
     }
 
-    /// The place of the decision that it votes on.
+    /// The instance in which this acceptor votes.
     #[must_use]
     pub fn place(&self) -> &S {
         &self.place
     }
 
-    /// Its votes on that.
+    /// The acceptor state for that instance.
     #[must_use]
     pub fn acceptor(&self) -> &Acceptor<B, V> {
         &self.acceptor
     }
 
-    /// Takes a request about the decision at that place.
+    /// Handles a request for instance `place`.
     pub fn hear(&mut self, place: &S, request: &Request<B, V>) -> Heard<B, V> {
         match place.cmp(&self.place) {
             core::cmp::Ordering::Equal => Heard::Vote(self.acceptor.hear(request)),
@@ -57,8 +57,8 @@ impl<S: Ord + Clone, B: Ord + Clone, V: Clone> Seat<S, B, V> {
         }
     }
 
-    /// The decision before the one at `next` is known and durable: votes are about `next` from now
-    /// on. One that is not later changes nothing.
+    /// Advances to instance `next`. The preceding decision must be known and durable. Has no effect
+    /// unless `next` is later than the current instance.
     pub fn go_on(&mut self, next: S) {
         if next > self.place {
             *self = Self::new(next);

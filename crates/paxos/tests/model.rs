@@ -1,5 +1,5 @@
-//! Every order of events of small cases: requests and answers are lost, delayed and repeated,
-//! proposers give up and begin anew, voters lose their memory.
+//! Exhaustive model checking of small cases: messages are lost, delayed and duplicated, proposers
+//! are preempted, and acceptors lose their state.
 
 use std::collections::BTreeSet;
 
@@ -11,14 +11,14 @@ type Rank = Ballot<u8>;
 
 const VOTERS: usize = 3;
 
-/// What a voter that loses its memory does then.
+/// The behaviour of an acceptor after it loses its state.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Forgetful {
-    /// Nobody forgets.
+    /// No acceptor loses its state.
     Never,
-    /// It keeps silent.
+    /// The acceptor stops responding.
     Silent,
-    /// It votes as if nothing had been.
+    /// The acceptor keeps voting with empty state.
     Votes,
 }
 
@@ -26,9 +26,11 @@ enum Forgetful {
 struct World {
     voters: [Option<Acceptor<Rank, Value>>; VOTERS],
     proposers: Vec<Proposer<Voter, Rank, Value>>,
-    /// All that was ever asked, and by whom. It stays, so each may come late, and again.
+    /// Every request ever sent, with its proposer. Requests are never removed, so each can arrive
+    /// late and repeatedly.
     ///
-    /// An answer comes at once or never: what a late one brings about, a late request does as well.
+    /// A response arrives immediately or never, since a late request has the same effect as a late
+    /// response.
     asked: BTreeSet<(usize, Request<Rank, Value>)>,
     chosen: BTreeSet<Value>,
     may_forget: bool,
@@ -60,7 +62,7 @@ impl World {
 
 impl World {
     fn answered(&mut self, at: usize, voter: Voter, answer: Answer<Rank, Value>) {
-        // Each wants its own number chosen.
+        // Each proposer proposes its own index.
         let wanted = at as Value;
         match self.proposers[at].answered(&voter, answer) {
             Step::Propose(earlier) => self.proposers[at].propose(earlier.unwrap_or(wanted)),
@@ -71,7 +73,8 @@ impl World {
     }
 }
 
-/// All that two proposers can bring about: whether two values can be chosen, and which ones are.
+/// Explores all executions with two proposers. Returns whether two values can be chosen in one
+/// execution, and all values chosen in any.
 fn explore(forgetful: Forgetful, needed: usize) -> (bool, BTreeSet<Value>) {
     let proposer =
         |by: u8| Proposer::new(0..VOTERS as Voter, needed, Ballot { round: 1 + u64::from(by), by });
@@ -111,13 +114,16 @@ fn whatever_happens_one_value_is_chosen() {
 #[test]
 fn a_voter_without_memory_must_keep_silent() {
     assert!(!explore(Forgetful::Silent, majority(VOTERS)).0);
-    assert!(explore(Forgetful::Votes, majority(VOTERS)).0, "two values are chosen if it does not");
+    assert!(
+        explore(Forgetful::Votes, majority(VOTERS)).0,
+        "voting after state loss can choose two values"
+    );
 }
 
 #[test]
 fn groups_must_overlap() {
     assert!(explore(Forgetful::Never, 1).0, "one voter of three is not enough");
-    assert!(!explore(Forgetful::Votes, VOTERS).0, "if all must agree, one may forget");
+    assert!(!explore(Forgetful::Votes, VOTERS).0, "unanimous quorums tolerate one state loss");
 }
 
 #[test]
@@ -143,7 +149,7 @@ fn what_was_proposed_may_be_chosen_although_a_higher_ballot_is_heard_of() {
     }
     assert!(!proposer.may_be_chosen());
     proposer.propose(7);
-    // Both accept it, and one answer is lost.
+    // Both acceptors accept, and one response is lost.
     proposer.answered(&0, Answer::Accepted(ballot));
     let refused = Answer::Refused { ballot, promised: higher };
     assert_eq!(proposer.answered(&2, refused), Step::Outbid(higher));

@@ -1,14 +1,14 @@
-//! [`HedgeBudget`]: how many hedges the reads together may make.
+//! [`HedgeBudget`]: limits the share of reads that are hedged.
 //!
-//! It owns one number. When a read would hedge is decided by the read.
+//! Each read decides for itself when it wants to hedge.
 
-/// A share of all reads that may be hedged early, so that hedging does not double the load just
-/// when everything is slow. Dean and Barroso ("The Tail at Scale", 2013) report that deferring a
-/// hedged request until the 95th percentile adds about 5 % of load; the budget makes that a bound.
+/// Limits the share of reads that are hedged early, so that hedging does not double the load when
+/// the whole system is slow. Dean and Barroso ("The Tail at Scale", 2013) report that deferring a
+/// hedged request until p95 adds about 5% load; the budget makes that a hard bound.
 ///
-/// Each read earns its share of a hedge, and saved up are at most `burst` of them, which are there
-/// at the beginning too. So of any `reads` in a row at most `burst + reads * percent / 100` are
-/// hedged. One budget serves all reads of a thread.
+/// This is a token bucket that starts full and holds `burst` hedges. Each read adds `percent`
+/// hundredths of a hedge. Of any `reads` consecutive reads, at most `burst + reads * percent / 100`
+/// are therefore hedged. One budget serves all reads on a thread.
 ///
 /// ```
 /// use kvorum_quorum::HedgeBudget;
@@ -23,9 +23,9 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HedgeBudget {
     percent: u8,
-    /// The most that is saved up, in hundredths of a hedge.
+    /// Capacity, in hundredths of a hedge.
     most: u16,
-    /// What is saved up, in hundredths of a hedge.
+    /// Current balance, in hundredths of a hedge.
     saved: u16,
 }
 
@@ -33,19 +33,19 @@ pub struct HedgeBudget {
 const HEDGE: u16 = 100;
 
 impl HedgeBudget {
-    /// A budget of `percent` hedges in 100 reads, of which at most `burst` are saved up. Without a
-    /// burst nothing can be saved up and no read is hedged early.
+    /// Creates a budget of `percent` hedges per 100 reads, with a capacity of `burst` hedges. With
+    /// a `burst` of 0, no read is hedged early.
     pub fn new(percent: u8, burst: u8) -> HedgeBudget {
         let most = u16::from(burst) * HEDGE;
         HedgeBudget { percent, most, saved: most }
     }
 
-    /// One read was started.
+    /// Credits the budget for one started read.
     pub fn earn(&mut self) {
         self.saved = (self.saved + u16::from(self.percent)).min(self.most);
     }
 
-    /// Whether a hedge may be made now; then it is paid for.
+    /// Spends one hedge, and returns whether one was available.
     pub fn take(&mut self) -> bool {
         let enough = self.saved >= HEDGE;
         if enough {
@@ -56,7 +56,7 @@ impl HedgeBudget {
 }
 
 impl Default for HedgeBudget {
-    /// 5 % of the reads, with a burst of 16.
+    /// 5% of reads, with a burst of 16.
     fn default() -> HedgeBudget {
         HedgeBudget::new(5, 16)
     }

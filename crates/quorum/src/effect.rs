@@ -1,42 +1,43 @@
-//! The words exchanged with the caller: what an operation is told, and what it wants done.
+//! The inputs and effects exchanged with the caller.
 //!
-//! It owns no behaviour, and no payload: values, versions and the reasons of errors stay with the
-//! caller.
+//! They carry no payload: values, versions and error details stay with the caller.
 
-/// What happened at one place of the operation: to its replica, or to the stand-in asked for it.
+/// An event for one replica slot of an operation, from the replica itself or from its fallback
+/// node.
 ///
 /// A position that is not one of the operation's replicas is ignored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Input {
-    /// The replica itself did what was asked. Counts once, however often it is reported, and also
-    /// after an [`Input::Error`] of the same replica: the truth arrived late.
+    /// The replica succeeded. Counts once, however often it is reported. A late success also
+    /// overrides an earlier [`Input::Error`].
     Answer {
         /// Position of the replica.
         replica: usize,
     },
-    /// The replica refused, could not be reached, or is now known to be down. Ignored when it has
-    /// already answered.
+    /// The replica rejected the request, was unreachable, or is now known to be down. Ignored if it
+    /// has already succeeded.
     Error {
         /// Position of the replica.
         replica: usize,
     },
-    /// A stand-in did it in that replica's place. Ignored where none was asked for.
+    /// A fallback succeeded on behalf of the replica. Ignored if no fallback was requested for this
+    /// slot.
     StoodIn {
         /// Position of the replica.
         replica: usize,
     },
-    /// The stand-in refused or failed, and there is none left for that place. Ignored where none
-    /// was asked for, and once one has done it.
+    /// The fallback failed, and no other is available for this slot. Ignored if no fallback was
+    /// requested, or if one has already succeeded.
     ///
-    /// Before it says so, the caller has itself tried every other node that it would take for this
-    /// place. The stand-in is used up: there is one fewer for the rest of the operation.
+    /// The caller reports this only after trying every node that it would use for the slot. The
+    /// fallback is consumed, leaving one fewer for the rest of the operation.
     NoStandIn {
         /// Position of the replica.
         replica: usize,
     },
 }
 
-/// What the caller has to do, in the order given.
+/// An action for the caller. Execute effects in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Effect {
     /// Send the request to this replica.
@@ -44,25 +45,25 @@ pub enum Effect {
         /// Position of the replica.
         replica: usize,
     },
-    /// Have a stand-in do it in this replica's place (a sloppy quorum; Dynamo, section 4.6). At
-    /// most once for each place. For a write the stand-in keeps the hint.
+    /// Send the request to a fallback node on behalf of this replica (a sloppy quorum; Dynamo,
+    /// section 4.6). Emitted at most once per slot. For a write, the fallback stores the hint.
     StandIn {
         /// Position of the replica.
         replica: usize,
     },
-    /// Of a [`Write`](crate::Write) only: this replica has missed the write, or is not known to
-    /// have it; keep a hint for it. At most once for each replica.
+    /// Store a hint for this replica, which has missed the write or is not known to have it.
+    /// Emitted only by a [`Write`](crate::Write), at most once per replica.
     Hint {
         /// Position of the replica.
         replica: usize,
     },
-    /// Of a [`Repair`](crate::Repair) only: send the merged record to this replica.
+    /// Send the merged record to this replica. Emitted only by a [`Repair`](crate::Repair).
     Repair {
         /// Position of the replica.
         replica: usize,
     },
-    /// The operation has ended. Emitted exactly once. After it a write may still emit
-    /// [`Effect::Hint`], a repair emits its [`Effect::Repair`]s if it had ended when it began, and
+    /// The operation has ended. Emitted exactly once. Afterwards, a write may still emit
+    /// [`Effect::Hint`], a repair that ended at its start still emits its [`Effect::Repair`]s, and
     /// a read emits nothing.
     Done(Outcome),
 }
@@ -70,13 +71,12 @@ pub enum Effect {
 /// How an operation ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// Enough replicas have answered, or stand-ins in their places, in every set of the
-    /// requirement.
+    /// Enough replicas or fallbacks have succeeded in every set of the requirement.
     Reached,
-    /// So many replicas and stand-ins have failed that the requirement cannot be met any more. Some
-    /// may have applied a write all the same, unless nothing was ever sent: see
+    /// Too many replicas and fallbacks have failed for the requirement to be met. A write may still
+    /// have been applied on some, unless it was never sent: see
     /// [`Write::is_unsent`](crate::Write::is_unsent).
     Impossible,
-    /// The deadline came first. As with [`Outcome::Impossible`], a write may have been applied.
+    /// The deadline passed. As with [`Outcome::Impossible`], a write may have been applied.
     TimedOut,
 }

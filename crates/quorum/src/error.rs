@@ -1,53 +1,54 @@
-//! The one error type of the crate.
+//! The crate's error type.
 //!
-//! It covers only what is wrong *before* an operation starts, and changes no state. A running
-//! operation has an [`Outcome`](crate::Outcome) instead.
+//! It covers only validation *before* an operation starts. A running operation has an
+//! [`Outcome`](crate::Outcome) instead.
 
 use crate::Level;
 
-/// Why a level or a requirement was refused. Nothing has been sent and no state has changed.
+/// Why a consistency level or a requirement was rejected. No request was sent and no state has
+/// changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The text is no level: the fault of whoever wrote it.
+    /// The text is not a consistency level.
     #[error(
         "unknown level: expected one, two, three, quorum, all, local_quorum, each_quorum or a \
          number from 1 to 64"
     )]
     UnknownLevel,
-    /// The level asks for more replicas than there are: a smaller level or more replicas are
-    /// needed.
+    /// The level requires more replicas than exist. Use a lower level or a higher replication
+    /// factor.
     #[error("level {level} needs {need} replicas but there are {have}")]
     TooFewReplicas {
-        /// The level asked for.
+        /// The requested level.
         level: Level,
-        /// How many replicas it needs.
+        /// Number of replicas required.
         need: usize,
-        /// How many replicas there are.
+        /// Number of replicas that exist.
         have: usize,
     },
-    /// `local_quorum` was asked for where the local data centre holds no replica.
+    /// `local_quorum` was requested, but the local data centre has no replica.
     #[error("level local_quorum needs a replica in the local data centre but there is none")]
     NoLocalReplica,
     /// More replicas than a [`ReplicaSet`](crate::ReplicaSet) has positions.
-    #[error("{have} replicas are more than the 64 one operation can have")]
+    #[error("an operation supports at most 64 replicas, not {have}")]
     TooManyReplicas {
-        /// How many replicas were given.
+        /// Number of replicas given.
         have: usize,
     },
     /// More sets than a [`Requirement`](crate::Requirement) holds. With `each_quorum`, one per data
     /// centre.
     #[error("a requirement holds at most 16 sets")]
     TooManySets,
-    /// A requirement without any set would be met by nothing.
+    /// A requirement has no sets.
     #[error("a requirement needs at least one set")]
     NoSets,
-    /// A set must need at least one of its members and at most all of them.
-    #[error("a set of {have} members cannot need {need} answers: expected 1 to {have}")]
+    /// A set must require at least one of its members and at most all of them.
+    #[error("a set of {have} members cannot require {need} responses: expected 1 to {have}")]
     InvalidSet {
-        /// How many answers it needs.
+        /// Number of responses required.
         need: usize,
-        /// How many members it has.
+        /// Number of members.
         have: usize,
     },
 }

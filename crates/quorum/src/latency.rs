@@ -1,22 +1,21 @@
-//! [`Latency`]: how long one peer takes to answer, at its 95th percentile.
+//! [`Latency`]: a streaming estimate of one peer's p95 response time.
 //!
-//! It owns the estimate. What it is used for, above all the moment of an early hedge, is for the
-//! caller, and so is the clock.
+//! The caller measures the samples and uses the estimate, mainly to time early hedges.
 
 use core::time::Duration;
 
 #[cfg(test)]
 mod tests;
 
-/// An estimate of the 95th percentile of one peer's answers, for
-/// [`Hedge::early`](crate::Hedge::early) (Dean and Barroso, "The Tail at Scale", 2013: defer a
-/// hedged request until the first has been outstanding for more than the 95th percentile).
+/// An estimate of one peer's p95 response time, for [`Hedge::early`](crate::Hedge::early). Dean and
+/// Barroso ("The Tail at Scale", 2013) recommend deferring a hedged request until the first has
+/// been outstanding for longer than p95.
 ///
-/// Each sample moves the estimate by a small share of itself: 19 steps up if it is above, one step
-/// down if not, which balances where one sample in 20 is above (after Ma, Muthukrishnan and
-/// Sandler, "Frugal Streaming for Estimating Quantiles", 2013). When many samples in a row lie on
-/// one side, which chance alone hardly does, the level has shifted and the estimate goes over to it
-/// at once. It costs 40 bytes, and a few integer operations for each sample.
+/// Each sample moves the estimate by a small fraction: 19 steps up if the sample is above it, and
+/// one step down otherwise. This is in equilibrium when one sample in 20 is above (after Ma,
+/// Muthukrishnan and Sandler, "Frugal Streaming for Estimating Quantiles", 2013). An improbably
+/// long run of samples on one side indicates a level shift, and the estimate jumps to the new
+/// level. The estimator takes 40 bytes, and a few integer operations per sample.
 ///
 /// ```
 /// use core::time::Duration;
@@ -28,48 +27,47 @@ mod tests;
 ///     latency.sample(ms(2));
 /// }
 /// assert!(latency.p95() >= ms(1) && latency.p95() <= ms(4));
-/// latency.waited(ms(300)); // Asked 300 ms ago, and no answer yet.
+/// latency.waited(ms(300)); // Sent 300 ms ago, and no response yet.
 /// assert_eq!(latency.p95(), ms(300));
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Latency {
     /// The estimate in nanoseconds, never 0.
     p95: u64,
-    /// Of the samples in a row on one side of the estimate, the one that is nearest to it; when
-    /// they are not above it, of those since the last half row.
+    /// The sample nearest to the estimate in the current run above it, or in the current half-run
+    /// at or below it.
     nearest: u64,
-    /// The highest of the half row before; none before the first.
+    /// The highest sample of the previous half-run, if there was one.
     half: Option<u64>,
-    /// How many samples in a row were not above the estimate, or how many were.
+    /// Length of the current run at or below the estimate (`below`), or above it (`above`).
     below: u8,
     above: u8,
 }
 
-/// A step is this part of the estimate, for one sample that is not above it. Smaller steps follow
-/// more slowly and are less unsteady.
+/// A step is 1/256 of the estimate. Smaller steps adapt more slowly but are more stable.
 const STEP: u64 = 256;
 
-/// So many steps up for one down: 0.95 / 0.05.
+/// Steps up per step down: 0.95 / 0.05.
 const UP: u64 = 19;
 
-/// Rows of samples that are not above the estimate are looked at in halves of so many. Two halves
-/// in a row come by chance once in 0.95^-128 = 700 times, and then the highest sample is mostly
-/// near the 95th percentile. The level may have shifted within a half, so that two whole ones
-/// follow within 192 samples.
+/// Runs at or below the estimate are examined in half-runs of this length. Two consecutive
+/// half-runs occur by chance once in 0.95^-128 = 700 times, and then their highest sample is
+/// usually near p95. A shift may occur within a half-run, so two complete ones follow it within 192
+/// samples.
 const HALF: u8 = 64;
 
-/// So many in a row above the 95th percentile come by chance once in 20^8 = 2.6e10 times. Fewer
-/// would do, but answers that wait for the same pause of a peer are slow together.
+/// A run of this length above p95 occurs by chance once in 20^8 = 2.6e10 times. A shorter run would
+/// suffice for independent samples, but one pause of a peer delays many responses together.
 const SHIFTED_UP: u8 = 8;
 
 impl Latency {
-    /// An estimate without any sample: `initial` until there are some.
+    /// Creates an estimator that starts at `initial`.
     pub fn new(initial: Duration) -> Latency {
         Latency { p95: nanos(initial), nearest: 0, half: None, below: 0, above: 0 }
     }
 
-    /// An answer took so long. Answers to hedges ([`Read::hedged`](crate::Read::hedged)) are no
-    /// samples.
+    /// Records a response time. Do not record responses to hedges
+    /// ([`Read::hedged`](crate::Read::hedged)).
     pub fn sample(&mut self, took: Duration) {
         let took = nanos(took);
         let step = (self.p95 / STEP).max(1);
@@ -93,9 +91,10 @@ impl Latency {
         }
     }
 
-    /// No answer after so long: raises the estimate if it is above, and never lowers it.
+    /// Records that a request has been outstanding for `so_far`. Raises the estimate to that value
+    /// if it is higher, and never lowers it.
     ///
-    /// This is how a peer that has gone silent is noticed, of which there are no samples.
+    /// This detects an unresponsive peer, which produces no samples.
     pub fn waited(&mut self, so_far: Duration) {
         let so_far = nanos(so_far);
         if so_far > self.p95 {
@@ -113,7 +112,7 @@ impl Latency {
     }
 }
 
-/// From 1 ns to 584 years.
+/// Converts to nanoseconds, clamped to between 1 ns and 584 years.
 fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX).max(1)
 }

@@ -1,7 +1,7 @@
 //! [`Level`]: the consistency level as users write it.
 //!
-//! It owns the names. How many answers a level means depends on the replicas at hand and is decided
-//! by [`Requirement::resolve`](crate::Requirement::resolve).
+//! [`Requirement::resolve`](crate::Requirement::resolve) turns a level into a number of responses
+//! for a given replica set.
 
 use core::fmt;
 use core::num::NonZeroU8;
@@ -9,11 +9,11 @@ use core::str::FromStr;
 
 use crate::Error;
 
-/// How many replicas must answer, in words. The names are those of Apache Cassandra's consistency
-/// levels, in lower case.
+/// A consistency level: how many replicas must respond. The names are Apache Cassandra's, in lower
+/// case.
 ///
-/// Parsed from and shown as `one two three quorum all local_quorum each_quorum` or a number from 1
-/// to 64. Names are read in any letter case: those who come from Cassandra type `QUORUM`.
+/// Parsed from and displayed as `one two three quorum all local_quorum each_quorum` or a number
+/// from 1 to 64. Parsing is case-insensitive, so Cassandra's `QUORUM` works too.
 ///
 /// ```
 /// use kvorum_quorum::Level;
@@ -26,11 +26,11 @@ use crate::Error;
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Level {
-    /// One replica, wherever it is.
+    /// Any one replica.
     One,
-    /// Two replicas, wherever they are.
+    /// Any two replicas.
     Two,
-    /// Three replicas, wherever they are.
+    /// Any three replicas.
     Three,
     /// A majority of all replicas.
     Quorum,
@@ -40,7 +40,7 @@ pub enum Level {
     LocalQuorum,
     /// A majority of the replicas in every data centre that has any.
     EachQuorum,
-    /// This many replicas, wherever they are. More than 64 cannot be parsed, and never be resolved.
+    /// Any replicas, this many. A number above 64 can be neither parsed nor resolved.
     Number(NonZeroU8),
 }
 
@@ -59,12 +59,12 @@ impl FromStr for Level {
 
     /// # Errors
     ///
-    /// [`Error::UnknownLevel`], which names what is allowed.
+    /// [`Error::UnknownLevel`], whose message lists the valid levels.
     fn from_str(text: &str) -> Result<Level, Error> {
         let named = NAMES.iter().find(|(name, _)| name.eq_ignore_ascii_case(text));
         match named {
             Some((_, level)) => Ok(*level),
-            // The number parser alone would also take a sign.
+            // The integer parser alone would also accept a sign.
             None if text.bytes().all(|byte| byte.is_ascii_digit()) => text
                 .parse()
                 .ok()

@@ -1,17 +1,16 @@
-//! Coordination of one replicated write or read: how many answers are enough, and when to stop
-//! waiting.
+//! Quorum coordination of one replicated write or read: how many responses are enough, and when to
+//! stop waiting.
 //!
-//! This crate owns the *decision*: it counts answers against a [`Requirement`], asks further
-//! replicas when some fail or are slow ([`Read`]), has stand-ins asked and hints kept where a
-//! replica misses a write ([`Write`]), writes back what a strict read returns ([`Repair`]), and
-//! says exactly once how the operation ended ([`Outcome`]). It deliberately owns no message, value,
-//! version, clock or socket: the caller carries out each [`Effect`], hands back each [`Input`],
-//! finds the nodes that stand in, stores the hints, and merges the answers.
+//! This crate makes the *decisions*. It counts responses against a [`Requirement`], contacts
+//! further replicas when some fail or are slow ([`Read`]), requests fallback nodes and hints when a
+//! replica misses a write ([`Write`]), writes back the result of a strict read ([`Repair`]), and
+//! reports each operation's [`Outcome`] exactly once. It has no messages, values, versions, clock
+//! or socket. The caller executes each [`Effect`], reports each [`Input`], selects the fallback
+//! nodes, stores the hints, and merges the responses.
 //!
-//! Everything here is a deterministic state machine of fixed size: no randomness, and time is a
-//! [`core::time::Duration`] since an epoch of the caller's choice. Nothing allocates: outside its
-//! tests the crate is `no_std` and names neither `std` nor `alloc`, so there is nothing in it that
-//! could. Only the caller's collection of effects may grow.
+//! All types are deterministic, fixed-size state machines. Time is a [`core::time::Duration`] since
+//! an epoch of the caller's choice. The crate never allocates: outside its tests it uses neither
+//! `std` nor `alloc`. Only the caller's collection of effects may grow.
 //!
 #![doc = include_str!("../README.md")]
 #![no_std]

@@ -1,7 +1,7 @@
-//! The naive oracle the tests compare with: what must have been decided after a list of events.
+//! A naive oracle for the tests: the decisions that a sequence of events requires.
 //!
-//! It is written over lists of positions, without masks and without counting along, so that it
-//! shares no mistake with the machines.
+//! It uses lists of positions instead of bitmasks and running counts, so that it shares no bugs
+//! with the state machines.
 
 use core::ops::RangeInclusive;
 use proptest::prelude::*;
@@ -9,10 +9,10 @@ use std::vec::Vec;
 
 use crate::{Effect, Input, Outcome, QuorumSet, ReplicaSet, Requirement};
 
-/// A requirement as lists: the members of each set and how many of them must answer.
+/// A requirement as lists: the members of each set and the number of responses required.
 pub(crate) type Sets = Vec<(Vec<usize>, usize)>;
 
-/// A requirement as the machines take it.
+/// Converts the lists to a `Requirement`.
 pub(crate) fn requirement(sets: &Sets) -> Requirement {
     let sets: Vec<QuorumSet> = sets
         .iter()
@@ -24,7 +24,7 @@ pub(crate) fn requirement(sets: &Sets) -> Requirement {
     Requirement::from_sets(&sets).unwrap()
 }
 
-/// "So many of the first n".
+/// Requires `need` of the first `n` replicas.
 pub(crate) fn of_first(n: usize, need: usize) -> Sets {
     [((0..n).collect(), need)].into()
 }
@@ -44,7 +44,7 @@ pub(crate) fn subsets(positions: &[usize]) -> Vec<Vec<usize>> {
     })
 }
 
-/// Some of the first `n` positions, as many as `how_many` says.
+/// A subset of the first `n` positions, with a size in `how_many`.
 pub(crate) fn some_of(
     n: usize,
     how_many: RangeInclusive<usize>,
@@ -59,7 +59,7 @@ pub(crate) fn any_sets(n: usize, most: usize) -> impl Strategy<Value = Sets> {
     proptest::collection::vec(one, 1..=most)
 }
 
-/// Any of the inputs for one of the first `n` positions, answers and errors more often.
+/// Any input for one of the first `n` positions, biased towards responses and errors.
 pub(crate) fn any_input(n: usize) -> impl Strategy<Value = Input> {
     (0..n, 0..6).prop_map(|(replica, what)| match what {
         0 | 1 => Input::Answer { replica },
@@ -69,7 +69,7 @@ pub(crate) fn any_input(n: usize) -> impl Strategy<Value = Input> {
     })
 }
 
-/// What an operation was asked to do.
+/// The parameters of an operation.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Case<'a> {
     pub(crate) sets: &'a Sets,
@@ -78,26 +78,26 @@ pub(crate) struct Case<'a> {
     pub(crate) stand_ins: usize,
 }
 
-/// One call of the machine: what it was told, if anything, and what it then wanted done.
+/// One call to the state machine: its input, if any, and the resulting effects.
 pub(crate) type Step = (Option<Input>, Vec<Effect>);
 
-/// What can be known of an operation from its history, each as a list without order.
+/// The state of an operation as derived from its history. The lists are unordered.
 #[derive(Debug, Default)]
 pub(crate) struct Facts {
     pub(crate) sent: Vec<usize>,
     pub(crate) answered: Vec<usize>,
-    /// Who erred and has never answered. Those down at the start are not here.
+    /// Replicas that failed and never succeeded, excluding those that were down at the start.
     pub(crate) erred: Vec<usize>,
     pub(crate) covered: Vec<usize>,
     pub(crate) stood_in: Vec<usize>,
-    /// Where a stand-in was asked and has said nothing.
+    /// Slots whose fallback has not responded yet.
     pub(crate) pending: Vec<usize>,
     pub(crate) hinted: Vec<usize>,
     pub(crate) done: Vec<Outcome>,
 }
 
 impl Facts {
-    /// After these steps, and then one more input.
+    /// The state after `history` and one more input.
     pub(crate) fn after(case: &Case<'_>, history: &[Step], input: Option<Input>) -> Facts {
         let mut facts = Facts::default();
         for (input, effects) in history {
@@ -139,7 +139,7 @@ impl Facts {
         }
     }
 
-    /// The silent ones.
+    /// The replicas with an outstanding request.
     pub(crate) fn open(&self) -> Vec<usize> {
         without(&self.sent, &[&self.answered, &self.erred])
     }
@@ -161,15 +161,15 @@ pub(crate) fn without(list: &[usize], others: &[&[usize]]) -> Vec<usize> {
     left
 }
 
-/// Whether these places are enough in every set; a place counts once, however often it is listed.
+/// Whether these slots satisfy every set. Duplicates count once.
 pub(crate) fn enough(sets: &Sets, places: &[usize]) -> bool {
     sets.iter().all(|(members, need)| {
         members.iter().filter(|member| places.contains(member)).count() >= *need
     })
 }
 
-/// How many of the candidates are enough at least together with those that there are already;
-/// `None` when `most` of them never are. Tries them all.
+/// The minimum number of candidates that satisfy the sets together with `has`, or `None` if more
+/// than `most` are needed. Uses brute force.
 pub(crate) fn fewest(
     sets: &Sets,
     has: &[usize],

@@ -1,8 +1,8 @@
-//! [`Read`]: one replicated read, asking just enough replicas and then others.
+//! [`Read`]: one replicated read, which initially contacts only as many replicas as it needs.
 //!
-//! It owns whom to ask next: after a failure, when an answer is slow, and as a last resort; and
-//! where a stand-in is needed. It does not know what was read, merges no versions and repairs no
-//! replica; and the order of preference is the caller's.
+//! This module decides which replica or fallback to contact after a failure, after a slow response,
+//! and as a last resort. The caller supplies the preference order, merges the versions and does
+//! read repair.
 
 use core::time::Duration;
 
@@ -16,24 +16,25 @@ mod tests;
 
 pub use config::{Hedge, ReadConfig};
 
-/// One replicated read (Dynamo, section 4.5, `get`, but asking only as many replicas as it needs).
+/// One replicated read (Dynamo, section 4.5, `get`, but contacting only as many replicas as it
+/// needs).
 ///
-/// - **At the start** each set of the requirement asks as many of its replicas as it needs, lowest
-///   positions first: the caller lists replicas by preference.
-/// - **A failure** is made good at once: every set that counted on the replica and is not met yet
-///   asks its next replica.
-/// - **A slow answer** is hedged: see [`Hedge`].
-/// - **A stand-in** is asked, as long as there are any, in the place of a replica that is down or
-///   has failed when the others cannot meet the requirement any more: as few as needed, each place
-///   at most once. A replica that is [`late`](Hedge::late) has failed to answer in this sense when
-///   there is no other replica to ask: then one more place is stood in for, of a replica that is
-///   down or has failed if there is one, else its own.
-/// - **Known to be down** is a reason to be asked last: a set falls back on such replicas only when
-///   its answers, its other replicas and the stand-ins cannot meet it any more.
+/// - **At the start**, each set of the requirement contacts as many replicas as it needs, lowest
+///   position first. The caller lists replicas in preference order.
+/// - **A failed replica** is replaced immediately: every unmet set that relied on it contacts its
+///   next replica.
+/// - **A slow response** is hedged: see [`Hedge`].
+/// - **A fallback** (stand-in), if available, replaces a replica that is down or has failed when
+///   the remaining replicas cannot meet the requirement. The read uses as few as possible, and at
+///   most one per replica slot. If a replica is [`late`](Hedge::late) and there is no other replica
+///   to contact, one more slot gets a fallback: that of a down or failed replica if there is one,
+///   and otherwise the late replica's.
+/// - **Replicas known to be down** are contacted last, only when a set cannot be met by its
+///   responses, its other replicas and the fallbacks.
 ///
-/// No replica is asked twice, and never one that no unmet set counts on. The read is impossible
-/// only when all replicas, asked or not, with all the stand-ins left, cannot meet the requirement.
-/// Once it has ended it does nothing more.
+/// No replica is contacted twice, and none unless an unmet set needs it. The read is impossible
+/// only when all replicas, contacted or not, and all remaining fallbacks cannot meet the
+/// requirement. It emits no effects after it has ended.
 ///
 /// ```
 /// use core::time::Duration;
@@ -69,22 +70,23 @@ pub struct Read {
     asked: ReplicaSet,
     down: ReplicaSet,
     hedged: ReplicaSet,
-    /// When to ask the budget for an early hedge; `None` once it was asked.
+    /// When to try an early hedge. `None` once the budget has been consulted.
     early_at: Option<Duration>,
-    /// When to hedge anyhow, and how long after each hedge again; `None` never hedges.
+    /// The time of the next late hedge, and the interval between late hedges. `None` disables
+    /// hedging.
     late: Option<(Duration, Duration)>,
-    /// Who was asked when `late` began to run: the silent ones of these are late when it has
-    /// passed.
+    /// The replicas already contacted when the `late` timer started. Those that have not responded
+    /// when it fires are late.
     awaited: ReplicaSet,
     sloppy: bool,
 }
 
 impl Read {
-    /// Starts a read and asks the first of its replicas.
+    /// Starts a read and contacts its first replicas.
     ///
-    /// If the deadline has passed (`now` is at or after it), the only effect is `Done(TimedOut)`;
-    /// if the replicas cannot meet the requirement at all, it is `Done(Impossible)`. Nothing is
-    /// sent then.
+    /// If `now` is at or after the deadline, the only effect is `Done(TimedOut)`. If the replicas
+    /// cannot meet the requirement at all, it is `Done(Impossible)`. In both cases no request is
+    /// sent.
     pub fn start(now: Duration, config: ReadConfig, out: &mut impl Extend<Effect>) -> Read {
         let ReadConfig { requirement, replicas, down, stand_ins, deadline, hedge } = config;
         let mut read = Read {
@@ -105,10 +107,10 @@ impl Read {
         read
     }
 
-    /// Notes what happened at a place; asks others in place of one that failed, and ends the read
-    /// when it is decided.
+    /// Handles an event for a replica slot. Replaces a failed replica, and ends the read once its
+    /// outcome is known.
     ///
-    /// At or after the deadline the read ends as [`Outcome::TimedOut`] whatever the input says, as
+    /// At or after the deadline, the read ends as [`Outcome::TimedOut`] regardless of the input, as
     /// if [`handle_timeout`](Read::handle_timeout) had been called first.
     pub fn handle(&mut self, now: Duration, input: Input, out: &mut impl Extend<Effect>) {
         self.tally.expire(now, out);
@@ -124,10 +126,10 @@ impl Read {
         self.ask_enough(out);
     }
 
-    /// Ends the read when the deadline has come, else asks one more replica, or a stand-in, when a
-    /// hedge is due; too early, it does nothing.
+    /// Ends the read at the deadline, or contacts one more replica or fallback if a hedge is due.
+    /// An early call has no effect.
     ///
-    /// The budget is asked once in a read at most, and only when there is a replica to ask.
+    /// The budget is consulted at most once per read, and only if there is a replica to contact.
     pub fn handle_timeout(
         &mut self,
         now: Duration,
@@ -146,7 +148,8 @@ impl Read {
                 self.stand_ins.ask(ReplicaSet::single(place), out);
                 self.restart_hedging(now);
             } else if self.next_covered(self.asked).is_some() {
-                // Those that are silent were asked in between, and are to have their time.
+                // The outstanding requests were sent after the timer started, so give them a full
+                // interval.
                 self.restart_hedging(now);
             }
         } else if let Some(replica) = next
@@ -157,9 +160,9 @@ impl Read {
         }
     }
 
-    /// When to call [`handle_timeout`](Read::handle_timeout): the deadline or, while there is
-    /// another replica or stand-in to ask, the next hedge if that is earlier. `None` once the read
-    /// has ended.
+    /// Returns when to call [`handle_timeout`](Read::handle_timeout): at the deadline, or at the
+    /// next hedge if that is earlier and a replica or fallback is left to contact. `None` once the
+    /// read has ended.
     pub fn next_timeout(&self) -> Option<Duration> {
         if self.tally.is_done() {
             return None;
@@ -173,55 +176,55 @@ impl Read {
         [early, late].into_iter().flatten().chain([self.tally.deadline]).min()
     }
 
-    /// The replicas asked so far.
+    /// The replicas contacted so far.
     pub fn asked(&self) -> ReplicaSet {
         self.asked
     }
 
-    /// The replicas asked because an answer was slow. How long these take is no sample for
-    /// [`Latency`](crate::Latency), since they are asked only when something is slow.
+    /// The replicas contacted as hedges. Do not use their response times as
+    /// [`Latency`](crate::Latency) samples, since hedges are biased towards slow periods.
     pub fn hedged(&self) -> ReplicaSet {
         self.hedged
     }
 
-    /// The replicas that have themselves answered, also after the end.
+    /// The replicas that have responded themselves, including after the end.
     pub fn answered(&self) -> ReplicaSet {
         self.tally.answered
     }
 
-    /// The replicas that have failed and have not answered after all. One that was only known to be
-    /// down at the start is not among them.
+    /// The replicas that have failed and not succeeded since. Excludes those that were only known
+    /// to be down at the start.
     pub fn failed(&self) -> ReplicaSet {
         self.tally.failed
     }
 
-    /// The replicas that were asked and have neither answered nor failed: those that are silent.
+    /// The replicas with an outstanding request.
     pub fn open(&self) -> ReplicaSet {
         self.asked.intersection(self.tally.unsettled())
     }
 
-    /// The places in which a stand-in did it, also after the end.
+    /// The slots in which a fallback succeeded, including after the end.
     pub fn stood_in(&self) -> ReplicaSet {
         self.stand_ins.done
     }
 
-    /// Whether the read was reached only with the help of stand-ins: when it was, the true replicas
-    /// that had answered were not enough. What answers later does not change it.
+    /// Whether the read succeeded with a sloppy quorum: at that moment, the replicas' own responses
+    /// did not meet the requirement. Later responses do not change this.
     pub fn is_sloppy(&self) -> bool {
         self.sloppy
     }
 
-    /// How the read ended; `None` while it is under way.
+    /// The read's outcome, or `None` while it is in progress.
     pub fn outcome(&self) -> Option<Outcome> {
         self.tally.outcome
     }
 
-    /// What the read needs.
+    /// The read's requirement.
     pub fn requirement(&self) -> &Requirement {
         &self.tally.requirement
     }
 
-    /// Ends the read if its fate is known, and asks the stand-ins it needs.
+    /// Ends the read if its outcome is known, and otherwise requests the fallbacks that it needs.
     fn decide(&mut self, out: &mut impl Extend<Effect>) {
         if self.tally.is_done() {
             return;
@@ -234,13 +237,13 @@ impl Read {
         if self.tally.is_met(hopeful) {
             return;
         }
-        // One that has failed is better covered than one that is down, which can still be asked.
+        // Prefer fallbacks for failed replicas, since a down replica can still be tried.
         let (failed, down) = (self.tally.failed, self.down.intersection(self.tally.unsettled()));
         let (requirement, left) = (&self.tally.requirement, self.stand_ins.left);
         let mut places = self.stand_ins.choose(requirement, hopeful, failed, down, left);
         if !self.tally.is_met(hopeful.union(places)) {
-            // Those that are down have to help. Only a stand-in can make good for one that has
-            // failed, so these come before all others.
+            // The down replicas are needed too. Only a fallback can replace a failed replica, so
+            // assign those first.
             let all = hopeful.union(down);
             places = self.stand_ins.choose(requirement, all, failed, ReplicaSet::EMPTY, left);
             if !self.tally.is_met(all.union(places)) {
@@ -252,7 +255,7 @@ impl Read {
         self.stand_ins.ask(places, out);
     }
 
-    /// Asks until what is on its way would be enough in every set.
+    /// Contacts replicas until the responses and outstanding requests would satisfy every set.
     fn ask_enough(&mut self, out: &mut impl Extend<Effect>) {
         if self.tally.is_done() {
             return;
@@ -262,16 +265,16 @@ impl Read {
             while !set.is_met(self.coming().union(self.open())) {
                 let next = self.preferred(self.candidates(&set));
                 let replica = next.expect(
-                    "a possible requirement has a replica to ask in each set that lacks one",
+                    "while the requirement is possible, every short set has a replica to contact",
                 );
                 self.ask(replica, out);
             }
         }
     }
 
-    /// Asks the next replica of every unmet set that counted on the one that failed, unless it has
-    /// got another one, or a stand-in, since `before`. One that is in several of these sets makes
-    /// good for all of them.
+    /// Contacts the next replica of every unmet set that relied on `failed`, unless the set has
+    /// gained a replica or a fallback since `before`. A replica in several such sets serves all of
+    /// them.
     fn replace(&mut self, failed: usize, before: ReplicaSet, out: &mut impl Extend<Effect>) {
         if self.tally.is_done() {
             return;
@@ -289,15 +292,15 @@ impl Read {
         }
     }
 
-    /// Whom a hedge would ask: the most preferred replica that any unmet set may ask.
+    /// The target of the next hedge: the most preferred candidate of any unmet set.
     fn next_hedge(&self) -> Option<usize> {
         self.preferred(
             self.unmet().fold(ReplicaSet::EMPTY, |all, set| all.union(self.candidates(set))),
         )
     }
 
-    /// Where somebody is to stand in when there is no other replica to ask and the silent ones
-    /// among the `awaited` are late.
+    /// The slot that gets a fallback when no replica is left to contact and the outstanding ones
+    /// among `awaited` are late.
     fn next_covered(&self, awaited: ReplicaSet) -> Option<usize> {
         if self.stand_ins.left == 0 {
             return None;
@@ -310,13 +313,13 @@ impl Read {
         free.intersection(missing).lowest().or(free.intersection(late).lowest())
     }
 
-    /// The sets that lack answers.
+    /// The sets that need more responses.
     fn unmet(&self) -> impl Iterator<Item = &QuorumSet> {
         self.tally.requirement.sets().iter().filter(|set| !set.is_met(self.has()))
     }
 
-    /// The replicas this set may ask now: those that are not asked yet and not stood in for, and of
-    /// those known to be down only if the set cannot be met without any that is.
+    /// The replicas that this set may contact now: not yet contacted, and without a fallback. Down
+    /// replicas are included only if the set cannot be met without them.
     fn candidates(&self, set: &QuorumSet) -> ReplicaSet {
         let unasked = set
             .members
@@ -326,27 +329,27 @@ impl Read {
         if set.is_met(self.hopeful()) { unasked.difference(self.down) } else { unasked }
     }
 
-    /// The lowest position, but any other before one that is known to be down.
+    /// The lowest position, preferring replicas that are not known to be down.
     fn preferred(&self, candidates: ReplicaSet) -> Option<usize> {
         candidates.difference(self.down).lowest().or(candidates.lowest())
     }
 
-    /// The places in which it is done.
+    /// The slots in which the replica or a fallback has succeeded.
     fn has(&self) -> ReplicaSet {
         self.tally.answered.union(self.stand_ins.done)
     }
 
-    /// The places in which it is done, or a stand-in is at it.
+    /// The slots that have succeeded or have an outstanding fallback request.
     fn coming(&self) -> ReplicaSet {
         self.has().union(self.stand_ins.pending())
     }
 
-    /// The places that are counted on, as long as there are enough of them.
+    /// The slots that have succeeded or still can, without contacting a down replica.
     fn hopeful(&self) -> ReplicaSet {
         self.coming().union(self.tally.unsettled().difference(self.down))
     }
 
-    /// The places for which anybody was ever asked.
+    /// The slots for which a replica or a fallback has been contacted.
     fn taken(&self) -> ReplicaSet {
         self.asked.union(self.stand_ins.asked)
     }
@@ -365,7 +368,7 @@ impl Read {
 
     fn ask(&mut self, replica: usize, out: &mut impl Extend<Effect>) {
         let unasked = self.asked.insert(replica);
-        assert!(unasked, "a read asks no replica twice");
+        assert!(unasked, "a read contacts no replica twice");
         out.extend([Effect::Send { replica }]);
     }
 }

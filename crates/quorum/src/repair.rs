@@ -1,7 +1,8 @@
-//! [`Repair`]: writing back what a strict read is about to return, so that no later read misses it.
+//! [`Repair`]: blocking read repair, which writes back a strict read's result before it is
+//! returned.
 //!
-//! It owns who is sent the merged record and when enough hold it. It does not know the record, and
-//! it comes after a [`Read`](crate::Read), which found out who holds what.
+//! This module decides which replicas are sent the merged record, and when enough of them have it.
+//! It follows a [`Read`](crate::Read), from which the caller knows which replicas are stale.
 
 use core::time::Duration;
 
@@ -11,15 +12,14 @@ use crate::{Effect, Input, Outcome, ReplicaSet, Requirement};
 #[cfg(test)]
 mod tests;
 
-/// The second phase of a strict read (Attiya, Bar-Noy and Dolev, "Sharing Memory Robustly in
-/// Message-Passing Systems", 1995): before the read is answered, enough replicas durably hold what
-/// it returns. Else a read that comes later could meet only replicas that do not, and go back in
-/// time.
+/// The write-back phase of a strict read (Attiya, Bar-Noy and Dolev, "Sharing Memory Robustly in
+/// Message-Passing Systems", 1995). Before the read returns, enough replicas must have its result
+/// durably. Otherwise a later read could reach only stale replicas and return an older value.
 ///
-/// - **Those that were behind** in the read are sent the merged record, whether the requirement
-///   needs them or not: they have just answered, and lack it.
-/// - **All others** that are not known to be down are sent it too when those and the holders are
-///   not enough, from the start or after failures.
+/// - **Stale replicas** found by the read are always sent the merged record, even if the
+///   requirement does not need them.
+/// - **All other replicas** that are not known to be down are sent it too if the up-to-date and
+///   stale replicas are not enough, initially or after failures.
 ///
 /// ```
 /// use core::time::Duration;
@@ -39,7 +39,7 @@ mod tests;
 /// assert_eq!(out, [Effect::Repair { replica: 2 }]);
 /// out.clear();
 /// repair.handle(ms(5), Input::Answer { replica: 2 }, &mut out);
-/// assert_eq!(out, [Effect::Done(Outcome::Reached)]); // The read may be answered.
+/// assert_eq!(out, [Effect::Done(Outcome::Reached)]); // The read may return.
 /// # Ok::<(), kvorum_quorum::Error>(())
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,17 +51,17 @@ pub struct Repair {
 impl Repair {
     /// Starts a repair.
     ///
-    /// `requirement` is that of a *write*: how many must hold the record, so that every read with
-    /// R + W > N meets it. `holders` have it already and count as answered. `behind` answered the
-    /// read with something older, or nothing; one that is a holder as well is a holder. `down` are
-    /// not sent to and count as failed, unless they are among `behind`: an answer is better
-    /// evidence. `deadline` is absolute, in the same epoch as `now`.
+    /// `requirement` is a *write* requirement, so that every read with R + W > N sees the record.
+    /// `holders` already have the record and count as having responded. `behind` returned an older
+    /// record or none; a replica in both sets counts as up to date. `down` replicas are skipped and
+    /// count as failed, unless they are in `behind`, since a response is better evidence.
+    /// `deadline` is absolute, in the same epoch as `now`.
     ///
-    /// If the deadline has passed (`now` is at or after it) the only effect is `Done(TimedOut)`.
-    /// Otherwise there is a `Repair` for every one of `behind`. When the end is known from the
-    /// start, `Done` comes **before** these: `Done(Reached)` if the holders are enough already, or
-    /// `Done(Impossible)` if all that are not down would not be. This is the only case in which
-    /// anything follows `Done`.
+    /// If `now` is at or after the deadline, the only effect is `Done(TimedOut)`. Otherwise there
+    /// is a `Repair` for each replica in `behind`. If the outcome is known at the start, `Done`
+    /// comes **before** these: `Done(Reached)` if `holders` already meet the requirement, or
+    /// `Done(Impossible)` if the replicas that are not down cannot. This is the only case in which
+    /// effects follow `Done`.
     #[expect(
         clippy::too_many_arguments,
         reason = "four sets of replicas, each with its own meaning, and the time"
@@ -92,11 +92,11 @@ impl Repair {
         repair
     }
 
-    /// Notes what happened to a replica; sends to all the others when those sent to are not enough
-    /// any more, and ends the repair when it is decided. Stand-ins mean nothing here and are
-    /// ignored.
+    /// Handles a replica's response or failure. Sends the record to all remaining replicas once
+    /// those contacted are not enough, and ends the repair once its outcome is known. Inputs about
+    /// fallbacks are ignored.
     ///
-    /// At or after the deadline the repair ends as [`Outcome::TimedOut`] whatever the input says,
+    /// At or after the deadline, the repair ends as [`Outcome::TimedOut`] regardless of the input,
     /// as if [`handle_timeout`](Repair::handle_timeout) had been called first.
     pub fn handle(&mut self, now: Duration, input: Input, out: &mut impl Extend<Effect>) {
         self.tally.expire(now, out);
@@ -105,7 +105,7 @@ impl Repair {
         self.widen(out);
     }
 
-    /// Ends the repair when the deadline has come; too early, it does nothing.
+    /// Ends the repair at the deadline. An early call has no effect.
     pub fn handle_timeout(&mut self, now: Duration, out: &mut impl Extend<Effect>) {
         self.tally.expire(now, out);
     }
@@ -115,29 +115,28 @@ impl Repair {
         (!self.tally.is_done()).then_some(self.tally.deadline)
     }
 
-    /// The replicas that hold the record: the holders, and those that have answered, also after the
-    /// end.
+    /// The replicas that have the record: the initial `holders`, and those that have responded,
+    /// including after the end.
     pub fn answered(&self) -> ReplicaSet {
         self.tally.answered
     }
 
-    /// The replicas that were down at the start or have failed since, and have not answered after
-    /// all.
+    /// The replicas that were down at the start or have failed, and have not succeeded since.
     pub fn failed(&self) -> ReplicaSet {
         self.tally.failed
     }
 
-    /// The replicas that were sent to and have neither answered nor failed: those that are silent.
+    /// The replicas with an outstanding request.
     pub fn open(&self) -> ReplicaSet {
         self.asked.intersection(self.tally.unsettled())
     }
 
-    /// How the repair ended; `None` while it is under way.
+    /// The repair's outcome, or `None` while it is in progress.
     pub fn outcome(&self) -> Option<Outcome> {
         self.tally.outcome
     }
 
-    /// What the repair needs: the requirement of a write.
+    /// The repair's write requirement.
     pub fn requirement(&self) -> &Requirement {
         &self.tally.requirement
     }
@@ -150,7 +149,7 @@ impl Repair {
         }
     }
 
-    /// Sends to all that may still answer, unless those sent to are enough.
+    /// Sends to all remaining replicas, unless those already contacted are enough.
     fn widen(&mut self, out: &mut impl Extend<Effect>) {
         if !self.tally.is_done() && !self.tally.is_met(self.tally.answered.union(self.open())) {
             self.send(self.tally.unsettled().difference(self.asked), out);

@@ -1,14 +1,14 @@
-//! [`ReplicaSet`]: which replicas of one operation, as a mask of positions.
+//! [`ReplicaSet`]: a subset of one operation's replicas, as a bitmask of positions.
 //!
-//! It owns set arithmetic only. Which node stands at a position is the caller's business.
+//! The caller maps positions to nodes.
 
 use core::fmt;
 
-/// A set of replicas of one operation, each named by its position `0..64` in the caller's replica
-/// list.
+/// A subset of one operation's replicas, each identified by its position `0..64` in the caller's
+/// replica list.
 ///
-/// Sixty-four bits, so it is copied and compared for nothing. A position of 64 or more names no
-/// replica: it is never a member, and inserting it does nothing.
+/// It is a 64-bit mask, so copying and comparing are cheap. A position of 64 or more is never a
+/// member, and inserting it has no effect.
 ///
 /// ```
 /// use kvorum_quorum::ReplicaSet;
@@ -22,10 +22,10 @@ use core::fmt;
 pub struct ReplicaSet(u64);
 
 impl ReplicaSet {
-    /// The set without members.
+    /// The empty set.
     pub const EMPTY: ReplicaSet = ReplicaSet(0);
 
-    /// How many positions there are.
+    /// Number of positions.
     pub(crate) const POSITIONS: usize = 64;
 
     /// The positions `0..n`; all 64 when `n` is larger than that.
@@ -38,14 +38,14 @@ impl ReplicaSet {
         if position < Self::POSITIONS { ReplicaSet(1 << position) } else { ReplicaSet::EMPTY }
     }
 
-    /// Adds a position. True when it was not a member before and is one now.
+    /// Adds a position. Returns whether it was newly added.
     pub const fn insert(&mut self, position: usize) -> bool {
         let before = self.0;
         self.0 |= Self::single(position).0;
         self.0 != before
     }
 
-    /// Takes a position out. True when it was a member.
+    /// Removes a position. Returns whether it was a member.
     pub const fn remove(&mut self, position: usize) -> bool {
         let before = self.0;
         self.0 &= !Self::single(position).0;
@@ -57,12 +57,12 @@ impl ReplicaSet {
         self.0 & Self::single(position).0 != 0
     }
 
-    /// How many members there are, `0..=64`.
+    /// Number of members, `0..=64`.
     pub const fn len(self) -> usize {
         self.0.count_ones() as usize
     }
 
-    /// Whether there is no member.
+    /// Whether the set is empty.
     pub const fn is_empty(self) -> bool {
         self.0 == 0
     }

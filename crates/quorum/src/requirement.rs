@@ -1,43 +1,44 @@
-//! [`Requirement`]: which answers an operation needs, and whether it has them or still can.
+//! [`Requirement`]: the responses that an operation needs, and whether it has or can still get
+//! them.
 //!
-//! It owns the arithmetic of quorums: plain functions of sets of replicas. Who is asked, and when,
-//! is decided by [`Write`](crate::Write) and [`Read`](crate::Read).
+//! This is the quorum arithmetic, as pure functions of replica sets. [`Write`](crate::Write) and
+//! [`Read`](crate::Read) decide which replicas to contact, and when.
 
 use crate::{Error, Level, ReplicaSet};
 
 #[cfg(test)]
 mod tests;
 
-/// Some replicas of which a number must answer.
+/// A set of replicas, of which `need` must respond.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct QuorumSet {
-    /// The replicas whose answers count here.
+    /// The replicas whose responses count towards this set.
     pub members: ReplicaSet,
-    /// How many of them must answer, from 1 to the number of members.
+    /// Number of responses required, from 1 to the number of members.
     pub need: u8,
 }
 
 impl QuorumSet {
-    /// How many of the given replicas count here.
+    /// Counts the given replicas that are members of this set.
     pub(crate) const fn count(&self, replicas: ReplicaSet) -> usize {
         self.members.intersection(replicas).len()
     }
 
-    /// Whether the given replicas are enough here.
+    /// Whether the given replicas satisfy this set.
     pub(crate) const fn is_met(&self, replicas: ReplicaSet) -> bool {
         self.count(replicas) >= self.need as usize
     }
 }
 
-/// What an operation needs: one to 16 [`QuorumSet`]s, every one of which must be met.
+/// An operation's quorum: 1 to 16 [`QuorumSet`]s, all of which must be met.
 ///
-/// One set says "R of N". Several say "a majority in each data centre", or, while replicas move
-/// from one layout to another, "W of the old replicas and W of the new ones", where a replica in
-/// both counts in both. Every set needs at least one answer, so nothing is met by silence.
+/// One set expresses "R of N". Several express "a majority in each data centre" or, during
+/// rebalancing, the joint quorum "W of the old replicas and W of the new ones", in which a shared
+/// replica counts in both. Every set needs at least one response.
 ///
-/// Two operations are sure to meet in at least one replica when they share a set of N members of
-/// which one needs R and the other W, with R + W > N (Gifford, "Weighted Voting for Replicated
-/// Data", 1979; Dynamo, section 4.5).
+/// Two operations intersect in at least one replica if they share a set of N members, of which one
+/// needs R and the other W, with R + W > N (Gifford, "Weighted Voting for Replicated Data", 1979;
+/// Dynamo, section 4.5).
 ///
 /// ```
 /// use kvorum_quorum::{Level, ReplicaSet, Requirement};
@@ -60,15 +61,14 @@ pub struct Requirement {
 const UNUSED: QuorumSet = QuorumSet { members: ReplicaSet::EMPTY, need: 0 };
 
 impl Requirement {
-    /// How many sets a requirement can hold. They lie inside it, so that a decision allocates
-    /// nothing.
+    /// Maximum number of sets. They are stored inline to avoid allocation.
     const MAX_SETS: usize = 16;
 
-    /// What `level` means for replicas in these data centres.
+    /// Resolves a consistency level against a replica set.
     ///
-    /// `centres` holds the data centre's number of each replica, in the order of the replica list;
-    /// `local` is the number of the coordinator's own. A majority of n is n / 2 + 1. Only
-    /// [`Level::LocalQuorum`] and [`Level::EachQuorum`] look at the numbers.
+    /// `centres` has the data centre number of each replica, in replica order, and `local` is the
+    /// coordinator's. A majority of n is n / 2 + 1. Only [`Level::LocalQuorum`] and
+    /// [`Level::EachQuorum`] depend on data centres.
     ///
     /// # Errors
     ///
@@ -108,12 +108,12 @@ impl Requirement {
         }])
     }
 
-    /// The requirement that every one of these sets is met. Sets may overlap.
+    /// Creates a requirement that all of `sets` are met. Sets may overlap.
     ///
     /// # Errors
     ///
     /// - [`Error::NoSets`], [`Error::TooManySets`]: not 1 to 16 sets.
-    /// - [`Error::InvalidSet`]: a set needs no answer, or more than it has members.
+    /// - [`Error::InvalidSet`]: a set needs no responses, or more than it has members.
     pub fn from_sets(sets: &[QuorumSet]) -> Result<Requirement, Error> {
         if sets.is_empty() {
             return Err(Error::NoSets);
@@ -130,28 +130,29 @@ impl Requirement {
         &self.sets[..usize::from(self.len)]
     }
 
-    /// Whether these answers are enough in every set.
+    /// Whether these responses satisfy every set.
     pub fn is_met(&self, answered: ReplicaSet) -> bool {
         self.sets().iter().all(|set| set.is_met(answered))
     }
 
-    /// Whether these answers would be enough if every replica in `open` answered too.
+    /// Whether these responses would be enough if every replica in `open` also responded.
     pub fn is_possible(&self, answered: ReplicaSet, open: ReplicaSet) -> bool {
         self.is_met(answered.union(open))
     }
 
-    /// How many more answers are needed at least; 0 exactly when the requirement is met.
+    /// A lower bound on the number of further responses needed. It is 0 exactly when the
+    /// requirement is met.
     ///
-    /// Exact for one set, for sets that do not overlap, and for any two sets. Three or more that
-    /// overlap may need more than this, never fewer; an answer may then sharpen the figure upwards.
+    /// The bound is exact for one set, for disjoint sets, and for any two sets. Three or more
+    /// overlapping sets may need more, so the estimate may rise after a response.
     pub fn missing(&self, answered: ReplicaSet) -> usize {
         let gap = |set: &QuorumSet| usize::from(set.need).saturating_sub(set.count(answered));
         if let [only] = self.sets() {
             return gap(only);
         }
-        // The largest gap first. The answers that close it lie in its set, so they can also close
-        // at most as much of the next gap as the two sets have in common; whatever is left needs
-        // further answers outside all sets taken so far.
+        // Take the largest gap first. The responses that close it can also close the next gap, but
+        // only as far as the two sets overlap. The remainder needs further responses from outside
+        // all sets taken so far.
         let mut left = self.sets;
         let mut counted = ReplicaSet::EMPTY;
         let mut missing = 0;
@@ -168,8 +169,8 @@ impl Requirement {
         }
     }
 
-    /// How many answers the operation needs at least, from 1 to 64:
-    /// [`missing`](Requirement::missing) of none.
+    /// A lower bound on the total number of responses needed, from 1 to 64:
+    /// [`missing`](Requirement::missing) with no responses.
     pub fn minimum(&self) -> usize {
         self.missing(ReplicaSet::EMPTY)
     }
@@ -211,8 +212,8 @@ fn quorum_of(members: ReplicaSet) -> QuorumSet {
     QuorumSet { members, need: narrow(majority(members.len())) }
 }
 
-/// The smallest number of `n` such that any two choices of that many share one (Thomas, "A Majority
-/// Consensus Approach to Concurrency Control", 1979).
+/// The smallest size at which any two subsets of `n` intersect (Thomas, "A Majority Consensus
+/// Approach to Concurrency Control", 1979).
 const fn majority(n: usize) -> usize {
     n / 2 + 1
 }
@@ -220,7 +221,7 @@ const fn majority(n: usize) -> usize {
 fn narrow(need: usize) -> u8 {
     assert!(
         need <= ReplicaSet::POSITIONS,
-        "a set never needs more answers than there are positions"
+        "a set never needs more responses than there are positions"
     );
     need as u8
 }

@@ -1,16 +1,17 @@
-//! `StandIns`: the places of an operation in which others are asked to stand in.
+//! `Fallbacks`: the replica slots of an operation that are served by fallback nodes.
 //!
-//! It owns how many stand-ins are left, where one was asked, did it or failed, and which places are
-//! chosen for the next. When one is needed is for the write or the read to say; who stands in is
-//! the caller's choice.
+//! This module tracks the remaining fallbacks and the state of each request, and chooses the slots
+//! for the next ones. The write or read decides when a fallback is needed, and the caller selects
+//! the node.
 
 use crate::{Effect, Input, ReplicaSet, Requirement};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StandIns {
-    /// How many more may be asked. One that failed is used up, since the caller has tried them all.
+    /// Number of fallbacks still available. A failed one stays consumed, since the caller has
+    /// already tried all its candidates.
     pub(crate) left: usize,
-    /// The places for which one was asked; the two sets below are disjoint parts of it.
+    /// The slots for which a fallback was requested. The two sets below are disjoint subsets of it.
     pub(crate) asked: ReplicaSet,
     pub(crate) done: ReplicaSet,
     refused: ReplicaSet,
@@ -26,7 +27,7 @@ impl StandIns {
         }
     }
 
-    /// Notes what a stand-in did.
+    /// Records a fallback's result.
     pub(crate) fn note(&mut self, input: Input) {
         match input {
             Input::StoodIn { replica } if self.asked.contains(replica) => {
@@ -43,30 +44,30 @@ impl StandIns {
         }
     }
 
-    /// The places in which one was asked and has neither done it nor failed.
+    /// The slots with an outstanding fallback request.
     pub(crate) fn pending(&self) -> ReplicaSet {
         self.asked.difference(self.done).difference(self.refused)
     }
 
-    /// Asks for one in each of these places.
+    /// Requests a fallback for each of these slots.
     pub(crate) fn ask(&mut self, places: ReplicaSet, out: &mut impl Extend<Effect>) {
         assert!(
             places.len() <= self.left,
-            "an operation asks for no more stand-ins than there are"
+            "an operation requests no more fallbacks than are available"
         );
-        assert!(places.intersection(self.asked).is_empty(), "a place is stood in for once");
+        assert!(places.intersection(self.asked).is_empty(), "a slot gets at most one fallback");
         self.left -= places.len();
         self.asked = self.asked.union(places);
         out.extend(places.iter().map(|replica| Effect::StandIn { replica }));
     }
 
-    /// At most `most` places, as few as meet the requirement together with those that it `has`;
-    /// fewer when more would not help, and then the requirement is not met.
+    /// Chooses up to `most` slots that meet the requirement together with `has`, using as few as
+    /// possible. Stops early if more slots would not help, leaving the requirement unmet.
     ///
-    /// The place that serves most unmet sets goes first, then one that is `better`, then the lowest
-    /// position. This finds the fewest for one set, for sets that do not overlap, and for any two
-    /// sets: a place that serves both of two is never worse than one that serves a single set.
-    /// Three or more sets that overlap may take more than the fewest (the set cover problem).
+    /// The choice is greedy: first the slot in the most unmet sets, then one in `better`, then the
+    /// lowest position. This is optimal for one set, for disjoint sets, and for any two sets, since
+    /// a slot in both is never worse than a slot in one. For three or more overlapping sets it may
+    /// not be (the set cover problem).
     pub(crate) fn choose(
         &self,
         requirement: &Requirement,

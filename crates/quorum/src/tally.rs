@@ -1,7 +1,7 @@
-//! `Tally`: the count that all operations share, and the one place where an operation ends.
+//! `Tally`: the response counting shared by all operations, and the only code that ends one.
 //!
-//! It owns which replicas have answered, which have failed, the deadline and the outcome. It never
-//! sends anything, and what is still possible is for the operation to say.
+//! It tracks successes, failures, the deadline and the outcome. Sending requests and deciding
+//! whether success is still possible are left to the operation.
 
 use core::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::{Effect, Input, Outcome, ReplicaSet, Requirement};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Tally {
     pub(crate) requirement: Requirement,
-    /// All replicas of the operation; the two sets below are disjoint parts of it.
+    /// All replicas of the operation. The two sets below are disjoint subsets of it.
     pub(crate) replicas: ReplicaSet,
     pub(crate) answered: ReplicaSet,
     pub(crate) failed: ReplicaSet,
@@ -36,7 +36,7 @@ impl Tally {
         }
     }
 
-    /// Notes what a replica itself did.
+    /// Records a replica's own result.
     pub(crate) fn note(&mut self, input: Input) {
         match input {
             Input::Answer { replica } if self.replicas.contains(replica) => {
@@ -53,17 +53,17 @@ impl Tally {
         }
     }
 
-    /// Ends the operation if the deadline has come.
+    /// Ends the operation if the deadline has passed.
     ///
-    /// Every operation does this before it notes an input, so that the outcome depends on the time
-    /// of the input and not on whether the caller looked at its timers or at its mail first.
+    /// Every operation calls this before it records an input, so that the outcome depends on the
+    /// input's time, not on whether the caller polled its timers or its messages first.
     pub(crate) fn expire(&mut self, now: Duration, out: &mut impl Extend<Effect>) {
         if now >= self.deadline {
             self.end(Outcome::TimedOut, out);
         }
     }
 
-    /// The first end counts; every later one is ignored.
+    /// Sets the outcome, unless the operation has already ended.
     pub(crate) fn end(&mut self, outcome: Outcome, out: &mut impl Extend<Effect>) {
         if self.outcome.is_none() {
             self.outcome = Some(outcome);
@@ -71,7 +71,7 @@ impl Tally {
         }
     }
 
-    /// The replicas that may still answer, asked or not.
+    /// The replicas that have neither succeeded nor failed, whether or not they were contacted.
     pub(crate) fn unsettled(&self) -> ReplicaSet {
         self.replicas.difference(self.answered).difference(self.failed)
     }

@@ -1,8 +1,8 @@
-//! [`Write`]: one replicated write, sent to every replica at once.
+//! [`Write`]: one replicated write, sent to all replicas concurrently.
 //!
-//! It owns who is sent to, where a stand-in is needed, when the write has ended, and which replicas
-//! need a hint. It does not know what is written, stores no hint, and does not choose who stands
-//! in.
+//! This module decides which replicas to send to, which slots need a fallback, when the write has
+//! ended, and which replicas need a hint. The caller holds the data, stores the hints and selects
+//! the fallback nodes.
 
 use core::time::Duration;
 
@@ -13,44 +13,45 @@ use crate::{Effect, Input, Outcome, ReplicaSet, Requirement};
 #[cfg(test)]
 mod tests;
 
-/// What a [`Write`] is to do.
+/// The parameters of a [`Write`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriteConfig {
-    /// How many answers the write waits for.
+    /// The acknowledgements that the write waits for.
     pub requirement: Requirement,
-    /// All replicas that are to hold it in the end. Others never answer, whatever the requirement
-    /// says.
+    /// All replicas that should eventually have the write. Other positions never count, even if the
+    /// requirement names them.
     pub replicas: ReplicaSet,
-    /// Those known to be down: not sent to, and counted as failed.
+    /// Replicas known to be down. They are skipped and count as failed.
     pub down: ReplicaSet,
-    /// How many stand-ins the caller can find; 0 for a strict write.
+    /// Number of fallback nodes available; 0 for a strict write.
     pub stand_ins: usize,
-    /// When the write has failed if it is not done. Absolute, in the epoch of `now`.
+    /// When the write times out. Absolute, in the epoch of `now`.
     pub deadline: Duration,
-    /// How long after the start replicas may be silent before stand-ins are asked in their places,
-    /// if the write needs them. Shorter costs more stand-ins, longer makes a write wait for a
-    /// replica that has just died. Without stand-ins it means nothing.
+    /// Delay from the start until unresponsive replicas get fallbacks, if the write needs them. A
+    /// shorter delay uses more fallbacks; a longer one makes a write wait for a replica that has
+    /// just failed. Ignored without fallbacks.
     pub cover_after: Duration,
-    /// How long after the write is done a silent replica is waited for before it is hinted, though
-    /// never beyond the deadline. Shorter writes hints that were not needed, longer keeps the write
-    /// in memory.
+    /// How long to wait for an unresponsive replica after the write is done before storing a hint
+    /// for it, capped at the deadline. A shorter wait stores unnecessary hints; a longer one keeps
+    /// the write in memory.
     pub settle_after: Duration,
 }
 
 /// One replicated write (Dynamo, sections 4.5, `put`, and 4.6, hinted handoff).
 ///
-/// - **At the start** it goes to all replicas at once, since all of them are to hold it in the end;
-///   the requirement only says how many answers the caller waits for.
-/// - **A stand-in** is asked, as long as there are any, where the write could not succeed
-///   otherwise: in the place of replicas that are down or have failed, and from `cover_after` on of
-///   silent ones. As few as needed; each place at most once.
-/// - **A hint** is wanted for every replica that has missed the write and that no stand-in keeps
-///   one for: at once for one that is down or has failed, after `settle_after` for one that is
-///   silent.
-/// - **After [`Effect::Done`]** the write lives on until [`is_settled`](Write::is_settled): only
-///   hints are emitted then. Inputs are noted for ever: the truth may arrive late.
+/// - **At the start**, the write is sent to all replicas concurrently. The requirement only
+///   determines how many acknowledgements the caller waits for.
+/// - **A fallback** (stand-in), if available, is requested when the write could not succeed
+///   otherwise: for replicas that are down or have failed and, after `cover_after`, for
+///   unresponsive ones. The write uses as few as possible, and at most one per slot.
+/// - **A hint** is requested for every replica that has missed the write and has no fallback
+///   storing one: immediately if it is down or has failed, and after `settle_after` if it is
+///   unresponsive.
+/// - **After [`Effect::Done`]**, the write emits only hints until
+///   [`is_settled`](Write::is_settled). Late inputs are always recorded.
 ///
-/// A place is one true replica: it counts once, whether the replica answered or a stand-in did it.
+/// Each replica has one *slot*, which counts once, whether the replica or its fallback
+/// acknowledges.
 ///
 /// ```
 /// use core::time::Duration;
@@ -58,7 +59,7 @@ pub struct WriteConfig {
 ///
 /// let ms = Duration::from_millis;
 /// let mut out = Vec::new();
-/// // Replica 0 is known to be down, and nobody may stand in: the other two are both needed.
+/// // Replica 0 is known to be down and there are no fallbacks, so both others are needed.
 /// let config = WriteConfig {
 ///     requirement: Requirement::resolve(Level::Two, &[0, 0, 0], 0)?,
 ///     replicas: ReplicaSet::first(3),
@@ -75,7 +76,7 @@ pub struct WriteConfig {
 /// out.clear();
 /// write.handle(ms(3), Input::Answer { replica: 1 }, &mut out);
 /// write.handle(ms(5), Input::Error { replica: 2 }, &mut out);
-/// // Replica 1 holds the write, so it is spread although it failed.
+/// // The write failed, but replica 1 has it, so replica 2 still gets a hint.
 /// assert_eq!(out, [Effect::Done(Outcome::Impossible), Effect::Hint { replica: 2 }]);
 /// assert!(write.is_settled());
 /// # Ok::<(), kvorum_quorum::Error>(())
@@ -86,27 +87,26 @@ pub struct Write {
     stand_ins: StandIns,
     asked: ReplicaSet,
     hinted: ReplicaSet,
-    /// From when on silent replicas are not counted on.
+    /// When unresponsive replicas become eligible for fallbacks.
     cover_at: Duration,
     settle_after: Duration,
-    /// When silent replicas are hinted: the deadline until the write has been reached.
+    /// When unresponsive replicas get hints. Equal to the deadline until the write succeeds.
     settle_at: Duration,
     sloppy: bool,
 }
 
 impl Write {
-    /// Starts a write to all its replicas at once.
+    /// Starts a write to all replicas.
     ///
-    /// The effects are, in this order, a `Send` to every replica that is not down, a `StandIn` in
-    /// as few places of those that are down as make the requirement possible, lowest positions
-    /// first, and a `Hint` for the others that are down.
+    /// The effects are, in order: a `Send` for every replica that is not down, a `StandIn` for as
+    /// few down replicas as make the requirement possible (lowest positions first), and a `Hint`
+    /// for each remaining down replica.
     ///
-    /// **When the write cannot succeed, nothing is sent:** if the requirement is impossible without
-    /// the replicas that are down and with all the stand-ins there are, the only effect is
-    /// `Done(Impossible)`; if the deadline has passed (`now` is at or after it), which is checked
-    /// first, the only effect is `Done(TimedOut)`. Nobody has then seen the write, and the caller
-    /// may report that it was certainly not applied. [`is_unsent`](Write::is_unsent) is true in
-    /// exactly these cases, also later; after any other failure the write may have been applied.
+    /// **A write that cannot succeed is not sent.** If `now` is at or after the deadline, the only
+    /// effect is `Done(TimedOut)`. Otherwise, if the live replicas and all available fallbacks
+    /// cannot meet the requirement, the only effect is `Done(Impossible)`. The caller may then
+    /// report that the write was definitely not applied. [`is_unsent`](Write::is_unsent) is true in
+    /// exactly these cases. After any other failure the write is indeterminate.
     pub fn start(now: Duration, config: WriteConfig, out: &mut impl Extend<Effect>) -> Write {
         let WriteConfig {
             requirement,
@@ -143,11 +143,12 @@ impl Write {
         write
     }
 
-    /// Notes what happened at a place; asks stand-ins, ends the write, and hints, as that decides.
+    /// Handles an event for a replica slot, which may request fallbacks, end the write, or request
+    /// hints.
     ///
-    /// At or after the deadline the write ends as [`Outcome::TimedOut`] whatever the input says, as
-    /// if [`handle_timeout`](Write::handle_timeout) had been called first; but a replica whose
-    /// answer this is gets no hint.
+    /// At or after the deadline, the write ends as [`Outcome::TimedOut`] regardless of the input,
+    /// as if [`handle_timeout`](Write::handle_timeout) had been called first. If the input is an
+    /// acknowledgement, that replica gets no hint.
     pub fn handle(&mut self, now: Duration, input: Input, out: &mut impl Extend<Effect>) {
         self.tally.expire(now, out);
         self.tally.note(input);
@@ -156,18 +157,18 @@ impl Write {
         self.hint(now, out);
     }
 
-    /// Does what has become due: asks stand-ins in the places of silent replicas, ends the write at
-    /// the deadline, or hints those that are still silent after the end. Too early, it does
-    /// nothing.
+    /// Handles due timers: requests fallbacks for unresponsive replicas, ends the write at the
+    /// deadline, or requests hints for replicas that are still unresponsive after the end. An early
+    /// call has no effect.
     pub fn handle_timeout(&mut self, now: Duration, out: &mut impl Extend<Effect>) {
         self.tally.expire(now, out);
         self.decide(now, out);
         self.hint(now, out);
     }
 
-    /// A replica that has answered may have lost since what it held: its answer counts no more
-    /// until it comes again. Says whether it is to be sent to again; nothing is changed once the
-    /// write is done.
+    /// Withdraws a replica's acknowledgement, because the replica may have lost the write since.
+    /// Returns whether the caller should send the write to it again. Has no effect once the write
+    /// is done.
     pub fn withdraw(&mut self, replica: usize) -> bool {
         !self.tally.is_done() && self.tally.answered.remove(replica)
     }
@@ -188,67 +189,67 @@ impl Write {
         }
     }
 
-    /// The replicas the write was ever sent to. Those it was sent to a stand-in for are not among
-    /// them: see [`is_unsent`](Write::is_unsent).
+    /// The replicas to which the write was sent. Excludes slots that were sent only to a fallback;
+    /// see [`is_unsent`](Write::is_unsent).
     pub fn asked(&self) -> ReplicaSet {
         self.asked
     }
 
-    /// Whether the write was never sent to anybody, replica or stand-in, and never will be: it was
-    /// certainly not applied.
+    /// Whether the write was never sent to a replica or a fallback, and never will be. If so, it
+    /// was definitely not applied.
     pub fn is_unsent(&self) -> bool {
         self.asked.is_empty() && self.stand_ins.asked.is_empty()
     }
 
-    /// The replicas that have themselves answered, also after the end.
+    /// The replicas that have acknowledged the write themselves, including after the end.
     pub fn answered(&self) -> ReplicaSet {
         self.tally.answered
     }
 
-    /// The replicas that were down at the start or have failed since, and have not answered after
-    /// all. Whether a stand-in did it in their places makes no difference.
+    /// The replicas that were down at the start or have failed, and have not acknowledged since,
+    /// regardless of their fallbacks.
     pub fn failed(&self) -> ReplicaSet {
         self.tally.failed
     }
 
-    /// The replicas that were sent to and have neither answered nor failed: those that are silent.
+    /// The replicas with an outstanding request.
     pub fn open(&self) -> ReplicaSet {
         self.asked.intersection(self.tally.unsettled())
     }
 
-    /// The places in which a stand-in did it, also after the end.
+    /// The slots in which a fallback succeeded, including after the end.
     pub fn stood_in(&self) -> ReplicaSet {
         self.stand_ins.done
     }
 
-    /// The replicas for which a hint was wanted.
+    /// The replicas for which a hint was requested.
     pub fn hinted(&self) -> ReplicaSet {
         self.hinted
     }
 
-    /// Whether the write was reached only with the help of stand-ins: when it was, the true
-    /// replicas that had answered were not enough. What answers later does not change it.
+    /// Whether the write succeeded with a sloppy quorum: at that moment, the replicas' own
+    /// acknowledgements did not meet the requirement. Later responses do not change this.
     pub fn is_sloppy(&self) -> bool {
         self.sloppy
     }
 
-    /// Whether the write is done and nothing more can follow, since every replica has answered, is
-    /// stood in for or is hinted, or nothing was ever sent: the caller may forget it.
+    /// Whether the write is done and will emit no more effects, so that the caller can drop it.
+    /// Either every slot has an acknowledgement or a hint, or the write was never sent.
     pub fn is_settled(&self) -> bool {
         self.tally.is_done() && (self.is_unsent() || self.missing().is_empty())
     }
 
-    /// How the write ended; `None` while it is under way.
+    /// The write's outcome, or `None` while it is in progress.
     pub fn outcome(&self) -> Option<Outcome> {
         self.tally.outcome
     }
 
-    /// What the write needs.
+    /// The write's requirement.
     pub fn requirement(&self) -> &Requirement {
         &self.tally.requirement
     }
 
-    /// Ends the write if its fate is known, and asks the stand-ins it needs.
+    /// Ends the write if its outcome is known, and otherwise requests the fallbacks that it needs.
     fn decide(&mut self, now: Duration, out: &mut impl Extend<Effect>) {
         if self.tally.is_done() {
             return;
@@ -267,26 +268,26 @@ impl Write {
         }
     }
 
-    /// The places of failed replicas to cover so that the write stays possible with the `open`
-    /// ones; `None` when it is not, whatever is covered.
+    /// The failed slots that need fallbacks for the write to remain possible with the `open`
+    /// replicas, or `None` if no choice suffices.
     fn cover_failed(&self, open: ReplicaSet) -> Option<ReplicaSet> {
         let coming = self.has().union(self.stand_ins.pending()).union(open);
-        // Who is hinted already has been taken care of.
+        // Prefer replicas that have no hint yet.
         let better = self.tally.failed.difference(self.hinted);
         let (requirement, most) = (&self.tally.requirement, self.stand_ins.left);
         let places = self.stand_ins.choose(requirement, coming, better, self.tally.failed, most);
         self.tally.is_met(coming.union(places)).then_some(places)
     }
 
-    /// The places of silent replicas to cover once these are not counted on any more.
+    /// The unresponsive slots that need fallbacks after `cover_after`.
     fn choose_silent(&self) -> ReplicaSet {
         let certain = self.has().union(self.stand_ins.pending());
         let (requirement, most) = (&self.tally.requirement, self.stand_ins.left);
         self.stand_ins.choose(requirement, certain, self.open(), ReplicaSet::EMPTY, most)
     }
 
-    /// Wants a hint for every replica that is given up. A place whose stand-in is still at it is
-    /// given up only when the whole write is.
+    /// Requests a hint for every replica that the write no longer waits for. A slot with an
+    /// outstanding fallback request gets one only when the whole write stops waiting.
     fn hint(&mut self, now: Duration, out: &mut impl Extend<Effect>) {
         if self.is_unsent() {
             return;
@@ -303,12 +304,12 @@ impl Write {
         out.extend(hints.iter().map(|replica| Effect::Hint { replica }));
     }
 
-    /// The places in which it is done.
+    /// The slots in which the replica or a fallback has succeeded.
     fn has(&self) -> ReplicaSet {
         self.tally.answered.union(self.stand_ins.done)
     }
 
-    /// The replicas that nobody has taken care of: not known to hold the write, nor hinted.
+    /// The slots that have neither an acknowledgement nor a hint.
     fn missing(&self) -> ReplicaSet {
         self.tally.replicas.difference(self.has()).difference(self.hinted)
     }

@@ -1,4 +1,4 @@
-//! Prints the figures of `docs/benchmarks.md` about which node holds what.
+//! Prints the measurements in this crate's `BENCHMARKS.md`.
 //!
 //! ```text
 //! cargo run --release -p kvorum-ring --example tables
@@ -6,7 +6,7 @@
 #![expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "the crate needs no clock, a measurement does"
+    reason = "the crate needs no clock, but measuring it does"
 )]
 
 use std::hint::black_box;
@@ -22,7 +22,7 @@ type Rows = Vec<Vec<u64>>;
 const COPIES: usize = 3;
 
 fn main() -> Result<(), Error> {
-    println!("| nodes | weights | racks | partitions | off its share by | moved | must | time |");
+    println!("| nodes | weights | racks | partitions | max. deviation | moved | minimum | time |");
     println!("|---|---|---|---|---|---|---|---|");
     for (nodes, partitions) in [(3, 256), (6, 256), (12, 256), (30, 1024), (100, 4096)] {
         for weights in [&[1][..], &[1, 2, 4]] {
@@ -41,7 +41,8 @@ fn main() -> Result<(), Error> {
     lookups()
 }
 
-/// What moves when a node comes: so many nodes, of these weights in turn, on so many racks.
+/// Measures rebalancing when one node joins `nodes` others. Weights and racks are assigned
+/// round-robin.
 fn growth(nodes: u64, partitions: Partitions, weights: &[u32], racks: u64) -> Result<(), Error> {
     let member = |id: u64| {
         let weight = weights[id as usize % weights.len()];
@@ -65,7 +66,7 @@ fn growth(nodes: u64, partitions: Partitions, weights: &[u32], racks: u64) -> Re
         after.iter().filter(|node| !before.contains(node)).count()
     };
     let moved: usize = before.iter().zip(&after).map(new).sum();
-    // Who holds more than before must get that much.
+    // The minimum is the sum of all nodes' gains.
     let gain =
         |member: &Member<u64>| held(&after, member.id).saturating_sub(held(&before, member.id));
     let must: usize = members.iter().map(gain).sum();
@@ -86,7 +87,8 @@ fn keys() -> impl Iterator<Item = Vec<u8>> {
     (0..200_000).map(|n| format!("user{n:06}").into_bytes())
 }
 
-/// How many keys another node has after one more has come, and how full the fullest is.
+/// Measures the share of keys that move when one node joins, and the load of the fullest node
+/// relative to the mean.
 fn movement(name: &str, before: &impl Partitioner, nodes: u64) -> Result<(), Error> {
     let after = before.grown()?;
     let mut loads = vec![0_u32; nodes as usize + 1];
@@ -99,11 +101,11 @@ fn movement(name: &str, before: &impl Partitioner, nodes: u64) -> Result<(), Err
     let all = keys().count() as f64;
     let most = f64::from(loads.iter().copied().max().unwrap_or(0)) * loads.len() as f64 / all;
     let moved = f64::from(moved) * 100.0 / all;
-    println!("| {name} | {nodes} + 1 | {moved:.1} % | {most:.2} |");
+    println!("| {name} | {nodes} + 1 | {moved:.1}% | {most:.2} |");
     Ok(())
 }
 
-/// How long it takes to know who holds a key.
+/// Measures the time to look up a key's replicas.
 fn lookups() -> Result<(), Error> {
     const ROUNDS: u64 = 20_000_000;
     let member = |id| Member { id, weight: 1, dc: "dc1".into(), rack: "r1".into() };
@@ -121,6 +123,6 @@ fn lookups() -> Result<(), Error> {
         first(Token(black_box(n.wrapping_mul(0x9e37_79b9_7f4a_7c15)))).unwrap_or(0)
     });
     let hash = nanoseconds(&|n| Token::of(black_box(&n.to_be_bytes())).0);
-    println!("\nnodes of a token: {row:.1} ns; token of a key of 8 bytes: {hash:.0} ns");
+    println!("\nreplica lookup for a token: {row:.1} ns; hashing an 8-byte key: {hash:.0} ns");
     Ok(())
 }

@@ -1,5 +1,5 @@
-//! Owns the plan of who is to hold each partition when members come, go or change. It keeps what is
-//! there as far as it can, and knows nothing of how data moves.
+//! Plans replica placement when members join, leave or change, keeping existing replicas where
+//! possible. Moving the data is left to the caller.
 
 use core::cmp::Reverse;
 use core::fmt::Debug;
@@ -12,20 +12,20 @@ mod quota;
 
 use quota::quotas;
 
-/// Who is to hold each partition from now on.
+/// Computes the target replica set of each partition.
 ///
-/// Every member gets its weighted share, give or take less than one partition. The copies of a
-/// partition are on different nodes, and on as many racks of a data centre as there are; where that
-/// leaves no room for the weights, it goes before them. What is held stays where it is as far as
-/// that allows, so that little has to move.
+/// Every member gets its weighted share, to within less than one partition. A partition's replicas
+/// are on different nodes, and on as many racks of a data centre as possible; rack diversity takes
+/// precedence over weights. Within those constraints, existing replicas stay where they are, so
+/// that little data moves.
 ///
-/// `held` tells for each partition who holds it now, `planned` who was to hold it by an earlier
-/// plan, perhaps because it is on its way there; that is kept to where it costs nothing. Both may
-/// name nodes that are no members any more, and both may be empty: for a new cluster the rows
-/// begin as those of [`PartitionTable::compute`].
+/// `held` is the current replica set of each partition. `planned` is the target of an earlier plan,
+/// whose moves may be in progress; it is followed where that costs no extra moves. Both may name
+/// former members, and both may be empty. A new cluster starts from the result of
+/// [`PartitionTable::compute`].
 ///
-/// A node that goes on holding a partition keeps its position in the row, and a new one takes that
-/// of a node that goes.
+/// A remaining replica keeps its position in the replica set, and a new replica takes the position
+/// of a departing one.
 ///
 /// ```
 /// # use kvorum_ring::{Member, Partitions, balance};
@@ -34,7 +34,7 @@ use quota::quotas;
 /// let three = balance(partitions, &replication, &[1u64, 2, 3].map(member), &[], &[])?;
 /// let four = balance(partitions, &replication, &[1, 2, 3, 4].map(member), &three, &[])?;
 /// let moved = four.iter().filter(|row| row.contains(&4)).count();
-/// assert_eq!(moved, 64 * 3 / 4, "the newcomer gets its share, and nothing else moves");
+/// assert_eq!(moved, 64 * 3 / 4, "the new node gets its share, and no other replica moves");
 /// # Ok::<(), kvorum_ring::Error>(())
 /// ```
 ///
@@ -77,7 +77,8 @@ pub fn balance<I: NodeKey + Ord + Clone + Debug>(
     Ok(held.zip(chosen).map(|(before, after)| in_order(before, after)).collect())
 }
 
-/// Who stays keeps its position; who comes takes that of one who goes.
+/// Orders a replica set so that remaining nodes keep their positions and new nodes fill the vacated
+/// ones.
 fn in_order<I: Ord + Clone>(before: &[I], mut after: BTreeSet<I>) -> Vec<I> {
     let stays: Vec<Option<I>> = before.iter().map(|node| after.take(node)).collect();
     let mut new = after.into_iter();
@@ -87,21 +88,21 @@ fn in_order<I: Ord + Clone>(before: &[I], mut after: BTreeSet<I>) -> Vec<I> {
     row
 }
 
-/// The nodes of one data centre, by index, and what they hold.
+/// The placement within one data centre. Nodes are identified by index.
 #[derive(Debug)]
 struct Centre<'a, I> {
     members: &'a [&'a Member<I>],
-    /// The rack of each node, and how many racks there are.
+    /// The rack of each node, and the number of racks.
     racks: Vec<usize>,
     rack_count: usize,
-    /// How many copies each partition has here.
+    /// Number of replicas per partition in this data centre.
     copies: usize,
-    /// Who holds each partition.
+    /// The replica set of each partition, as computed so far.
     rows: Vec<Vec<usize>>,
-    /// Who holds it already, and who was to hold it.
+    /// The current replica sets, and those of the earlier plan.
     held: Vec<Vec<usize>>,
     planned: Vec<Vec<usize>>,
-    /// How many partitions each node holds, and how many it should.
+    /// Number of partitions assigned to each node, and its target number.
     loads: Vec<usize>,
     quotas: Vec<usize>,
 }
@@ -119,7 +120,8 @@ impl<'a, I: Ord> Centre<'a, I> {
         Self { members, racks, rack_count, copies, rows, held, planned, loads, quotas }
     }
 
-    /// Takes over what is held here, as far as the members and racks allow.
+    /// Starts from the current replicas in this data centre, as far as membership and rack
+    /// constraints allow.
     fn take_over(&mut self, held: &[Vec<I>], planned: &[Vec<I>]) {
         let here = |row: &Vec<I>| -> Vec<usize> {
             let index = |id| self.members.binary_search_by(|member| member.id.cmp(id)).ok();
@@ -130,7 +132,7 @@ impl<'a, I: Ord> Centre<'a, I> {
         self.held.iter_mut().zip(held).for_each(|(row, held)| *row = held);
         self.planned.iter_mut().zip(planned).for_each(|(row, planned)| *row = planned);
         for partition in 0..self.rows.len() {
-            // Whoever was to keep it anyhow comes first.
+            // Prefer the replicas that the earlier plan also keeps.
             let mut held = self.held[partition].clone();
             held.sort_by_key(|node| !self.planned[partition].contains(node));
             for node in held {
@@ -144,12 +146,12 @@ impl<'a, I: Ord> Centre<'a, I> {
         self.quotas = quotas(&weights, &self.racks, self.copies, self.rows.len(), &self.loads);
     }
 
-    /// How many copies may be beside another one on its rack.
+    /// Number of replicas that may share a rack with another replica.
     fn repeats(&self) -> usize {
         self.copies.saturating_sub(self.rack_count)
     }
 
-    /// Whether these nodes may hold a partition together, perhaps with others.
+    /// Whether these nodes, a full or partial replica set, satisfy the rack constraint.
     fn is_spread(&self, row: impl Iterator<Item = usize> + Clone) -> bool {
         let repeats = row.clone().enumerate().filter(|(place, node)| {
             row.clone().take(*place).any(|other| self.racks[other] == self.racks[*node])
@@ -164,14 +166,14 @@ impl<'a, I: Ord> Centre<'a, I> {
             && self.is_spread(row.iter().copied().chain([node]))
     }
 
-    /// Whether a node may hold a partition instead of another one.
+    /// Whether `new` may replace `old` as a replica of the partition.
     fn may_replace(&self, partition: usize, old: usize, new: usize) -> bool {
         let row = &self.rows[partition];
         let others = row.iter().copied().filter(|node| *node != old);
         !row.contains(&new) && self.is_spread(others.chain([new]))
     }
 
-    /// Finds a node for every copy that nobody holds: who lacks most gets it.
+    /// Assigns each missing replica to the eligible node that is furthest below its quota.
     fn fill(&mut self) {
         for partition in 0..self.rows.len() {
             while self.rows[partition].len() < self.copies {
@@ -189,8 +191,8 @@ impl<'a, I: Ord> Centre<'a, I> {
         }
     }
 
-    /// Hands partitions on, from nodes that hold too many to those that hold too few, if need be
-    /// over others in between.
+    /// Moves replicas from nodes above their quota to nodes below it, through intermediate nodes if
+    /// necessary.
     fn even_out(&mut self) {
         let mut parts: Vec<BTreeSet<usize>> = vec![BTreeSet::new(); self.loads.len()];
         for (partition, row) in self.rows.iter().enumerate() {
@@ -199,15 +201,15 @@ impl<'a, I: Ord> Centre<'a, I> {
             }
         }
         let mut ranks = Ranks::new();
-        // Every path makes it better by one.
+        // Each path reduces the imbalance by one.
         for _ in 0..self.copies * self.rows.len() {
             let Some(path) = self.shortest_path(&parts, &mut ranks) else { return };
             if path.len() > 1 {
-                ranks.clear(); // Some nodes got partitions that they will hand on.
+                ranks.clear(); // Intermediate nodes have gained partitions.
             }
             for (partition, old, new) in path {
                 if !self.may_replace(partition, old, new) {
-                    return debug_assert!(false, "a shortest path can be gone to its end");
+                    return debug_assert!(false, "every move on a shortest path is valid");
                 }
                 let place = self.rows[partition].iter().position(|node| *node == old);
                 place.into_iter().for_each(|place| self.rows[partition][place] = new);
@@ -218,9 +220,8 @@ impl<'a, I: Ord> Centre<'a, I> {
         }
     }
 
-    /// How to hand a partition on from some node that holds too many to one that holds too few,
-    /// with as few exchanges as can be. The last exchange comes first: so each is allowed when its
-    /// turn comes.
+    /// Finds the shortest chain of moves from a node above its quota to one below it. The moves are
+    /// returned last first, so that each is valid when it is applied.
     fn shortest_path(
         &self,
         parts: &[BTreeSet<usize>],
@@ -233,7 +234,7 @@ impl<'a, I: Ord> Centre<'a, I> {
         over.sort_by_key(|node| Reverse(self.loads[*node] - self.quotas[*node]));
         let mut under: Vec<usize> = nodes.clone().filter(is_under).collect();
         under.sort_by_key(|node| Reverse(self.quotas[*node] - self.loads[*node]));
-        // Mostly one exchange is enough.
+        // Usually one move is enough.
         for old in &over {
             for new in &under {
                 if let Some(partition) = self.best_to_hand_on(&parts[*old], *old, *new, ranks) {
@@ -268,8 +269,9 @@ impl<'a, I: Ord> Centre<'a, I> {
         None
     }
 
-    /// Which partition a node hands on to another one: best one that is not here yet, or was to go
-    /// there. Many go the same way, so they are ranked once.
+    /// Chooses the partition to move from `old` to `new`, preferring one that `old` does not store
+    /// yet, or that `new` already stores or was planned to get. The ranking is cached, because many
+    /// partitions move between the same two nodes.
     fn best_to_hand_on(
         &self,
         parts: &BTreeSet<usize>,
@@ -286,7 +288,7 @@ impl<'a, I: Ord> Centre<'a, I> {
                 }
             }
         }
-        // What had no room among the racks before may have it now.
+        // A move that the rack constraint ruled out earlier may be valid now.
         let mut ranked: Vec<usize> = parts.iter().copied().filter(may_go).collect();
         ranked.sort_by_cached_key(|partition| {
             let costs_nothing = !self.held[*partition].contains(&old);
@@ -300,10 +302,10 @@ impl<'a, I: Ord> Centre<'a, I> {
     }
 }
 
-/// What a node can hand on to another one, the best last.
+/// The partitions that can move between two nodes, with the best last.
 type Ranks = BTreeMap<(usize, usize), Vec<usize>>;
 
-/// Spreads what nothing else decides, so that no two nodes have all their partitions in common.
+/// A pseudo-random tie-breaker, so that no two nodes share all their partitions.
 fn mixed(partition: usize, node: usize) -> u64 {
     let mixed = (partition as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
         ^ (node as u64 + 1).wrapping_mul(0xc2b2_ae3d_27d4_eb4f);

@@ -1,87 +1,81 @@
-//! What can be wrong with the arguments of a placement. Nothing here is ever half done: every
-//! function that returns an [`Error`] has built nothing and changed nothing.
+//! The crate's error type. A function that returns an [`Error`] has had no effect.
 
 use crate::PartitionId;
 
-/// Why a placement could not be described or computed.
+/// Why a placement could not be parsed or computed.
 ///
-/// Node ids appear in their `Debug` form, so that the error does not carry the id's type.
+/// Node ids are stored in their `Debug` form, so that the error is not generic over the id type.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The configured number of partitions is not a power of two in `1..=65_536`. The operator's
-    /// mistake.
+    /// The number of partitions is not a power of two in `1..=65_536`.
     #[error("the number of partitions must be a power of two from 1 to 65536, not {count}")]
     PartitionCount {
-        /// The number that was asked for.
+        /// The requested number.
         count: u32,
     },
 
-    /// A member's weight is above [`MAX_WEIGHT`](crate::MAX_WEIGHT). The operator's mistake.
+    /// A member's weight is above [`MAX_WEIGHT`](crate::MAX_WEIGHT).
     #[error("member {id} has weight {weight}; the largest is {}", crate::MAX_WEIGHT)]
     Weight {
         /// The member.
         id: String,
-        /// Its weight.
+        /// The member's weight.
         weight: u32,
     },
 
-    /// Two members have the same id, or ids with the same [`NodeKey`](crate::NodeKey). The caller's
-    /// mistake.
+    /// Two members have the same id, or ids with the same [`NodeKey`](crate::NodeKey).
     #[error("member {id} is listed twice, or shares its node key with another member")]
     DuplicateMember {
-        /// The member that came second in the order of ids.
+        /// The second of the two members, in id order.
         id: String,
     },
 
-    /// There is no member with a weight above zero, so there is nobody to hold anything. The
-    /// operator's mistake.
+    /// No member has a weight above zero, so no node can store data.
     #[error("no member has a weight above zero")]
     NoHolder,
 
-    /// The replication asks for no copy in any data centre. The operator's mistake.
-    #[error("the replication asks for no copy at all")]
+    /// The replication factor is zero in every data centre.
+    #[error("the replication factor is 0 in every data centre")]
     NoReplica,
 
-    /// A replication factor is not a decimal number in `0..=255`. The operator's mistake.
+    /// A replication factor is not a decimal number in `0..=255`.
     #[error("`{text}` is not a replication factor: expected a number from 0 to 255")]
     Factor {
-        /// What stood where the factor was expected.
+        /// The invalid text.
         text: String,
     },
 
-    /// An entry of a replication such as `dc1=3,dc2=2` names no data centre. The operator's
-    /// mistake.
+    /// An entry in a list such as `dc1=3,dc2=2` has no data centre name.
     #[error("`{text}` names no data centre: expected `name=factor`")]
     CentreName {
         /// The entry.
         text: String,
     },
 
-    /// A replication names one data centre twice. The operator's mistake.
+    /// A replication setting lists a data centre twice.
     #[error("data centre `{name}` is listed twice")]
     DuplicateCentre {
         /// The data centre.
         name: String,
     },
 
-    /// A table was given with too few or too many rows. The fault of whoever wrote or sent the
-    /// table.
+    /// A table does not have exactly one replica set and one fallback list per partition.
     #[error(
-        "{expected} partitions need as many rows and fallback lists, not {rows} and {fallbacks}"
+        "{expected} partitions need as many replica sets and fallback lists, not {rows} and \
+         {fallbacks}"
     )]
     RowCount {
-        /// The number of partitions, and so of rows and of lists of fallbacks.
+        /// The number of partitions.
         expected: u32,
-        /// The number of rows given.
+        /// The number of replica sets given.
         rows: usize,
-        /// The number of lists of fallbacks given.
+        /// The number of fallback lists given.
         fallbacks: usize,
     },
 
-    /// A node stands twice among the replicas and fallbacks of one partition; copies on one node
-    /// are one copy. The fault of whoever wrote or sent the table.
-    #[error("node {id} stands twice among the replicas and fallbacks of partition {partition}")]
+    /// A node appears twice among the replicas and fallbacks of one partition.
+    #[error("node {id} appears twice among the replicas and fallbacks of partition {partition}")]
     DuplicateNode {
         /// The partition.
         partition: PartitionId,

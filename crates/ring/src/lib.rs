@@ -1,15 +1,14 @@
-//! Placement for a partitioned, replicated store: tokens, virtual nodes, and which nodes hold which
+//! Replica placement for a partitioned store: tokens, virtual nodes, and the replica set of each
 //! partition.
 //!
-//! A key is placed in two steps. [`Token::of`] hashes it to a point of a circle, and
-//! [`Partitions::of`] names the one of Q equal slices in which the point lies; this never changes
-//! in the life of a cluster. A [`PartitionTable`] then says which nodes hold that slice; it changes
-//! when nodes come and go. A request costs one hash and one table lookup; the [`VirtualNodeRing`]
-//! is needed only while a table is computed.
+//! A key is placed in two steps. [`Token::of`] hashes it to a point on the ring, and
+//! [`Partitions::of`] maps that token to one of Q equal ranges; this mapping is fixed for the life
+//! of a cluster. A [`PartitionTable`] then gives the partition's replicas, which change as nodes
+//! join and leave. A request costs one hash and one table lookup. The [`VirtualNodeRing`] is needed
+//! only to compute a table.
 //!
-//! Everything here is a pure function of its arguments. There is no clock, no randomness and no
-//! I/O, and the order in which members are listed has no influence: two nodes that know the same
-//! members compute the same table.
+//! All functions are pure, with no clock, randomness or I/O. The order of members does not matter,
+//! so two nodes that know the same members compute the same table.
 //!
 //! ```
 //! use kvorum_ring::{Member, PartitionTable, Partitions, Token};
@@ -20,8 +19,8 @@
 //! let table = PartitionTable::compute(Partitions::default(), &"2".parse()?, &members)?;
 //!
 //! let partition = table.partitions().of(Token::of(b"user1"));
-//! let [first, second] = table.replicas(partition) else { panic!("two copies were asked for") };
-//! assert_ne!(first % 2, second % 2, "the copies are in different racks");
+//! let [first, second] = table.replicas(partition) else { panic!("expected two replicas") };
+//! assert_ne!(first % 2, second % 2, "the replicas are in different racks");
 //! # Ok::<(), kvorum_ring::Error>(())
 //! ```
 #![forbid(unsafe_code)]

@@ -1,5 +1,4 @@
-//! Owns what placement needs to know about a node, and the checks a list of members must pass. It
-//! does not place.
+//! The placement attributes of a node, and the validation of member lists.
 
 use core::fmt::Debug;
 use std::collections::BTreeSet;
@@ -9,32 +8,33 @@ use crate::Error;
 /// The largest [`weight`](Member::weight).
 pub const MAX_WEIGHT: u32 = 1000;
 
-/// A node as placement sees it.
+/// A node's placement attributes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Member<I> {
-    /// The node's id; it must stay with the node, since the virtual nodes are derived from it.
+    /// The node's id. It must be stable, since the virtual nodes are derived from it.
     pub id: I,
-    /// Capacity relative to the other members, `0..=1000`: a node of weight 4 holds about twice
-    /// what one of weight 2 holds. A node of weight 0 holds nothing and is no fallback; so a node
-    /// that is only to coordinate, or to be emptied, is listed.
+    /// Capacity relative to the other members, `0..=1000`: a node of weight 4 holds about twice as
+    /// much as one of weight 2. A node of weight 0 is neither a replica nor a fallback, which suits
+    /// coordinator-only nodes and nodes being decommissioned.
     ///
-    /// Take 1 for the smallest machine: each unit costs
+    /// Use 1 for the smallest machine, because each unit costs
     /// [`VNODES_PER_WEIGHT`](crate::VNODES_PER_WEIGHT) virtual nodes whenever a table is computed.
     pub weight: u32,
-    /// The data centre. Factors are given and counted per data centre.
+    /// The data centre. Replication factors apply per data centre.
     pub dc: String,
-    /// The rack, or whatever fails as one. Its name counts within its data centre only; nodes that
-    /// leave it empty share one rack.
+    /// The rack, or any other failure domain. Rack names are scoped to their data centre. Nodes
+    /// with an empty name share one rack.
     pub rack: String,
 }
 
-/// A node id that can be hashed the same way for ever.
+/// A node id with a stable byte representation for hashing.
 ///
-/// `std::hash::Hash` cannot serve for this: what a type feeds to a hasher may change between Rust
-/// versions (the standard library's address types did), and every such change would move data.
+/// `std::hash::Hash` is unsuitable: the bytes that a type feeds to a hasher may change between Rust
+/// versions (as they did for the standard library's address types), and every such change would
+/// move data.
 pub trait NodeKey {
-    /// The bytes that stand for this id: different for different ids, and the same on every
-    /// platform and in every version to come.
+    /// Returns the id's bytes. They must be unique, and identical on every platform and in every
+    /// future version.
     fn node_key(&self) -> Vec<u8>;
 }
 
@@ -59,8 +59,8 @@ impl NodeKey for String {
     }
 }
 
-/// The members that can hold data, checked, and sorted by id so that the order of the input cannot
-/// matter.
+/// Validates the members and returns those with a non-zero weight, sorted by id so that the input
+/// order does not matter.
 pub(crate) fn holders<I: NodeKey + Ord + Debug>(
     members: &[Member<I>],
 ) -> Result<Vec<&Member<I>>, Error> {

@@ -1,5 +1,4 @@
-//! Owns the division of the circle into Q equal slices and their names. It does not know who holds
-//! a slice.
+//! The division of the ring into Q equal partitions.
 
 use core::fmt;
 
@@ -7,8 +6,8 @@ use crate::{Error, Token};
 
 /// The number of a partition, counted clockwise from token 0.
 ///
-/// Its type does not bound it by the number of partitions; ask [`Partitions::contains`] about one
-/// that came from outside.
+/// The type does not enforce the partition count. Validate untrusted ids with
+/// [`Partitions::contains`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionId(pub u16);
 
@@ -18,12 +17,12 @@ impl fmt::Display for PartitionId {
     }
 }
 
-/// The division of the circle into Q slices of equal length (Dynamo, 2007, section 6.2, strategies
-/// 2 and 3).
+/// The division of the ring into Q equal token ranges (Dynamo, 2007, section 6.2, strategies 2 and
+/// 3).
 ///
-/// Q is chosen when a cluster is made and never changes. It is a power of two, so the partition of
-/// a token is simply its top bits. More partitions spread load more evenly and move in smaller
-/// pieces, fewer cost less to list; the default is 256, which serves some dozens of nodes.
+/// Q is fixed when a cluster is created. It is a power of two, so a token's top bits are its
+/// partition. More partitions spread load more evenly and move in smaller units; fewer make the
+/// table smaller. The default of 256 suits a few dozen nodes.
 ///
 /// ```
 /// # use kvorum_ring::{PartitionId, Partitions, Token};
@@ -39,7 +38,7 @@ pub struct Partitions {
 }
 
 impl Partitions {
-    /// `count` partitions.
+    /// Divides the ring into `count` partitions.
     ///
     /// # Errors
     /// [`Error::PartitionCount`] unless `count` is a power of two in `1..=65_536`.
@@ -58,25 +57,24 @@ impl Partitions {
         1 << self.bits
     }
 
-    /// The partition in which a token lies.
+    /// The partition that contains a token.
     #[must_use]
     pub fn of(self, token: Token) -> PartitionId {
-        // With one partition all 64 bits go, which a plain shift does not allow.
+        // With one partition the shift is 64 bits, which would overflow.
         PartitionId(token.0.checked_shr(u64::BITS - self.bits).unwrap_or(0) as u16)
     }
 
     /// The first token of a partition.
     ///
     /// # Panics
-    /// If the partition is not one of these; ask [`contains`](Self::contains) about an id that came
-    /// from outside.
+    /// If the partition does not exist. Validate untrusted ids with [`contains`](Self::contains).
     #[must_use]
     pub fn start(self, partition: PartitionId) -> Token {
-        assert!(self.contains(partition), "only a partition of this division has a start here");
+        assert!(self.contains(partition), "the partition id is out of range");
         Token(u64::from(partition.0).checked_shl(u64::BITS - self.bits).unwrap_or(0))
     }
 
-    /// Whether there is a partition of this number.
+    /// Whether this partition exists.
     #[must_use]
     pub fn contains(self, partition: PartitionId) -> bool {
         u32::from(partition.0) < self.count()
@@ -100,7 +98,7 @@ impl Default for Partitions {
 mod tests {
     use super::*;
 
-    /// Every division there is.
+    /// Every valid partition count.
     fn divisions() -> impl Iterator<Item = Partitions> {
         (0..=16).map(|bits| Partitions::new(1 << bits).unwrap())
     }
@@ -148,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "only a partition of this division")]
+    #[should_panic(expected = "partition id is out of range")]
     fn the_start_of_a_foreign_partition_is_a_bug() {
         let _ = Partitions::new(4).unwrap().start(PartitionId(4));
     }

@@ -1,22 +1,21 @@
-//! Owns three ways to put keys on nodes, behind one trait, so that they can be compared. The store
-//! itself goes by [`PartitionTable`](crate::PartitionTable), which is the first of them with
-//! copies.
+//! Three partitioning schemes behind one trait, for comparison. The store itself uses
+//! [`PartitionTable`](crate::PartitionTable), the replicated form of [`ConsistentHash`].
 
 use crate::{Error, Member, Partitions, Replication, Token, balance};
 
-/// Puts each key on one of so many nodes.
+/// Maps each key to one of a fixed number of nodes.
 pub trait Partitioner: Sized {
-    /// The node of a key, counted from 0.
+    /// Returns the zero-based index of the key's node.
     fn node_of(&self, key: &[u8]) -> usize;
 
-    /// The same with one node more.
+    /// Returns the partitioner after adding one node.
     ///
     /// # Errors
-    /// When there can be no more nodes.
+    /// Fails if no more nodes can be added.
     fn grown(&self) -> Result<Self, Error>;
 }
 
-/// Partitions of the hashed key space are dealt out evenly, and a newcomer takes its part from all
+/// Consistent hashing with fixed partitions, spread evenly. A new node takes its share from all
 /// others (Karger et al., 1997; Dynamo, 2007, section 6.2, strategy 3).
 ///
 /// ```
@@ -24,7 +23,7 @@ pub trait Partitioner: Sized {
 /// let three = ConsistentHash::new(Partitions::default(), 3)?;
 /// let four = three.grown()?;
 /// let node = four.node_of(b"user1");
-/// assert!(node == 3 || node == three.node_of(b"user1"), "it stays, or goes to the newcomer");
+/// assert!(node == 3 || node == three.node_of(b"user1"), "a key moves only to the new node");
 /// # Ok::<(), kvorum_ring::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,10 +34,10 @@ pub struct ConsistentHash {
 }
 
 impl ConsistentHash {
-    /// So many nodes.
+    /// Creates a partitioner for `nodes` nodes.
     ///
     /// # Errors
-    /// [`Error::NoHolder`] without any node.
+    /// [`Error::NoHolder`] if `nodes` is 0.
     pub fn new(partitions: Partitions, nodes: u64) -> Result<Self, Error> {
         Self::after(partitions, nodes, &[])
     }
@@ -62,18 +61,18 @@ impl Partitioner for ConsistentHash {
     }
 }
 
-/// The hash of the key, modulo the number of nodes. The most even, and a newcomer moves almost
-/// everything.
+/// The key's hash modulo the number of nodes. This is the most even scheme, but adding a node moves
+/// almost every key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Modulo {
     nodes: u64,
 }
 
 impl Modulo {
-    /// So many nodes.
+    /// Creates a partitioner for `nodes` nodes.
     ///
     /// # Errors
-    /// [`Error::NoHolder`] without any node.
+    /// [`Error::NoHolder`] if `nodes` is 0.
     pub fn new(nodes: u64) -> Result<Self, Error> {
         if nodes == 0 { Err(Error::NoHolder) } else { Ok(Self { nodes }) }
     }
@@ -89,22 +88,22 @@ impl Partitioner for Modulo {
     }
 }
 
-/// Each node has the keys between two bounds, so that neighbours stay together: good for scans. How
-/// even that is depends on the keys, and keys that grow with time all go to the last node. A
-/// newcomer takes half of what the fullest node has.
+/// Range partitioning: each node has a contiguous key range, which suits scans. Balance depends on
+/// the keys, and monotonically increasing keys all go to the last node. A new node takes half of
+/// the fullest node's range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRanges {
-    /// The keys by which the bounds are chosen, in order.
+    /// The sorted key sample from which the bounds are chosen.
     sample: Vec<Vec<u8>>,
-    /// Where each range begins, in order, and its node. The first begins before every key.
+    /// The start of each range, in order, with its node. The first range starts at the empty key.
     ranges: Vec<(Vec<u8>, usize)>,
 }
 
 impl KeyRanges {
-    /// So many nodes, with as much of the sample on each.
+    /// Creates a partitioner that splits `sample` evenly over `nodes` nodes.
     ///
     /// # Errors
-    /// [`Error::NoHolder`] without any node.
+    /// [`Error::NoHolder`] if `nodes` is 0.
     pub fn new(sample: impl IntoIterator<Item = Vec<u8>>, nodes: usize) -> Result<Self, Error> {
         if nodes == 0 {
             return Err(Error::NoHolder);
@@ -152,8 +151,8 @@ mod tests {
         (0..20_000).map(|n| format!("user{n:05}").into_bytes())
     }
 
-    /// The part of the keys that another node has, and how much more than its share the fullest
-    /// node has, in percent.
+    /// Adds a node. Returns the share of keys moved and the fullest node's excess over the mean,
+    /// both in percent.
     fn grow<P: Partitioner>(before: &P, nodes: usize) -> (usize, usize) {
         let after = before.grown().unwrap();
         let mut loads = vec![0; nodes + 1];

@@ -1,5 +1,4 @@
-//! Owns how many copies each data centre is to hold, and its text form. Which nodes hold them is
-//! decided elsewhere.
+//! Replication factors per data centre, and their text form.
 
 use core::fmt;
 use core::str::FromStr;
@@ -7,12 +6,11 @@ use std::collections::BTreeMap;
 
 use crate::Error;
 
-/// How many copies of every key each data centre holds: Dynamo's N (2007, section 4.3), given per
-/// data centre as in Cassandra's `NetworkTopologyStrategy`.
+/// The replication factor: Dynamo's N (2007, section 4.3), per data centre as in Cassandra's
+/// `NetworkTopologyStrategy`.
 ///
-/// In text either one number for every data centre there is, or a list that names them; blanks
-/// around names and numbers are skipped. What was parsed and is shown again parses to the same
-/// value.
+/// The text form is either one number for all data centres, or a list of `name=factor` entries.
+/// Whitespace around names and numbers is ignored. A parsed value round-trips through `Display`.
 ///
 /// ```
 /// # use kvorum_ring::Replication;
@@ -26,16 +24,15 @@ use crate::Error;
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Replication {
-    /// This many copies in every data centre that has members.
+    /// The same factor in every data centre that has members.
     PerCentre(u8),
-    /// This many copies in each data centre named, none elsewhere. Names are not empty, hold no `,`
-    /// and no `=` and neither start nor end with a blank; others would not survive the way through
-    /// text.
+    /// A factor for each named data centre, and 0 elsewhere. To round-trip through text, names must
+    /// be non-empty, contain no `,` or `=`, and have no leading or trailing whitespace.
     Centres(BTreeMap<String, u8>),
 }
 
 impl Replication {
-    /// How many copies this data centre is to hold; 0 if none.
+    /// The replication factor of a data centre, or 0 if it stores no replicas.
     #[must_use]
     pub fn factor(&self, dc: &str) -> u8 {
         match self {
@@ -44,7 +41,7 @@ impl Replication {
         }
     }
 
-    /// Refuses a replication that stores nothing anywhere.
+    /// Rejects a setting whose factors are all 0.
     pub(crate) fn check(&self) -> Result<(), Error> {
         let stores_something = match self {
             Replication::PerCentre(factor) => *factor > 0,
@@ -75,8 +72,8 @@ impl FromStr for Replication {
     type Err = Error;
 
     /// # Errors
-    /// [`Error::Factor`], [`Error::CentreName`] and [`Error::DuplicateCentre`] for text that is not
-    /// of this form, and [`Error::NoReplica`] if every factor is 0.
+    /// [`Error::Factor`], [`Error::CentreName`] or [`Error::DuplicateCentre`] for malformed text,
+    /// and [`Error::NoReplica`] if every factor is 0.
     fn from_str(text: &str) -> Result<Self, Error> {
         let replication = if text.contains(['=', ',']) {
             Replication::Centres(parse_centres(text)?)
@@ -107,7 +104,7 @@ fn parse_centres(text: &str) -> Result<BTreeMap<String, u8>, Error> {
 fn parse_factor(text: &str) -> Result<u8, Error> {
     let text = text.trim();
     let invalid = || Error::Factor { text: text.to_owned() };
-    // `u8::from_str` would take a leading plus sign.
+    // `u8::from_str` would accept a leading plus sign.
     if !text.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(invalid());
     }

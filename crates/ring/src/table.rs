@@ -1,6 +1,5 @@
-//! Owns the table that says who holds each partition, and its validity. How a row is chosen is the
-//! business of `topology` and `virtual_node`; a table read from elsewhere is as good as one
-//! computed here.
+//! The table of each partition's replicas and fallbacks, and its validation. `topology` and
+//! `virtual_node` choose the nodes. A table can also be loaded instead of computed.
 
 use core::fmt::Debug;
 use std::collections::BTreeSet;
@@ -9,8 +8,8 @@ use crate::member::holders;
 use crate::topology::Topology;
 use crate::{Error, Member, NodeKey, PartitionId, Partitions, Replication, VirtualNodeRing};
 
-/// For each partition its replicas, and the fallbacks that stand in for absent ones, both in order:
-/// Dynamo's preference list (2007, section 4.3), computed once for each of Q fixed partitions.
+/// The ordered replicas and fallback nodes of each partition: Dynamo's preference list (2007,
+/// section 4.3), precomputed for Q fixed partitions.
 ///
 /// ```
 /// # use kvorum_ring::{Member, PartitionTable, Partitions, Token};
@@ -32,23 +31,24 @@ pub struct PartitionTable<I> {
 }
 
 impl<I: NodeKey + Ord + Clone + Debug> PartitionTable<I> {
-    /// The table of a cluster of these members, in whatever order they are listed.
+    /// Computes the table for these members. Their order does not matter.
     ///
-    /// For each partition the walk goes clockwise around the [`VirtualNodeRing`] from the
-    /// partition's first token (Dynamo, 2007, section 6.2, strategy 2). In each data centre the
-    /// first members met become replicas, as many as its factor says; a second member of one rack
-    /// only when there are fewer racks than copies (Cassandra's `NetworkTopologyStrategy`). A data
-    /// centre with fewer members than its factor makes rows shorter, down to empty ones if
-    /// `replication` names only data centres without members. The replicas stand in the order in
-    /// which they were met, the data centres mixed. The members passed over become fallbacks, at
-    /// most [`MAX_FALLBACKS`](crate::MAX_FALLBACKS), whatever their data centre.
+    /// For each partition, the [`VirtualNodeRing`] is walked clockwise from the partition's first
+    /// token (Dynamo, 2007, section 6.2, strategy 2). In each data centre, the first members
+    /// encountered become replicas, up to its replication factor. A rack gets a second replica only
+    /// if there are fewer racks than replicas (Cassandra's `NetworkTopologyStrategy`).
     ///
-    /// Rows follow the ring alone, so shares are as even as chance makes them: see
+    /// A data centre with fewer members than its factor makes replica sets smaller, and even empty
+    /// if `replication` names only data centres without members. Replicas are listed in walk order,
+    /// with data centres interleaved. Skipped members from any data centre become fallbacks, up to
+    /// [`MAX_FALLBACKS`](crate::MAX_FALLBACKS).
+    ///
+    /// Placement depends only on the ring, so shares are only statistically even: see
     /// [`VNODES_PER_WEIGHT`](crate::VNODES_PER_WEIGHT).
     ///
     /// # Errors
-    /// [`Error::NoReplica`] if the replication asks for no copy at all; [`Error::Weight`],
-    /// [`Error::DuplicateMember`]; [`Error::NoHolder`] if no member has weight.
+    /// [`Error::NoReplica`] if every replication factor is 0; [`Error::Weight`] or
+    /// [`Error::DuplicateMember`] for an invalid member; [`Error::NoHolder`] if every weight is 0.
     pub fn compute(
         partitions: Partitions,
         replication: &Replication,
@@ -74,13 +74,12 @@ impl<I: NodeKey + Ord + Clone + Debug> PartitionTable<I> {
 }
 
 impl<I: Ord + Debug> PartitionTable<I> {
-    /// A table that was computed elsewhere or before: for each partition in order its replicas and
-    /// its fallbacks. Rows of any length are valid.
+    /// Builds a table from the replica set (`rows`) and the fallbacks of each partition, in
+    /// partition order. Replica sets may have any size.
     ///
     /// # Errors
-    /// [`Error::RowCount`] unless there is one row and one list of fallbacks for each partition;
-    /// [`Error::DuplicateNode`] if a node stands twice among the replicas and fallbacks of one
-    /// partition.
+    /// [`Error::RowCount`] unless there is one replica set and one fallback list per partition;
+    /// [`Error::DuplicateNode`] if a node appears twice among a partition's replicas and fallbacks.
     pub fn from_rows(
         partitions: Partitions,
         rows: Vec<Vec<I>>,
@@ -110,32 +109,32 @@ impl<I: Ord + Debug> PartitionTable<I> {
 }
 
 impl<I> PartitionTable<I> {
-    /// The partitions of which this is the table.
+    /// The table's partitions.
     #[must_use]
     pub fn partitions(&self) -> Partitions {
         self.partitions
     }
 
-    /// The nodes that hold a partition, first the one clockwise next to its start; N is their
-    /// number. Nobody holds a partition that does not exist. Takes constant time.
+    /// A partition's N replicas, starting with the first clockwise from its start token. Empty if
+    /// the partition does not exist. Takes constant time.
     #[must_use]
     pub fn replicas(&self, partition: PartitionId) -> &[I] {
         self.rows.get(usize::from(partition.0)).map_or(&[], Vec::as_slice)
     }
 
-    /// The nodes that stand in for absent replicas of a partition (Dynamo, 2007, section 4.6), the
-    /// first choice first. None of them is one of its replicas. Takes constant time.
+    /// A partition's fallback nodes for sloppy quorums (Dynamo, 2007, section 4.6), in preference
+    /// order. None of them is a replica of the partition. Takes constant time.
     #[must_use]
     pub fn fallbacks(&self, partition: PartitionId) -> &[I] {
         self.fallbacks.get(usize::from(partition.0)).map_or(&[], Vec::as_slice)
     }
 
-    /// Every partition in order, with the nodes that hold it.
+    /// Iterates over all partitions in order, with their replica sets.
     pub fn rows(&self) -> impl Iterator<Item = (PartitionId, &[I])> {
         self.partitions.iter().zip(self.rows.iter().map(Vec::as_slice))
     }
 
-    /// The number of partitions that a node holds. Goes through the whole table.
+    /// The number of partitions of which a node is a replica. Scans the whole table.
     #[must_use]
     pub fn share(&self, id: &I) -> usize
     where

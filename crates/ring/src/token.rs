@@ -1,10 +1,10 @@
-//! Owns the way from a key to its point on the circle, hash tags included. It knows no partition
-//! and no node.
+//! Hashes keys to tokens, with support for hash tags.
 
 use core::fmt;
 
-/// A point on the circle of 2^64 points that keys and virtual nodes share (Karger et al.,
-/// "Consistent Hashing and Random Trees", 1997). Clockwise is upward; after `u64::MAX` comes 0.
+/// A position on the ring of 2^64 points that keys and virtual nodes share (Karger et al.,
+/// "Consistent Hashing and Random Trees", 1997). Clockwise means increasing, wrapping from
+/// `u64::MAX` to 0.
 ///
 /// ```
 /// # use kvorum_ring::Token;
@@ -18,18 +18,19 @@ impl Token {
     /// The token of a key: the first 64 bits, big endian, of the blake3 hash of the key or, if it
     /// has one, of its hash tag.
     ///
-    /// The hash tag is what stands between the first `{` and the first `}` after it, unless that is
-    /// empty; keys with one tag share a partition. This is the rule of the Redis Cluster
-    /// specification, "Hash tags", in every corner: `{}{a}` has no tag, since only the first `{`
-    /// counts, and the tag of `{{a}}` is `{a`.
+    /// The hash tag is the text between the first `{` and the first `}` after it, unless that is
+    /// empty. Keys with the same tag share a partition. This follows "Hash tags" in the Redis
+    /// Cluster specification, including its edge cases: `{}{a}` has no tag, since only the first
+    /// `{` counts, and the tag of `{{a}}` is `{a`.
     ///
-    /// Any bytes are a key, the empty ones too. Linear in the length of what is hashed.
+    /// Any byte string is a valid key, including the empty one. Takes time linear in the key's
+    /// length.
     #[must_use]
     pub fn of(key: &[u8]) -> Token {
         Token::from_digest(&blake3::hash(hash_tag(key).unwrap_or(key)))
     }
 
-    /// The first eight bytes of a digest as a point.
+    /// Converts the first eight bytes of a digest to a token.
     pub(crate) fn from_digest(digest: &blake3::Hash) -> Token {
         let [a, b, c, d, e, f, g, h, ..] = *digest.as_bytes();
         Token(u64::from_be_bytes([a, b, c, d, e, f, g, h]))
@@ -56,8 +57,8 @@ mod tests {
 
     use super::*;
 
-    /// The first two are published vectors of blake3, the others come from a second implementation.
-    /// If one changes, every stored key is in the wrong partition.
+    /// The first two are published BLAKE3 test vectors; the others come from a second
+    /// implementation. If one changes, every stored key is in the wrong partition.
     #[test]
     fn tokens_never_change() {
         assert_eq!(Token::of(b""), Token(0xaf13_49b9_f5f9_a1a6));

@@ -1,29 +1,28 @@
-//! Owns the choice of one partition's replicas and fallbacks along a walk: factors, data centres,
-//! racks. It does not know where the walk comes from, and holds no table.
+//! Selects a partition's replicas and fallbacks along a ring walk, according to replication
+//! factors, data centres and racks.
 
 use core::mem;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Member, Replication};
 
-/// The most fallbacks a partition has. A write that finds more nodes than this down, beside its
-/// replicas, has graver trouble than placement can mend, and the list costs memory for every
-/// partition.
+/// Maximum number of fallbacks per partition. The list costs memory for every partition, and a
+/// longer one would help only in an outage too large for placement to mask.
 pub const MAX_FALLBACKS: usize = 8;
 
-/// Where members stand, and how many copies are wanted there. Members go by their index.
+/// The location of each member, by index, and the number of replicas required in each data centre.
 ///
-/// The choice is that of Cassandra's `NetworkTopologyStrategy`: in each data centre the first
-/// member met of every rack, and where there are fewer racks than copies, the first others to make
-/// up the number. Since it is known beforehand how many others that will be, one pass decides each
-/// member for good when it is met, and the row comes out in the order of the walk.
+/// Selection follows Cassandra's `NetworkTopologyStrategy`: in each data centre, take the first
+/// member encountered in every rack and, if there are fewer racks than replicas, the first other
+/// members to make up the number. That number is known in advance, so a single pass decides each
+/// member as it is encountered, and the replica set is in walk order.
 #[derive(Debug)]
 pub(crate) struct Topology {
-    /// The home of each member.
+    /// The location of each member.
     homes: Vec<Home>,
     /// Per data centre.
     quotas: Vec<Quota>,
-    /// How many racks there are, in all data centres.
+    /// Total number of racks in all data centres.
     racks: usize,
 }
 
@@ -35,16 +34,17 @@ struct Home {
     rack: usize,
 }
 
-/// What a data centre still takes of one partition.
+/// The replicas of one partition that a data centre still needs.
 #[derive(Debug, Clone, Copy)]
 struct Quota {
     copies: usize,
-    /// How many of the copies may go to a rack that has one already.
+    /// Number of those replicas that may go to a rack that already has one.
     rack_repeats: usize,
 }
 
 impl Quota {
-    /// Whether the member that is met now, in a rack touched or not, becomes a replica.
+    /// Decides whether the next member on the walk becomes a replica. `rack_touched` is whether its
+    /// rack already has one.
     fn take(&mut self, rack_touched: &mut bool) -> bool {
         if self.copies == 0 || (*rack_touched && self.rack_repeats == 0) {
             return false;
@@ -57,7 +57,7 @@ impl Quota {
     }
 }
 
-/// The members chosen for one partition, by index, in the order of the walk.
+/// The members chosen for one partition, by index, in walk order.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Placed {
     pub(crate) replicas: Vec<usize>,
@@ -65,7 +65,7 @@ pub(crate) struct Placed {
 }
 
 impl Topology {
-    /// The topology of these members, all of which can hold data.
+    /// Builds the topology of these members, all of which must have a non-zero weight.
     pub(crate) fn new<I>(holders: &[&Member<I>], replication: &Replication) -> Self {
         let mut centres: BTreeMap<&str, (usize, BTreeSet<&str>)> = BTreeMap::new();
         for member in holders {
@@ -91,7 +91,8 @@ impl Topology {
         Topology { homes, quotas, racks: places.len() }
     }
 
-    /// Goes along a walk that meets every member once, as far as needed.
+    /// Selects replicas and fallbacks from a walk that yields every member once. Stops as soon as
+    /// both lists are full.
     pub(crate) fn place(&self, walk: impl Iterator<Item = usize>) -> Placed {
         let mut quotas = self.quotas.clone();
         let mut touched = vec![false; self.racks];
@@ -111,7 +112,7 @@ impl Topology {
         }
         assert!(
             missing == 0,
-            "a walk over every member fills quotas that were cut to the members there are"
+            "a complete walk fills all quotas, which are capped at the number of members"
         );
         placed
     }

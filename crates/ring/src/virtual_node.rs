@@ -1,5 +1,4 @@
-//! Owns the ring of weighted virtual nodes and the walk around it. It knows no partition, rack or
-//! factor.
+//! The consistent hash ring of weighted virtual nodes, and the walk around it.
 
 use core::fmt::Debug;
 use core::hash::{BuildHasher, Hash, Hasher};
@@ -10,23 +9,21 @@ use hashring::HashRing;
 use crate::member::holders;
 use crate::{Error, Member, NodeKey, Token};
 
-/// Virtual nodes for each unit of a member's weight.
+/// Number of virtual nodes per unit of weight.
 ///
-/// A member's part of the circle is a sum of this many random arcs for each unit, so it scatters
-/// around its fair share by about one part in the square root of their number: by an eighth for
-/// weight 1, by a sixteenth for weight 4.
+/// A member's share of the ring is a sum of random arcs, so its relative standard deviation is
+/// about 1/√n for n virtual nodes: 1/8 for weight 1, and 1/16 for weight 4.
 pub const VNODES_PER_WEIGHT: u32 = 64;
 
-/// A consistent-hash ring on which every member stands at many points, in proportion to its weight
+/// A consistent hash ring on which each member has virtual nodes in proportion to its weight
 /// (Karger et al., 1997; virtual nodes: Dynamo, 2007, section 4.2).
 ///
-/// The points are derived from the member's [`NodeKey`] alone. Hence a member that comes takes its
-/// part from all the others and nothing moves between those; one that leaves gives its part to all
-/// the others in the same way.
+/// Positions depend only on the member's [`NodeKey`]. A joining member therefore takes its share
+/// from all others, a leaving member gives its share to all others, and no data moves between the
+/// remaining members.
 ///
-/// The ring is sorted by the `hashring` crate, under a hasher whose results are fixed for ever, and
-/// then kept as a plain sorted list, which can be walked without being copied and skips a member
-/// already met. It takes 16 bytes for each virtual node.
+/// The `hashring` crate sorts the ring, using a stable hasher. The result is stored as a sorted
+/// list, which can be walked without copying. Each virtual node takes 16 bytes.
 ///
 /// ```
 /// # use kvorum_ring::{Member, Token, VirtualNodeRing};
@@ -39,7 +36,7 @@ pub const VNODES_PER_WEIGHT: u32 = 64;
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VirtualNodeRing<I> {
-    /// The members that have weight, by id.
+    /// The members with a non-zero weight, sorted by id.
     members: Vec<I>,
     /// Every virtual node, clockwise.
     points: Vec<Point>,
@@ -53,13 +50,12 @@ struct Point {
 }
 
 impl<I> VirtualNodeRing<I> {
-    /// Every virtual node clockwise from token 0, with the member it belongs to.
+    /// Iterates over all virtual nodes clockwise from token 0, with their members.
     pub fn virtual_nodes(&self) -> impl Iterator<Item = (Token, &I)> {
         self.points.iter().map(|point| (point.position, &self.members[point.member]))
     }
 
-    /// The distinct members clockwise from a token as indexes into the members that have weight, by
-    /// id. The walk goes only as far as it is asked to.
+    /// Lazily yields the distinct members clockwise from a token, as indices into `members`.
     pub(crate) fn walk_indexes(&self, from: Token) -> impl Iterator<Item = usize> {
         let first = self.points.partition_point(|point| point.position < from);
         let (before, after) = self.points.split_at(first);
@@ -74,26 +70,25 @@ impl<I> VirtualNodeRing<I> {
 }
 
 impl<I: NodeKey + Ord + Clone + Debug> VirtualNodeRing<I> {
-    /// The ring of these members, in whatever order they are listed. Members of weight 0 are left
-    /// out.
+    /// Builds the ring of these members. Their order does not matter, and members of weight 0 are
+    /// omitted.
     ///
     /// With V virtual nodes this takes 2 V short hashes and a sort.
     ///
     /// # Errors
-    /// [`Error::Weight`], [`Error::DuplicateMember`], or [`Error::NoHolder`] if no member has
-    /// weight.
+    /// [`Error::Weight`], [`Error::DuplicateMember`], or [`Error::NoHolder`] if every weight is 0.
     pub fn new(members: &[Member<I>]) -> Result<Self, Error> {
         Ok(Self::of_holders(&holders(members)?))
     }
 
-    /// The ring of members that are already checked and sorted.
+    /// Builds the ring of members that are already validated and sorted.
     pub(crate) fn of_holders(holders: &[&Member<I>]) -> Self {
         let keys: Vec<Vec<u8>> = holders.iter().map(|member| member.id.node_key()).collect();
         let weights = holders.iter().map(|member| member.weight);
 
-        // `hashring` does not tell positions, so they are hashed a second time. With a hasher of
-        // our own it lists its nodes only from a given key on, here an arbitrary one, so the list
-        // is then turned to begin at token 0.
+        // `hashring` does not expose positions, so they are hashed again. With a custom hasher, it
+        // lists nodes only starting from a key. Use an arbitrary key, then rotate the list to start
+        // at token 0.
         let ring = hash_ring(&keys, weights);
         let mut points: Vec<Point> = ring
             .get_with_replicas(&(), usize::MAX)
@@ -108,7 +103,7 @@ impl<I: NodeKey + Ord + Clone + Debug> VirtualNodeRing<I> {
         assert_eq!(points.len(), ring.len(), "the hash ring lists every virtual node once");
         assert!(
             points.is_sorted_by_key(|point| point.position),
-            "the hash ring orders virtual nodes by the very hash that gives their positions"
+            "the hash ring orders virtual nodes by their positions"
         );
         VirtualNodeRing {
             members: holders.iter().map(|member| member.id.clone()).collect(),
@@ -116,16 +111,16 @@ impl<I: NodeKey + Ord + Clone + Debug> VirtualNodeRing<I> {
         }
     }
 
-    /// Every distinct member clockwise from a token, each once, where its first virtual node at or
-    /// after the token stands.
+    /// Returns the distinct members clockwise from a token, ordered by their first virtual node at
+    /// or after it.
     #[must_use]
     pub fn walk(&self, from: Token) -> Vec<I> {
         self.walk_indexes(from).map(|member| self.members[member].clone()).collect()
     }
 }
 
-/// The virtual nodes of members with these keys and weights. Should two fall on one point, the one
-/// added first, that is of the smaller id, goes first.
+/// Builds the virtual nodes of members with these keys and weights. On a hash collision, the member
+/// with the smaller id comes first.
 fn hash_ring(
     keys: &[Vec<u8>],
     weights: impl Iterator<Item = u32>,
@@ -142,14 +137,13 @@ fn hash_ring(
 struct VirtualNode<'a> {
     /// The member's node key.
     key: &'a [u8],
-    /// Which of the member's virtual nodes this is.
+    /// The virtual node's number within its member.
     index: u32,
     /// The member's index; not hashed, since it depends on the other members.
     member: usize,
 }
 
-/// Feeds fixed bytes: the key, then the index as four bytes, big endian. No two virtual nodes feed
-/// the same.
+/// Hashes a stable, unique byte string: the key, then the index as four big-endian bytes.
 impl Hash for VirtualNode<'_> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write(self.key);

@@ -1,15 +1,15 @@
-//! A small replicated register: three replicas that write alone, repair each other when they are
-//! behind, and forget what was deleted once all have it. Run with `cargo run -p kvorum-vclock
-//! --example register`.
+//! A small replicated register: three replicas that write independently, repair each other, and
+//! garbage-collect a tombstone once all have it. Run with `cargo run -p kvorum-vclock --example
+//! register`.
 
 use kvorum_vclock::{Causality, Context, Dot, Error, Hlc, Siblings, Timestamp};
 
-/// `None` is a tombstone: deleting is writing.
+/// `None` is a tombstone.
 type Record = Siblings<u64, Option<&'static str>>;
 
 struct Replica {
-    /// Drawn at random whenever the replica starts, so that it never goes on under the name of a
-    /// life whose last writes it may have lost.
+    /// Drawn at random on every start, so that the replica never reuses an actor whose last writes
+    /// it may have lost.
     actor: u64,
     clock: Hlc,
     record: Record,
@@ -31,7 +31,7 @@ impl Replica {
         Ok(time)
     }
 
-    /// Takes over what the other has, if that is anything new.
+    /// Merges the other replica's record if it has newer information.
     fn repair_from(&mut self, other: &Record) -> &'static str {
         match self.record.compare(other) {
             Causality::Equal => "equal, nothing to do",
@@ -56,7 +56,7 @@ fn show(what: &str, replicas: &[Replica]) {
     }
 }
 
-/// As it would go to a disk or a peer.
+/// Encodes a record as for a disk or a peer.
 fn encoded(record: &Record) -> Vec<u8> {
     let cell = |_, value: &Option<&'static str>| {
         Ok::<_, Error>(value.map_or(vec![0], |value| [&[1], value.as_bytes()].concat()))
@@ -78,25 +78,25 @@ fn main() -> Result<(), Error> {
 
     for (to, from) in [(0, 1), (1, 0), (2, 0), (2, 1)] {
         let other = replicas[from].record.clone();
-        println!("  replica {to} and what {from} has: {}", replicas[to].repair_from(&other));
+        println!("  replica {to} compared with {from}: {}", replicas[to].repair_from(&other));
     }
-    show("a conflict, the same everywhere:", &replicas);
+    show("all replicas have both siblings:", &replicas);
 
     let seen = replicas[2].record.context();
     let deleted = replicas[2].write(2_000, &seen, None)?;
-    show("deleted, by one who saw both:", &replicas);
+    show("deleted by a client that saw both:", &replicas);
 
     for to in 0..2 {
         let other = replicas[2].record.clone();
         replicas[to].repair_from(&other);
     }
-    // All have exchanged everything up to the delete, and nobody can write below it any more: it is
-    // stable.
+    // All replicas have every write up to the delete, and none can write below it: the delete is
+    // causally stable.
     let forgotten: usize = replicas
         .iter_mut()
         .map(|replica| replica.record.forget(deleted, |_, value| value.is_none()))
         .sum();
-    show(&format!("stable up to {deleted}, {forgotten} facts forgotten:"), &replicas);
+    show(&format!("stable up to {deleted}, {forgotten} entries collected:"), &replicas);
     assert!(replicas.iter().all(|replica| replica.record == Record::new()));
     Ok(())
 }

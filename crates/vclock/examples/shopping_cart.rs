@@ -1,10 +1,9 @@
-//! The shopping cart of the Dynamo paper: a cart that is changed at two places at once is never
-//! refused, and whoever reads it next puts the halves together again. Run with `cargo run -p
-//! kvorum-vclock --example shopping_cart`.
+//! The shopping cart of the Dynamo paper: concurrent updates on two replicas are both accepted, and
+//! the next reader merges the siblings. Run with `cargo run -p kvorum-vclock --example
+//! shopping_cart`.
 //!
-//! The store keeps siblings and knows nothing of carts; the application merges them. What was added
-//! is never lost; an item that was removed can come back if it stood in the other half (section 4.4
-//! of the paper says the same).
+//! The store keeps siblings, and the application merges them. An added item is never lost, but a
+//! removed item can reappear if another sibling contains it (as section 4.4 of the paper notes).
 
 use std::collections::BTreeSet;
 
@@ -12,7 +11,7 @@ use kvorum_vclock::{Context, Dot, Error, Hlc, Siblings, Timestamp};
 
 type Cart = BTreeSet<&'static str>;
 
-/// One replica: its name is the actor of the writes it coordinates.
+/// A replica. Its name is the actor of the writes that it coordinates.
 struct Replica {
     name: &'static str,
     clock: Hlc,
@@ -24,8 +23,8 @@ impl Replica {
         Self { name, clock: Hlc::new(Timestamp::MIN, Timestamp::MAX, 500), cart: Siblings::new() }
     }
 
-    /// What a client gets: the merged cart, how many versions it was merged from, and the context
-    /// of its next write.
+    /// Returns the merged cart, the number of siblings merged, and the context for the client's
+    /// next write.
     fn get(&self) -> (Cart, usize, Context<&'static str>) {
         let merged = self.cart.values().flat_map(|(_, cart)| cart.iter().copied()).collect();
         (merged, self.cart.len(), self.cart.context())
@@ -45,7 +44,7 @@ impl Replica {
 fn show(what: &str, replica: &Replica) {
     let versions: Vec<String> =
         replica.cart.values().map(|(dot, cart)| format!("{dot} {cart:?}")).collect();
-    println!("{what:<34}{}", versions.join("  beside  "));
+    println!("{what:<34}{}", versions.join("  |  "));
 }
 
 fn main() -> Result<(), Error> {
@@ -55,7 +54,7 @@ fn main() -> Result<(), Error> {
     y.cart.merge(&x.cart);
     show("a book, at both replicas:", &y);
 
-    // The network parts: the same customer goes on at two replicas that cannot see each other.
+    // During a network partition, the same customer updates the cart on both replicas.
     let (mut cart, _, context) = x.get();
     cart.insert("lamp");
     x.put(2_000, &context, cart)?;
@@ -67,12 +66,12 @@ fn main() -> Result<(), Error> {
     y.put(2_500, &context, cart)?;
     show("Sy, the laptop swaps for a chair:", &y);
 
-    // The network heals. Both versions stand: neither has seen the other.
+    // The partition heals. The versions are concurrent, so both are kept as siblings.
     x.cart.merge(&y.cart);
     y.cart.merge(&x.cart);
     show("after the exchange:", &x);
 
-    // The next reader merges them, and its write, with the context of both, replaces both.
+    // The next reader merges the siblings. Its write carries their context, and replaces both.
     let (cart, versions, context) = y.get();
     println!("{:<34}{versions} versions merged to {cart:?}", "a reader at Sy:");
     y.put(3_000, &context, cart)?;
@@ -83,7 +82,7 @@ fn main() -> Result<(), Error> {
     assert_eq!(
         x.get().0,
         Cart::from(["book", "chair", "lamp"]),
-        "nothing that was added is lost; the book came back"
+        "no added item is lost, and the removed book reappears"
     );
     Ok(())
 }

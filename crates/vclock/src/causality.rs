@@ -1,22 +1,21 @@
-//! Owns the four answers to "which came first?". Does not own any comparison: see
-//! `VClock::compare`, `Context::compare` and `Siblings::compare`.
+//! The result of a causal comparison. See `VClock::compare`, `Context::compare` and
+//! `Siblings::compare`.
 
 /// How one version relates to another in the partial order of causality.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Causality {
     /// Both have seen exactly the same events.
     Equal,
-    /// The left side is an ancestor of the right: everything it has seen, the right has seen too,
-    /// and more.
+    /// The left side happened before the right: it is a strict ancestor.
     Before,
     /// The left side is a descendant of the right.
     After,
-    /// Each side has seen something the other has not: a conflict.
+    /// Each side has events that the other has not seen: a conflict.
     Concurrent,
 }
 
 impl Causality {
-    /// The answer to the same question with the two sides exchanged.
+    /// The result of comparing the two sides in the opposite order.
     ///
     /// ```
     /// use kvorum_vclock::Causality;
@@ -33,7 +32,7 @@ impl Causality {
         }
     }
 
-    /// The answer, once it is known which sides have seen something that the other has not.
+    /// Derives the result from whether each side has events that the other has not seen.
     pub(crate) const fn of(left_ahead: bool, right_ahead: bool) -> Self {
         match (left_ahead, right_ahead) {
             (false, false) => Self::Equal,

@@ -1,23 +1,23 @@
-//! Owns the byte-level rules shared by all encodings: canonical LEB128 varints, counts that the
-//! input can hold, sorted entries, times as differences from the newest. Does not own the layout of
-//! any type: each type's `encode` and `decode` stand beside it.
+//! Encoding primitives shared by all types: canonical LEB128 varints, bounded counts, sorted
+//! entries, and timestamps as deltas from the newest. Each type defines its own layout in `encode`
+//! and `decode`.
 
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use crate::{Error, Limits, Timestamp};
 
-/// The length of an actor, and of the newest time: both are spread over all 64 bits, so a varint
-/// would be longer.
+/// Encoded size of an actor and of the newest timestamp. Both use all 64 bits, so a varint would be
+/// longer.
 pub(crate) const FIXED: usize = 8;
 
-/// Appends a number of fixed length, the highest byte first.
+/// Appends a fixed-width, big-endian integer.
 pub(crate) fn put_fixed(out: &mut Vec<u8>, value: u64) {
     out.extend_from_slice(&value.to_be_bytes());
 }
 
-/// Appends `value` as an unsigned LEB128 varint: seven bits to a byte, the lowest first, the top
-/// bit set on all bytes but the last. At most ten bytes.
+/// Appends `value` as an unsigned LEB128 varint: seven bits per byte, least significant first, with
+/// the top bit set on all but the last byte. At most ten bytes.
 pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         // The mask makes the truncation exact.
@@ -27,18 +27,17 @@ pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push(value as u8);
 }
 
-/// How many bytes [`put_varint`] appends.
+/// Returns the number of bytes that [`put_varint`] appends.
 pub(crate) const fn varint_len(value: u64) -> usize {
     let bits = u64::BITS - (value | 1).leading_zeros();
     bits.div_ceil(7) as usize
 }
 
-/// Times that are written as what is missing to the newest of them: small for whatever happened
-/// lately.
+/// Encodes timestamps as deltas below the newest one, which keeps recent timestamps small.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Times {
     newest: u64,
-    /// Whether some time was the newest itself, as it must be.
+    /// Whether a delta of 0 has been read, as the canonical encoding requires.
     met: bool,
 }
 
@@ -51,23 +50,23 @@ impl Times {
         self.newest - time.to_bits()
     }
 
-    /// The next time, which is never [`Timestamp::MIN`].
+    /// Reads the next timestamp, which is never [`Timestamp::MIN`].
     #[inline]
     pub(crate) fn read(&mut self, reader: &mut Reader<'_>) -> Result<Timestamp, Error> {
         let difference = reader.varint()?;
         let bits = self.newest.checked_sub(difference).filter(|bits| *bits > 0);
         self.met |= difference == 0;
-        bits.map(Timestamp::from_bits).ok_or_else(|| reader.malformed("a time before all times"))
+        bits.map(Timestamp::from_bits).ok_or_else(|| reader.malformed("a timestamp out of range"))
     }
 
-    /// To be called behind the last time: the newest must have been among them, or there were two
-    /// encodings of the same.
+    /// Call after the last timestamp. The newest must have been among them, or the encoding would
+    /// not be unique.
     pub(crate) fn finish(&self, reader: &Reader<'_>) -> Result<(), Error> {
         if self.met { Ok(()) } else { Err(reader.malformed("no entry at the newest time")) }
     }
 }
 
-/// Reads untrusted bytes from front to back.
+/// A cursor over untrusted bytes.
 #[derive(Debug, Clone)]
 pub(crate) struct Reader<'a> {
     input: &'a [u8],
@@ -84,7 +83,7 @@ impl<'a> Reader<'a> {
         Ok(Self { input, offset: 0, entries_left: limits.entries, limits })
     }
 
-    /// Runs `read` over the input and insists that it uses all of it.
+    /// Runs `read` over the input, and checks that it consumes all of it.
     pub(crate) fn whole<T>(
         input: &'a [u8],
         limits: Limits,
@@ -96,17 +95,17 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
-    /// Insists that nothing is left.
+    /// Checks that all input was consumed.
     pub(crate) fn finish(&self) -> Result<(), Error> {
         if self.remaining() > 0 { Err(self.malformed("bytes after the end")) } else { Ok(()) }
     }
 
-    /// The error for something wrong at the present position.
+    /// Returns an error at the current offset.
     pub(crate) fn malformed(&self, what: &'static str) -> Error {
         Error::Malformed { offset: self.offset, what }
     }
 
-    /// A number of fixed length.
+    /// Reads a fixed-width integer.
     #[inline]
     pub(crate) fn fixed(&mut self) -> Result<u64, Error> {
         let bytes = self.input[self.offset..].first_chunk::<FIXED>();
@@ -115,7 +114,7 @@ impl<'a> Reader<'a> {
         Ok(u64::from_be_bytes(*bytes))
     }
 
-    /// The shortest varint of some `u64`; a longer spelling of the same number is refused.
+    /// Reads a varint, and rejects any encoding but the shortest.
     #[inline]
     pub(crate) fn varint(&mut self) -> Result<u64, Error> {
         match self.input.get(self.offset) {
@@ -139,7 +138,7 @@ impl<'a> Reader<'a> {
                 return Err(self.malformed("a number above 64 bits"));
             }
             if byte == 0 && shift > 0 {
-                return Err(self.malformed("a number spelt longer than needed"));
+                return Err(self.malformed("a non-canonical varint"));
             }
             value |= bits << shift;
             self.offset += 1;
@@ -150,14 +149,14 @@ impl<'a> Reader<'a> {
         Err(self.malformed("a number above 64 bits"))
     }
 
-    /// A number of items to follow, each at least `least_bytes` long: refused before anything is
-    /// allocated for it when the rest of the input could not hold them.
+    /// Reads a count of items of at least `least_bytes` each. Rejects a count that the remaining
+    /// input cannot hold, before any allocation.
     pub(crate) fn count(&mut self, least_bytes: usize) -> Result<usize, Error> {
         let count = self.varint()?;
         self.fitting(count, least_bytes)
     }
 
-    /// Checks such a number that was read as a part of another.
+    /// Applies the same check to a count that was packed into another field.
     #[inline]
     pub(crate) fn fitting(&self, count: u64, least_bytes: usize) -> Result<usize, Error> {
         usize::try_from(count)
@@ -166,7 +165,7 @@ impl<'a> Reader<'a> {
             .ok_or_else(|| self.malformed("a count larger than the input"))
     }
 
-    /// Takes note of that many entries.
+    /// Charges `entries` against the limit.
     #[inline]
     pub(crate) fn spend(&mut self, entries: usize) -> Result<(), Error> {
         let left = self.entries_left.checked_sub(entries);
@@ -175,7 +174,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// A length and that many bytes: where they lie in the input.
+    /// Reads a length-prefixed byte string, and returns its range in the input.
     #[inline]
     pub(crate) fn bytes(&mut self) -> Result<Range<usize>, Error> {
         let len = self.count(1)?;
@@ -184,18 +183,18 @@ impl<'a> Reader<'a> {
         Ok(start..self.offset)
     }
 
-    /// An actor above `previous`, or any if there is none: the next key of a sorted sequence
-    /// without duplicates.
+    /// Reads an actor, which must be greater than `previous`.
     #[inline]
     pub(crate) fn actor(&mut self, previous: Option<u64>) -> Result<u64, Error> {
         let next = self.fixed()?;
         if previous.is_some_and(|previous| next <= previous) {
-            return Err(self.malformed("keys that do not ascend"));
+            return Err(self.malformed("actors out of order"));
         }
         Ok(next)
     }
 
-    /// A count and that many pairs of ascending actor and non-zero counter.
+    /// Reads a count and that many (actor, counter) entries, with ascending actors and non-zero
+    /// counters.
     pub(crate) fn counters(&mut self) -> Result<Vec<(u64, u64)>, Error> {
         let count = self.count(FIXED + 1)?;
         self.spend(count)?;
@@ -204,15 +203,15 @@ impl<'a> Reader<'a> {
             let actor = self.actor(entries.last().map(|(actor, _)| *actor))?;
             let value = self.varint()?;
             if value == 0 {
-                return Err(self.malformed("an entry that says nothing"));
+                return Err(self.malformed("an empty entry"));
             }
             entries.push((actor, value));
         }
         Ok(entries)
     }
 
-    /// A count and, unless it is 0, the newest time and that many pairs of ascending actor and
-    /// time.
+    /// Reads a count and, unless it is 0, the newest timestamp and that many (actor, timestamp)
+    /// entries with ascending actors.
     pub(crate) fn reached_times(&mut self) -> Result<Vec<(u64, Timestamp)>, Error> {
         let count = self.count(FIXED + 1)?;
         self.spend(count)?;

@@ -1,5 +1,5 @@
-//! Owns what a reader has seen of a record: the causal past that its next write replaces. Does not
-//! own the record: see `Siblings`.
+//! The causal context: the versions of a record that a reader has seen, and that its next write
+//! replaces.
 
 use alloc::vec::Vec;
 
@@ -7,11 +7,12 @@ use crate::codec::{FIXED, Reader, Times, put_fixed, put_varint, varint_len};
 use crate::entries::Entries;
 use crate::{Causality, Dot, Error, Limits, Timestamp};
 
-/// Per actor the newest time that has been seen; an absent actor has [`Timestamp::MIN`], nothing.
+/// A causal context: a version vector with the newest time seen from each actor. An absent actor
+/// has [`Timestamp::MIN`].
 ///
-/// A context covers *every* dot of an actor up to that time. It may say so much in so few bytes
-/// because of the prefix rule (see [`Siblings`](crate::Siblings)): who holds a dot has absorbed all
-/// earlier dots of its actor.
+/// A context covers *every* dot of an actor up to that time. This compact form relies on the prefix
+/// rule (see [`Siblings`](crate::Siblings)): a record that has a dot has seen all earlier dots of
+/// the same actor.
 ///
 /// ```
 /// use kvorum_vclock::{Context, Dot, Timestamp};
@@ -27,19 +28,19 @@ pub struct Context<A> {
 }
 
 impl<A> Context<A> {
-    /// The context of a reader who has seen nothing: a write with it replaces nothing.
+    /// Creates an empty context. A write with it is blind and replaces no versions.
     #[must_use]
     pub const fn new() -> Self {
         Self { entries: Entries::new() }
     }
 
-    /// How many actors have an entry.
+    /// Number of actors with an entry.
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether nothing has been seen.
+    /// Whether the context is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -66,8 +67,8 @@ impl<A: Ord> Context<A> {
         dot.time <= self.get(&dot.actor)
     }
 
-    /// Adds what the other context has seen. Commutative, associative and idempotent. O(n + m), in
-    /// place, and without any allocation when the other context has no actor that is new here.
+    /// Merges another context into this one. Commutative, associative and idempotent. O(n + m), in
+    /// place, and allocates only if `other` has new actors.
     pub fn merge(&mut self, other: &Self)
     where
         A: Clone,
@@ -75,32 +76,31 @@ impl<A: Ord> Context<A> {
         self.entries.merge(&other.entries);
     }
 
-    /// Whose reader has seen more: [`Causality::Before`] says that all that this one covers, the
-    /// other covers too. One walk, O(n + m).
+    /// Compares two contexts. [`Causality::Before`] means that `other` covers strictly more. O(n +
+    /// m).
     #[must_use]
     pub fn compare(&self, other: &Self) -> Causality {
         self.entries.compare(&other.entries)
     }
 
-    /// The newest time of all, [`Timestamp::MIN`] if nothing has been seen. A write minted above it
-    /// ([`Hlc::mint_above`](crate::Hlc::mint_above)) has a timestamp that respects causality. O(n).
+    /// The newest time in the context, or [`Timestamp::MIN`] if it is empty. A timestamp above it
+    /// ([`Hlc::mint_above`](crate::Hlc::mint_above)) respects causality. O(n).
     #[must_use]
     pub fn newest(&self) -> Timestamp {
         self.iter().map(|(_, time)| time).max().unwrap_or_default()
     }
 
-    /// Drops the oldest entries, by (time, actor), until at most `keep` are left; returns how many.
-    /// O(n log n).
+    /// Drops the oldest entries, by (time, actor), until at most `keep` are left. Returns the
+    /// number dropped. O(n log n).
     ///
-    /// This keeps contexts bounded whatever happens (Dynamo, section 4.4) at a price: a write with
-    /// the pruned context may leave an overwritten version standing as a sibling. It never loses a
-    /// write: the context covers less, so the write replaces less.
+    /// Pruning bounds the size of contexts (Dynamo, section 4.4), but a write with a pruned context
+    /// may leave an overwritten version as a false sibling. It never loses a write, since a smaller
+    /// context replaces fewer versions.
     ///
-    /// There is no harmless way to drop entries *because they are old*, not even those at or below
-    /// a stable time: the version that the entry covers may be alive everywhere, and would then
-    /// stand beside the write that was to replace it. What is harmless to forget,
-    /// [`Siblings::forget`](crate::Siblings::forget) drops from the record, and the context of that
-    /// record does not have it either.
+    /// Age alone never makes an entry safe to drop, even at or below a causally stable time: the
+    /// version that it covers may be live on every replica, and would survive the write meant to
+    /// replace it. [`Siblings::forget`](crate::Siblings::forget) removes the entries that are safe
+    /// to drop from the record, and hence from its contexts.
     pub fn prune(&mut self, keep: usize) -> usize {
         self.entries.prune(keep, |_, time| time)
     }
@@ -113,8 +113,8 @@ impl<A> Default for Context<A> {
 }
 
 impl<A: Ord> Extend<(A, Timestamp)> for Context<A> {
-    /// Adds entries in any order; an actor keeps its largest time, and [`Timestamp::MIN`] adds
-    /// nothing.
+    /// Adds entries in any order. Each actor keeps its largest time, and [`Timestamp::MIN`] is
+    /// ignored.
     fn extend<I: IntoIterator<Item = (A, Timestamp)>>(&mut self, entries: I) {
         for (actor, time) in entries {
             self.entries.raise(actor, time);
@@ -123,15 +123,15 @@ impl<A: Ord> Extend<(A, Timestamp)> for Context<A> {
 }
 
 impl<A: Ord> FromIterator<(A, Timestamp)> for Context<A> {
-    /// Collects entries in any order; an actor keeps its largest time, and [`Timestamp::MIN`] adds
-    /// nothing.
+    /// Collects entries in any order. Each actor keeps its largest time, and [`Timestamp::MIN`] is
+    /// ignored.
     fn from_iter<I: IntoIterator<Item = (A, Timestamp)>>(entries: I) -> Self {
         Self { entries: Entries::collect(entries) }
     }
 }
 
 impl<A: Ord> Context<A> {
-    /// From entries that ascend by actor and whose times are not [`Timestamp::MIN`].
+    /// Builds a context from entries that are sorted by actor and have no [`Timestamp::MIN`].
     pub(crate) fn from_canonical(entries: Vec<(A, Timestamp)>) -> Self {
         Self { entries: Entries::from_canonical(entries) }
     }
@@ -140,10 +140,10 @@ impl<A: Ord> Context<A> {
 impl Context<u64> {
     /// Appends the canonical encoding. Equal contexts have equal bytes. O(n).
     ///
-    /// The number of entries (a LEB128 varint); unless that is 0, the newest time (8 bytes,
-    /// big-endian) and then for each entry, ascending by actor, the actor (8 bytes, big-endian) and
-    /// by how much its time is below the newest (a varint). Three random actors whose times lie
-    /// within an hour take at most 46 bytes, within a year 50.
+    /// The encoding starts with the number of entries (a LEB128 varint). Unless that is 0, the
+    /// newest time follows (8 bytes, big-endian), and then each entry in actor order: the actor (8
+    /// bytes, big-endian) and its time as a delta below the newest (a varint). Three random actors
+    /// take at most 46 bytes if their times are within an hour, and 50 bytes within a year.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let newest = self.newest();
         let times = Times::up_to(newest);
@@ -159,7 +159,7 @@ impl Context<u64> {
         }
     }
 
-    /// How many bytes [`Context::encode`] appends, without encoding. O(n).
+    /// Returns the number of bytes that [`Context::encode`] appends. O(n).
     #[must_use]
     pub fn encoded_len(&self) -> usize {
         self.encoded_len_up_to(&Times::up_to(self.newest()))
@@ -171,12 +171,12 @@ impl Context<u64> {
         varint_len(self.len() as u64) + newest + entries.sum::<usize>()
     }
 
-    /// Reads what [`Context::encode`] wrote. All of `input` must be used. O(n), and never allocates
-    /// more than twice the input's length.
+    /// Decodes the output of [`Context::encode`], which must span all of `input`. O(n), and
+    /// allocates at most twice the input's length.
     ///
     /// # Errors
     ///
-    /// [`Error::Malformed`] for anything but a canonical encoding.
+    /// [`Error::Malformed`] if the input is not a canonical encoding.
     pub fn decode(input: &[u8]) -> Result<Self, Error> {
         Self::decode_within(input, Limits::NONE)
     }

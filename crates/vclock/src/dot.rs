@@ -1,13 +1,12 @@
-//! Owns the name of one write. Does not own its value or its causal past: see `Siblings` and
-//! `Context`.
+//! The dot, which identifies one write.
 
 use core::fmt;
 
 use crate::Timestamp;
 
-/// One event: the write that `actor` made at `time`. An actor never uses a time twice.
+/// Identifies one event: the write that `actor` made at `time`. An actor never reuses a time.
 ///
-/// Dots are ordered by time, then actor: a total order, in which "the last writer wins".
+/// Dots are totally ordered by time, then actor. This is the last-writer-wins order.
 ///
 /// ```
 /// use kvorum_vclock::{Dot, Timestamp};
@@ -18,11 +17,10 @@ use crate::Timestamp;
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Dot<A> {
-    // The derived order compares the fields from the top: time first is what makes it
-    // last-writer-wins.
-    /// When, by the actor's own strictly increasing clock.
+    // The derived order compares fields top to bottom, so `time` must come first.
+    /// The time of the write, from the actor's strictly increasing clock.
     pub time: Timestamp,
-    /// Who minted it.
+    /// The actor that made the write.
     pub actor: A,
 }
 

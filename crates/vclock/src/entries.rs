@@ -1,6 +1,5 @@
-//! Owns the sorted vector of (actor, largest value seen) under every vector clock. An absent actor
-//! has the default value, which is therefore never stored, so equal clocks have equal
-//! representations. Does not know what the values mean.
+//! The sorted vector of (actor, maximum value) behind vector clocks and contexts. An absent actor
+//! has the default value, which is never stored, so equal clocks have equal representations.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -34,15 +33,15 @@ impl<A, T> Entries<A, T> {
 }
 
 impl<A: Ord, T: Copy + Ord + Default> Entries<A, T> {
-    /// From entries that are strictly ascending by actor and hold no default value.
+    /// Wraps entries that are strictly ascending by actor and have no default values.
     pub(crate) fn from_canonical(entries: Vec<(A, T)>) -> Self {
         let entries = Self(entries);
-        assert!(entries.is_canonical(), "clock entries are sorted, unique and present");
+        assert!(entries.is_canonical(), "clock entries are sorted, unique and non-zero");
         entries
     }
 
-    /// From entries in any order: an actor keeps its largest value, and default values say nothing.
-    /// O(n log n).
+    /// Collects entries in any order. Each actor keeps its largest value, and default values are
+    /// dropped. O(n log n).
     pub(crate) fn collect(entries: impl IntoIterator<Item = (A, T)>) -> Self {
         let mut entries: Vec<(A, T)> =
             entries.into_iter().filter(|(_, value)| *value != T::default()).collect();
@@ -73,8 +72,7 @@ impl<A: Ord, T: Copy + Ord + Default> Entries<A, T> {
         }
     }
 
-    /// The larger value of each actor. O(n + m), and without any allocation when the other has no
-    /// actor that is new here.
+    /// Takes the pointwise maximum. O(n + m), and allocates only if `other` has new actors.
     pub(crate) fn merge(&mut self, other: &Self)
     where
         A: Clone,
@@ -87,7 +85,7 @@ impl<A: Ord, T: Copy + Ord + Default> Entries<A, T> {
             Clone::clone,
             |left, right| left.0.cmp(&right.0),
         );
-        debug_assert!(self.is_canonical(), "merging keeps the entries sorted, unique and present");
+        debug_assert!(self.is_canonical(), "merging keeps the entries sorted, unique and non-zero");
     }
 
     /// The partial order of pointwise comparison, in one walk. O(n + m).
@@ -100,15 +98,15 @@ impl<A: Ord, T: Copy + Ord + Default> Entries<A, T> {
         )
     }
 
-    /// Keeps the entries for which `keep` holds; returns how many went.
+    /// Keeps the entries for which `keep` is true, and returns the number removed.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&A, T) -> bool) -> usize {
         let before = self.0.len();
         self.0.retain(|(actor, value)| keep(actor, *value));
         before - self.0.len()
     }
 
-    /// Drops the entries with the smallest key, then the smallest actor, until `keep` are left;
-    /// returns how many went.
+    /// Drops the entries with the smallest `age`, then the smallest actor, until `keep` are left.
+    /// Returns the number dropped.
     pub(crate) fn prune<K: Ord>(&mut self, keep: usize, mut age: impl FnMut(&A, T) -> K) -> usize {
         let mut doomed = oldest(self.iter().map(|(actor, value)| age(actor, value)), keep)
             .into_iter()
@@ -126,7 +124,7 @@ impl<A: Ord, T: Copy + Ord + Default> Entries<A, T> {
 }
 
 impl<A: Clone, T: Clone> Clone for Entries<A, T> {
-    /// Leaves room for one more actor: who copies a clock mostly goes on to add itself.
+    /// Reserves capacity for one more actor, since a cloned clock is usually incremented next.
     fn clone(&self) -> Self {
         let room = if self.0.is_empty() { 0 } else { self.0.len() + 1 };
         let mut entries = Vec::with_capacity(room);

@@ -1,21 +1,24 @@
-//! Owns the hybrid logical clock: the strictly increasing timestamps of one actor. Deliberately
-//! reads no wall clock and keeps nothing durable: the caller brings the wall time and leases the
-//! ceiling.
+//! The hybrid logical clock, which issues one actor's strictly increasing timestamps. The caller
+//! supplies the wall time and persists the high-water mark.
 
 use crate::{Error, Timestamp};
 
-/// A hybrid logical clock: it follows the wall clock when it can, and counts when the wall clock
-/// stands still, goes back or lags behind what has been observed.
+/// A hybrid logical clock (HLC). It follows the wall clock, and uses a logical counter when the
+/// wall clock stalls, goes backwards or lags behind an observed timestamp.
 ///
 /// From Kulkarni, Demirbas, Madappa, Avva and Leone, "Logical Physical Clocks" (OPODIS 2014), in
-/// their compact form of 64 bits, where a full counter carries into the physical part. Two things
-/// are added. A *drift bound*: a remote timestamp too far ahead of the wall clock is refused, so
-/// that one broken clock cannot carry away all others. A *leased ceiling*: nothing is minted above
-/// it, so a caller that makes each ceiling durable before raising to it can restart with the last
-/// ceiling as the floor and never mint a timestamp twice.
+/// their compact 64-bit form, where counter overflow carries into the physical part. This
+/// implementation adds two safeguards.
 ///
-/// The local wall clock is *not* judged here: a wall clock that leaps ahead shows as
-/// [`Error::CeilingReached`] with a far `needed`, and who raises the ceiling decides.
+/// A *drift bound* rejects remote timestamps that are too far ahead of the wall clock, so that one
+/// broken clock cannot drag all others along.
+///
+/// A durable *high-water mark*, the `ceiling`, bounds all issued timestamps. A caller that persists
+/// each ceiling before raising it can restart with the last ceiling as the floor, and never issues
+/// a timestamp twice.
+///
+/// The local wall clock is *not* validated. A forward jump shows up as [`Error::CeilingReached`]
+/// with a distant `needed`, and the caller decides whether to raise the ceiling.
 ///
 /// ```
 /// use kvorum_vclock::{Error, Hlc, Timestamp};
@@ -39,37 +42,37 @@ pub struct Hlc {
 }
 
 impl Hlc {
-    /// A clock that mints strictly above `floor` and never above `ceiling`, and accepts remote
-    /// timestamps up to `max_drift_ms` milliseconds ahead of the wall clock.
+    /// Creates a clock that issues timestamps strictly above `floor` and at most `ceiling`, and
+    /// accepts remote timestamps up to `max_drift_ms` milliseconds ahead of the wall clock.
     ///
-    /// A ceiling at or below the floor is allowed: then nothing is minted until it is raised.
+    /// If `ceiling` is at or below `floor`, no timestamp is issued until it is raised.
     #[must_use]
     pub const fn new(floor: Timestamp, ceiling: Timestamp, max_drift_ms: u64) -> Self {
         Self { last: floor, ceiling, max_drift_ms }
     }
 
-    /// A timestamp for a new event, strictly above everything minted or observed before and not
-    /// below the wall time.
+    /// Issues a timestamp that is strictly above all issued or observed ones, and not below the
+    /// wall time.
     ///
     /// # Errors
     ///
     /// [`Error::CeilingReached`] if the ceiling must be raised first; [`Error::Overflow`] if no
     /// larger timestamp exists or `wall_ms` is above [`Timestamp::MAX_MILLIS`]. The clock is
-    /// unchanged then.
+    /// unchanged on error.
     pub fn mint(&mut self, wall_ms: u64) -> Result<Timestamp, Error> {
         self.mint_above(Timestamp::MIN, wall_ms)
     }
 
-    /// Like [`Hlc::mint`], and also strictly above `above`: the timestamp of a write that has to
-    /// come after one already stored.
+    /// Like [`Hlc::mint`], but also strictly above `above`. Use it for a write that must be ordered
+    /// after a stored one.
     ///
     /// # Errors
     ///
-    /// Those of [`Hlc::mint`], and [`Error::ClockDrift`] if only a timestamp beyond the drift bound
-    /// would do: others would refuse the write, and this clock would stay ahead for good. The clock
-    /// is unchanged then.
+    /// Those of [`Hlc::mint`], and [`Error::ClockDrift`] if the timestamp would exceed the drift
+    /// bound: other nodes would reject the write, and this clock would stay ahead. The clock is
+    /// unchanged on error.
     pub fn mint_above(&mut self, above: Timestamp, wall_ms: u64) -> Result<Timestamp, Error> {
-        // What this clock has passed already cannot carry it away any further.
+        // A timestamp that the clock has already passed causes no further drift.
         if above > self.last {
             self.check_drift(above, wall_ms)?;
         }
@@ -86,38 +89,39 @@ impl Hlc {
         Ok(minted)
     }
 
-    /// Takes note of a timestamp received from elsewhere, so that later ones minted here are above
-    /// it. It may lie above the ceiling; minting then waits for a higher one.
+    /// Observes a remote timestamp, so that later local ones are above it. It may exceed the
+    /// ceiling, which must then be raised before the next timestamp is issued.
     ///
     /// # Errors
     ///
     /// [`Error::ClockDrift`] if `remote` is more than the drift bound ahead of the wall clock. The
-    /// clock is unchanged then.
+    /// clock is unchanged on error.
     pub fn observe(&mut self, remote: Timestamp, wall_ms: u64) -> Result<(), Error> {
         self.check_drift(remote, wall_ms)?;
         self.last = self.last.max(remote);
         Ok(())
     }
 
-    /// Allows minting up to `ceiling`, which the caller has made durable. Never lowers the ceiling.
+    /// Raises the high-water mark to `ceiling`, which the caller must have persisted. Never lowers
+    /// it.
     pub fn raise_ceiling(&mut self, ceiling: Timestamp) {
         self.ceiling = self.ceiling.max(ceiling);
     }
 
-    /// The largest timestamp minted or observed, at first the floor. Everything minted later is
+    /// The largest timestamp issued or observed, initially the floor. All later timestamps are
     /// above it.
     #[must_use]
     pub const fn last(&self) -> Timestamp {
         self.last
     }
 
-    /// The largest timestamp that may be minted.
+    /// The high-water mark: the largest timestamp that may be issued.
     #[must_use]
     pub const fn ceiling(&self) -> Timestamp {
         self.ceiling
     }
 
-    /// Whether `remote` is within the drift bound of the wall clock.
+    /// Checks that `remote` is within the drift bound of the wall clock.
     fn check_drift(&self, remote: Timestamp, wall_ms: u64) -> Result<(), Error> {
         let ahead_ms = remote.millis().saturating_sub(wall_ms);
         if ahead_ms > self.max_drift_ms {

@@ -1,15 +1,13 @@
-//! Owns the two walks over sorted sequences that merging and comparing are made of. Knows nothing
-//! about what is joined.
+//! Generic merge and comparison of sorted sequences.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use crate::Causality;
 
-/// Adds `news`, which ascends strictly, to `items`, which do too. `order` compares an item with a
-/// newcomer, `meet` is told of those that are equal under it, `admit` makes an item of a newcomer
-/// that has no equal. O(items + news), in place, and without any allocation when nothing is
-/// admitted.
+/// Merges `news` into `items`. Both must be strictly ascending. `order` compares an item with a new
+/// element, `meet` combines equal ones, and `admit` converts a new element that has no equal.
+/// O(items + news), in place, and allocates only for admitted elements.
 pub(crate) fn merge_into<T, N>(
     items: &mut Vec<T>,
     news: impl IntoIterator<Item = N>,
@@ -21,7 +19,7 @@ pub(crate) fn merge_into<T, N>(
     let known = items.len();
     let mut place = 0;
     for new in news {
-        // What was admitted lies behind the items that were there, and is in order by itself.
+        // Admitted elements are appended, and form a second sorted run.
         let found = loop {
             if place == known {
                 break false;
@@ -46,9 +44,9 @@ pub(crate) fn merge_into<T, N>(
     }
 }
 
-/// Walks two sequences that ascend strictly under `order`, and says which side is ahead: the one
-/// that has an item alone, or of whose common items `ahead` says so. Stops once both are. O(left +
-/// right).
+/// Compares two sequences that are strictly ascending under `order`. A side is ahead if it has an
+/// item that the other is missing, or if `ahead` reports so for a common item. Stops once both are
+/// ahead. O(left + right).
 pub(crate) fn compare_sorted<T>(
     left: &[T],
     right: &[T],

@@ -1,5 +1,4 @@
-//! Owns the scalar logical clock. Deliberately cannot tell concurrent from ordered events: that
-//! takes a `VClock`.
+//! The Lamport clock. Unlike a `VClock`, it cannot detect concurrent events.
 
 use crate::Error;
 
@@ -22,7 +21,7 @@ use crate::Error;
 pub struct Lamport(u64);
 
 impl Lamport {
-    /// A clock that has seen nothing; its first tick is 1.
+    /// Creates a clock at 0. Its first tick is 1.
     #[must_use]
     pub const fn new() -> Self {
         Self(0)
@@ -39,13 +38,13 @@ impl Lamport {
     ///
     /// # Errors
     ///
-    /// [`Error::Overflow`] once `u64::MAX` has been reached, which takes a forged observation.
+    /// [`Error::Overflow`] once `u64::MAX` has been reached, which requires a forged observation.
     pub fn tick(&mut self) -> Result<u64, Error> {
         self.0 = self.0.checked_add(1).ok_or(Error::Overflow)?;
         Ok(self.0)
     }
 
-    /// Takes note of a number received with a message, so that later ticks are larger.
+    /// Observes a number received in a message, so that later ticks are larger.
     pub fn observe(&mut self, remote: u64) {
         self.0 = self.0.max(remote);
     }
@@ -77,7 +76,7 @@ mod tests {
             steps in prop::collection::vec((0usize..3, 0usize..3), 0..60),
         ) {
             let mut clocks = [Lamport::new(); 3];
-            // What each process has seen: the set of event indices in its causal past.
+            // The causal past of each process, as a set of event indices.
             let mut seen: [BTreeSet<usize>; 3] = Default::default();
             let mut numbers: Vec<u64> = vec![];
             for (me, from) in steps {

@@ -1,20 +1,19 @@
-//! Logical time for replicated data: what happened before what, and in which order to put the rest.
+//! Logical time for replicated data: causality tracking and event ordering.
 //!
-//! | question | type | source |
+//! | Purpose | Type | Source |
 //! |---|---|---|
-//! | Is a version before, after or beside another? | [`VClock`] | Dynamo (SOSP 2007), section 4.4 |
-//! | Which concurrent values are alive? | [`Siblings`] | dotted version vector sets (DAIS 2014) |
-//! | What did a reader see? | [`Context`], [`Dot`] | dotted version vectors (PODC 2012) |
-//! | A causal time near wall time? | [`Hlc`], [`Timestamp`] | hybrid logical clocks (OPODIS 2014) |
-//! | Just a total order that respects causality? | [`Lamport`] | Lamport (CACM 1978) |
+//! | compare versions causally | [`VClock`] | Dynamo (SOSP 2007), section 4.4 |
+//! | keep concurrent values as siblings | [`Siblings`] | dotted version vector sets (DAIS 2014) |
+//! | track the versions a reader saw | [`Context`], [`Dot`] | dotted version vectors (PODC 2012) |
+//! | causal timestamps near wall time | [`Hlc`], [`Timestamp`] | hybrid logical clocks (OPODIS 2014) |
+//! | a total order that respects causality | [`Lamport`] | Lamport (CACM 1978) |
 //!
-//! Everything here is a plain value: nothing reads a clock, draws randomness, starts a thread or
-//! does I/O. The caller says what time it is and which actor acts. Actors are any `Ord` type; the
-//! byte encodings exist for actors that are `u64`, are canonical, and are read as hostile: see
-//! [`Limits`], and [`SiblingsView`] for reading a record where it lies.
+//! All types are plain values, with no clock, randomness, threads or I/O. The caller supplies the
+//! time and the actor. An actor can be any `Ord` type. For `u64` actors there are canonical byte
+//! encodings, whose decoders treat input as untrusted: see [`Limits`], and [`SiblingsView`] for
+//! zero-copy reads.
 //!
-//! The crate deliberately owns no tombstones, no expiry and no network messages: a value is
-//! whatever the caller stores beside a dot.
+//! The crate has no notion of tombstones, expiry or network messages. Values are opaque.
 
 #![no_std]
 #![forbid(unsafe_code)]

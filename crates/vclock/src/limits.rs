@@ -1,8 +1,7 @@
-//! Owns how much a caller is ready to decode. Does not own the decoding.
+//! Size limits for decoding.
 
-/// The most that a decoder accepts. Input from strangers is cheap to make and dear to keep: a
-/// megabyte of bytes can be forty thousand entries, each of which every later merge would carry
-/// along.
+/// Limits on the input that a decoder accepts. Untrusted input is cheap to produce and expensive to
+/// keep: one megabyte can hold 40,000 entries, which every later merge would have to process.
 ///
 /// ```
 /// use kvorum_vclock::{Context, Error, Limits, Timestamp};
@@ -18,15 +17,14 @@
 /// ```
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Limits {
-    /// The most bytes of input, values included.
+    /// Maximum input size in bytes, including values.
     pub bytes: usize,
-    /// The most entries: one for each actor and, in a record, one for each live dot.
+    /// Maximum number of entries: one per actor and, in a record, one per live dot.
     pub entries: usize,
 }
 
 impl Limits {
-    /// Accepts whatever fits the memory. What is decoded then still takes no more than a small
-    /// multiple of the input.
+    /// No limits. A decoded value still uses at most a small multiple of the input's size.
     pub const NONE: Self = Self { bytes: usize::MAX, entries: usize::MAX };
 }
 

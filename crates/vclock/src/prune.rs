@@ -1,10 +1,9 @@
-//! Owns the choice of what to forget when a clock has grown too long. Does not own the forgetting.
+//! Selects the entries to prune when a clock has grown too large.
 
 use alloc::vec::Vec;
 
-/// The positions, ascending, of all but the `keep` largest of `keys`. Among equal keys the earlier
-/// position goes first, so every replica that holds the same entries chooses the same ones. O(n log
-/// n).
+/// Returns the ascending positions of all but the `keep` largest `keys`. Ties drop the earlier
+/// position first, so replicas with the same entries make the same choice. O(n log n).
 pub(crate) fn oldest<K: Ord>(keys: impl IntoIterator<Item = K>, keep: usize) -> Vec<usize> {
     let mut ranked: Vec<(K, usize)> = keys.into_iter().zip(0..).collect();
     let excess = ranked.len().saturating_sub(keep);

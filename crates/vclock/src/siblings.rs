@@ -1,5 +1,5 @@
-//! Owns the concurrent values of one key and what they have replaced. Deliberately does not mint
-//! dots, and does not know what a value is: a tombstone is a value here.
+//! A key's siblings and their causal history. The caller creates the dots, and values are opaque,
+//! so a tombstone is an ordinary value.
 
 use alloc::vec::Vec;
 
@@ -15,35 +15,35 @@ mod view;
 
 pub use view::SiblingsView;
 
-/// A dotted version vector set: the values that are still alive, each under the dot of its write,
-/// and per actor a *discard* timestamp, at and below which every dot of that actor is gone.
+/// A dotted version vector set: the live values, each with the dot of its write, and a *discard
+/// timestamp* per actor. All of an actor's dots at or below its discard timestamp are superseded.
 ///
 /// From Preguiça, Baquero, Almeida, Fonte and Gonçalves, "Efficient Causality Tracking in
 /// Distributed Storage Systems With Dotted Version Vectors" (PODC 2012, a brief announcement), in
 /// the set form of Almeida, Baquero, Gonçalves, Preguiça and Fonte, "Scalable and Accurate
 /// Causality Tracking for Eventually Consistent Stores" (DAIS 2014), which Riak's `dvvset`
-/// implements. There an actor's dots are consecutive counters; here they are timestamps with gaps,
-/// so the discard is kept explicitly, and **only a context raises it**: minting a dot says nothing
-/// about the actor's earlier ones, which stay as siblings.
+/// implements. There, an actor's dots are consecutive counters. Here they are timestamps with gaps,
+/// so the discard timestamp is stored explicitly, and **only a context raises it**. A new dot does
+/// not supersede the actor's earlier ones, which remain as siblings.
 ///
 /// # The prefix rule
 ///
-/// A record that holds a dot of an actor must have absorbed every earlier dot of that actor on the
-/// key; contexts rely on it. It holds if whole records are merged and an actor writes only to the
-/// record that has all its earlier writes. So a writer that may have lost a write of its own (it
-/// restarted, its disk failed, it takes the key over) must go on as a *new* actor. Otherwise a
-/// reader of its next write would, by that write's context, erase one that nobody ever saw. Riak
-/// lost data so (issue 679 of `riak_kv`), and answers with an epoch in the actor's name.
+/// A record that has a dot must have seen every earlier dot of the same actor on that key; contexts
+/// rely on this. The rule holds if whole records are merged, and an actor writes only to a record
+/// that has all its earlier writes. A writer that may have lost one of its own writes (after a
+/// restart, a disk failure, or taking over the key) must therefore continue as a *new* actor.
+/// Otherwise, the context of its next write would erase a write that no client has seen. Riak lost
+/// data this way (issue 679 of `riak_kv`), and fixed it by adding an epoch to the actor id.
 ///
-/// Times that are never used twice matter as well: a key that was deleted, forgotten and written
-/// again would otherwise give its new value a dot that an old tombstone, held by a replica that was
-/// away, discards. [`Hlc`](crate::Hlc) sees to that.
+/// Timestamps must also never be reused. Otherwise, a key that was deleted, garbage-collected and
+/// written again could get a dot that is superseded by an old tombstone on a lagging replica.
+/// [`Hlc`](crate::Hlc) guarantees this.
 ///
 /// # Laws
 ///
-/// [`Siblings::merge`] is commutative, associative and idempotent, provided that a dot is one
-/// event: equal dots have equal values. [`Siblings::compare`] is the order of merging. Equal
-/// records compare equal and have equal encodings.
+/// [`Siblings::merge`] is commutative, associative and idempotent, provided that equal dots have
+/// equal values. [`Siblings::compare`] is the partial order induced by merging. Equal records
+/// compare equal and have equal encodings.
 ///
 /// ```
 /// use kvorum_vclock::{Context, Dot, Siblings, Timestamp};
@@ -55,9 +55,9 @@ pub use view::SiblingsView;
 /// y.put(&Context::new(), dot("y", 2), "blue")?; // has not seen "red"
 ///
 /// x.merge(&y);
-/// assert_eq!(x.len(), 2); // a conflict: both are handed to the reader, with a context
+/// assert_eq!(x.len(), 2); // a conflict: the reader gets both siblings, with a context
 ///
-/// // A write with that context replaces what it covers.
+/// // A write with that context replaces the versions that it covers.
 /// x.put(&x.context(), dot("x", 3), "purple")?;
 /// assert_eq!(x.values().map(|(_, value)| *value).collect::<Vec<_>>(), ["purple"]);
 /// # Ok::<(), kvorum_vclock::Error>(())
@@ -69,19 +69,19 @@ pub struct Siblings<A, V> {
 }
 
 impl<A, V> Siblings<A, V> {
-    /// The record of a key that was never written.
+    /// Creates the record of a key that was never written.
     #[must_use]
     pub const fn new() -> Self {
         Self { entries: Vec::new() }
     }
 
-    /// How many values are alive; more than one is a conflict. O(actors).
+    /// Number of live values. More than one is a conflict. O(actors).
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.iter().map(|entry| entry.live.len()).sum()
     }
 
-    /// Whether no value is alive. Such a record may still know what was discarded.
+    /// Whether there are no live values. The record may still have discard timestamps.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.iter().all(|entry| entry.live.is_empty())
@@ -118,7 +118,7 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
         Some((Dot { time: *time, actor: entry.actor.clone() }, value))
     }
 
-    /// The value under this dot, if it is alive. O(log actors + log dots).
+    /// The value with this dot, if it is live. O(log actors + log dots).
     #[must_use]
     pub fn get(&self, dot: &Dot<A>) -> Option<&V> {
         let live = &self.entries[self.position(&dot.actor).ok()?].live;
@@ -126,14 +126,14 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
         Some(&live[place].1)
     }
 
-    /// Whether this record has absorbed the dot: it is alive here, or gone. O(log actors).
+    /// Whether this record has seen the dot, which is then live or superseded. O(log actors).
     #[must_use]
     pub fn covers(&self, dot: &Dot<A>) -> bool {
         self.position(&dot.actor).is_ok_and(|found| dot.time <= self.entries[found].reached())
     }
 
-    /// Everything this record has seen: per actor the larger of its discard and its newest live
-    /// dot. O(actors).
+    /// The record's causal context: for each actor, the larger of its discard timestamp and its
+    /// newest live dot. O(actors).
     #[must_use]
     pub fn context(&self) -> Context<A> {
         Context::from_canonical(
@@ -141,15 +141,17 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
         )
     }
 
-    /// Writes a value: discards what `context` covers, then adds `value` under `dot`. A value the
-    /// writer has not seen stays as a sibling, whoever wrote it. O(actors + context + siblings).
+    /// Writes a value: discards the versions that `context` covers, then adds `value` under `dot`.
+    /// Any value that the writer has not seen remains as a sibling, regardless of its actor.
+    /// O(actors + context + siblings).
     ///
-    /// A context may cover what has not arrived here yet: it is discarded when it arrives.
+    /// The context may cover versions that have not arrived yet. They are discarded on arrival.
     ///
     /// # Errors
     ///
     /// [`Error::DotCovered`] if this record or the context has already reached `dot.time` for the
-    /// dot's actor: the dot would be dead on arrival or out of order. The record is unchanged then.
+    /// dot's actor, so that the dot would be superseded or out of order. The record is unchanged on
+    /// error.
     pub fn put(&mut self, context: &Context<A>, dot: Dot<A>, value: V) -> Result<(), Error> {
         let reached =
             self.position(&dot.actor).map_or(Timestamp::MIN, |found| self.entries[found].reached());
@@ -163,16 +165,16 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
             free
         });
         self.entries[place].live.push((dot.time, value));
-        debug_assert!(self.is_canonical(), "a dot above all that is covered goes last");
+        debug_assert!(self.is_canonical(), "a new dot is its actor's newest");
         Ok(())
     }
 
-    /// Adds what the other record knows: the larger discard of each actor and the union of the dots
-    /// above it. O(n + m) in entries and dots, in place; clones the values that are new here, and
-    /// allocates only for what is new.
+    /// Merges another record into this one: takes each actor's larger discard timestamp and the
+    /// union of the dots above it. O(n + m) in entries and dots, in place. Clones and allocates
+    /// only for new entries and values.
     ///
-    /// Of two values under one dot this record's own is kept: a dot is one event, so they are
-    /// equal.
+    /// If both records have a dot, this record's value is kept. A dot identifies one write, so the
+    /// values are equal.
     pub fn merge(&mut self, other: &Self)
     where
         V: Clone,
@@ -188,15 +190,15 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
         debug_assert!(self.is_canonical(), "merging keeps entries and dots sorted and unique");
     }
 
-    /// Which of two copies of a record knows more, for read repair: [`Causality::Before`] says that
-    /// this copy is strictly behind, so that merging the other into it gives exactly the other. One
-    /// walk, O(n + m) in entries and dots.
+    /// Compares two copies of a record, for read repair. [`Causality::Before`] means that this copy
+    /// is strictly stale, so that merging `other` into it yields exactly `other`. O(n + m) in
+    /// entries and dots.
     ///
-    /// This is the order of [`Siblings::merge`]: `a` is before or equal to `b` if and only if `a`
-    /// merged with `b` is `b`. Values are not looked at: a dot is one event. Of two copies that
-    /// show the same values, one can be behind, since it has yet to learn what was discarded;
-    /// copies that have forgotten differently compare unequal too, so forget the same on both sides
-    /// first.
+    /// This is the order induced by [`Siblings::merge`]: `a` is before or equal to `b` if and only
+    /// if `a` merged with `b` is `b`. Only dots are compared, not values. A copy can be stale even
+    /// if it has the same values, because its discard timestamps are older. Copies that were
+    /// garbage-collected differently also compare unequal, so apply the same
+    /// [`forget`](Self::forget) to both first.
     #[must_use]
     pub fn compare(&self, other: &Self) -> Causality {
         compare_sorted(
@@ -207,12 +209,12 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
         )
     }
 
-    /// The same record with every value replaced by what `convert` makes of it, for example to
-    /// decode or encode values that are not bytes. Stops at the first error and returns it.
+    /// Converts every value with `convert`, for example to encode or decode values that are not
+    /// bytes.
     ///
     /// # Errors
     ///
-    /// Whatever `convert` returns.
+    /// Returns the first error from `convert`.
     pub fn try_map<W, E>(
         &self,
         mut convert: impl FnMut(Dot<A>, &V) -> Result<W, E>,
@@ -228,7 +230,7 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
         Ok(Siblings { entries })
     }
 
-    /// Raises the discards to the context and drops the dots it covers.
+    /// Raises the discard timestamps to the context, and drops the dots that it covers.
     fn discard(&mut self, context: &Context<A>) {
         merge_into(
             &mut self.entries,

@@ -1,5 +1,4 @@
-//! Owns the layout of a hybrid logical timestamp in 64 bits. Does not own the clock that mints it:
-//! see `Hlc`.
+//! The 64-bit layout of a hybrid logical timestamp. `Hlc` issues them.
 
 use core::fmt;
 
@@ -27,7 +26,7 @@ impl Timestamp {
     /// The smallest timestamp, which no event ever has.
     pub const MIN: Self = Self(0);
 
-    /// The largest timestamp. Nothing can be minted above it.
+    /// The largest timestamp.
     pub const MAX: Self = Self(u64::MAX);
 
     /// The largest number of milliseconds a timestamp can hold.

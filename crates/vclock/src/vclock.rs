@@ -1,5 +1,5 @@
-//! Owns the classic vector clock: per actor a counter of its events. Does not own values or
-//! siblings: see `Siblings`, which needs no counter per write and suits a store better.
+//! The classic vector clock, with an event counter per actor. For stored values, `Siblings` is a
+//! better fit.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -11,14 +11,14 @@ use crate::{Causality, Error, Limits};
 /// A vector clock: how many events of each actor a version has seen. An absent actor counts 0.
 ///
 /// From DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (SOSP 2007), section
-/// 4.4. It is shown as there: `([Sx,2],[Sy,1])`.
+/// 4.4. It is displayed as in that paper: `([Sx,2],[Sy,1])`.
 ///
-/// As the clock of a stored value it has two known faults when the actors are servers, each of
-/// which writes for many clients. With one clock for all siblings of a key, interleaved writes
-/// never replace each other (*sibling explosion*); with a clock for each sibling, the second of two
-/// concurrent writes through one server looks like a descendant of the first, and erases it.
-/// [`Siblings`](crate::Siblings) has neither, see Almeida et al. (DAIS 2014). A vector clock whose
-/// actors are the writers themselves is exact, and grows with their number.
+/// As the version of a stored value, it has two known flaws when the actors are servers that write
+/// for many clients. With one clock for all siblings of a key, interleaved writes never replace
+/// each other (*sibling explosion*). With one clock per sibling, the second of two concurrent
+/// writes through one server looks like a descendant of the first, and erases it.
+/// [`Siblings`](crate::Siblings) has neither flaw; see Almeida et al. (DAIS 2014). A vector clock
+/// whose actors are the clients is exact, but grows with their number.
 ///
 /// ```
 /// use kvorum_vclock::{Causality, VClock};
@@ -38,19 +38,19 @@ pub struct VClock<A> {
 }
 
 impl<A> VClock<A> {
-    /// The clock that has seen nothing.
+    /// Creates an empty clock.
     #[must_use]
     pub const fn new() -> Self {
         Self { entries: Entries::new() }
     }
 
-    /// How many actors have been seen.
+    /// Number of actors with an entry.
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether nothing has been seen.
+    /// Whether the clock is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -74,21 +74,20 @@ impl<A: Ord> VClock<A> {
     ///
     /// # Errors
     ///
-    /// [`Error::Overflow`] if the counter is at `u64::MAX`, which takes a forged clock.
+    /// [`Error::Overflow`] if the counter is at `u64::MAX`, which requires a forged clock.
     pub fn increment(&mut self, actor: A) -> Result<u64, Error> {
         let next = self.get(&actor).checked_add(1).ok_or(Error::Overflow)?;
         self.entries.raise(actor, next);
         Ok(next)
     }
 
-    /// Takes note of the first `counter` events of the actor. Never lowers; 0 adds nothing.
+    /// Raises the actor's counter to at least `counter`.
     pub fn observe(&mut self, actor: A, counter: u64) {
         self.entries.raise(actor, counter);
     }
 
-    /// Adds what the other clock has seen: the larger counter of each actor. Commutative,
-    /// associative and idempotent. O(n + m), in place, and without any allocation when the other
-    /// clock has no actor that is new here.
+    /// Merges another clock into this one by taking the pointwise maximum. Commutative, associative
+    /// and idempotent. O(n + m), in place, and allocates only if `other` has new actors.
     pub fn merge(&mut self, other: &Self)
     where
         A: Clone,
@@ -96,22 +95,22 @@ impl<A: Ord> VClock<A> {
         self.entries.merge(&other.entries);
     }
 
-    /// How this clock relates to the other: [`Causality::Before`] says that this one is an
-    /// ancestor. One walk, O(n + m).
+    /// Compares two clocks. [`Causality::Before`] means that this one is an ancestor of `other`.
+    /// O(n + m).
     #[must_use]
     pub fn compare(&self, other: &Self) -> Causality {
         self.entries.compare(&other.entries)
     }
 
-    /// Drops entries until at most `keep` are left, those with the smallest `age` first and among
-    /// equals those with the smallest actor, so equal clocks are pruned equally; returns how many
-    /// went. O(n log n).
+    /// Drops entries until at most `keep` are left, and returns the number dropped. The smallest
+    /// `age` goes first, then the smallest actor, so equal clocks are pruned identically. O(n log
+    /// n).
     ///
-    /// Dynamo (section 4.4) uses the time at which the actor last updated the item as the key. A
-    /// pruned clock has forgotten part of its past, so a descendant may look concurrent with its
-    /// ancestors. Prune right after an increment, with the incremented actor youngest and `keep` at
-    /// least 1: then it never looks *older* than an ancestor, and no update is taken for a stale
-    /// one.
+    /// Dynamo (section 4.4) prunes by the time at which each actor last updated the item. A pruned
+    /// clock has lost part of its history, so a descendant may appear concurrent with its
+    /// ancestors. Prune right after an increment, with the incremented actor as the youngest and
+    /// `keep` at least 1. The clock then never appears *older* than an ancestor, so no update is
+    /// mistaken for a stale one.
     pub fn prune<K: Ord>(&mut self, keep: usize, age: impl FnMut(&A, u64) -> K) -> usize {
         self.entries.prune(keep, age)
     }
@@ -124,7 +123,7 @@ impl<A> Default for VClock<A> {
 }
 
 impl<A: Ord> FromIterator<(A, u64)> for VClock<A> {
-    /// Collects entries in any order; an actor keeps its largest counter, and 0 adds nothing.
+    /// Collects entries in any order. Each actor keeps its largest counter, and 0 is ignored.
     fn from_iter<I: IntoIterator<Item = (A, u64)>>(entries: I) -> Self {
         Self { entries: Entries::collect(entries) }
     }
@@ -155,19 +154,19 @@ impl VClock<u64> {
         }
     }
 
-    /// How many bytes [`VClock::encode`] appends, without encoding. O(n).
+    /// Returns the number of bytes that [`VClock::encode`] appends. O(n).
     #[must_use]
     pub fn encoded_len(&self) -> usize {
         varint_len(self.len() as u64)
             + self.iter().map(|(_, counter)| FIXED + varint_len(counter)).sum::<usize>()
     }
 
-    /// Reads what [`VClock::encode`] wrote. All of `input` must be used. O(n), and never allocates
-    /// more than twice the input's length.
+    /// Decodes the output of [`VClock::encode`], which must span all of `input`. O(n), and
+    /// allocates at most twice the input's length.
     ///
     /// # Errors
     ///
-    /// [`Error::Malformed`] for anything but a canonical encoding.
+    /// [`Error::Malformed`] if the input is not a canonical encoding.
     pub fn decode(input: &[u8]) -> Result<Self, Error> {
         Self::decode_within(input, Limits::NONE)
     }

@@ -1,6 +1,6 @@
-//! A key is deleted, forgotten and written again while one replica is away with the old tombstone
-//! (Riak's *doomstone*: issue 679 of `riak_kv`). If dots are counted anew for a key that is not
-//! there, the tombstone discards the new value. Times that are never used twice make it harmless.
+//! A key is deleted, garbage-collected and written again while a replica with the old tombstone is
+//! down (Riak's *doomstone*: issue 679 of `riak_kv`). If dots restart for an absent key, the
+//! tombstone supersedes the new value. Timestamps that are never reused prevent this.
 
 use kvorum_vclock::{Context, Dot, Hlc, Siblings, Timestamp};
 
@@ -11,12 +11,12 @@ fn shown(record: &Record) -> Vec<&'static str> {
     record.values().filter_map(|(_, value)| *value).collect()
 }
 
-/// How an actor names its next write of a key.
+/// How an actor chooses the dot of its next write to a key.
 trait Dots {
     fn next(&mut self, record: &Record) -> Timestamp;
 }
 
-/// As a store does it that counts for each key, and starts again when the key is gone.
+/// A per-key counter, which restarts when the key is absent.
 struct CountedPerKey;
 
 impl Dots for CountedPerKey {
@@ -31,8 +31,8 @@ impl Dots for Hlc {
     }
 }
 
-/// Writes, deletes, forgets and writes again at `a`, while another replica is away with one of the
-/// states on the way; then that one returns. Says what is shown when all have exchanged.
+/// Writes, deletes, garbage-collects and writes again on `a`, while another replica is down with
+/// one of the intermediate states. Returns the values after that replica has returned and merged.
 fn story(mut dots: impl Dots, away_with: usize) -> Vec<&'static str> {
     let mut replica = Record::new();
     let mut states = vec![];
@@ -46,7 +46,7 @@ fn story(mut dots: impl Dots, away_with: usize) -> Vec<&'static str> {
     replica.put(&context, Dot { actor: "a", time: deleted }, None).expect("never used before");
     states.push(replica.clone());
 
-    // The replicas that are there agree, and forget: too early, since one is away.
+    // The live replicas collect the tombstone too early, while one replica is down.
     replica.forget(deleted, |_, value| value.is_none());
     assert_eq!(replica, Record::new());
     let again = dots.next(&replica);
@@ -79,15 +79,15 @@ fn dots_that_are_counted_anew_lose_the_recreated_value_to_a_lagging_tombstone() 
     assert_eq!(story(CountedPerKey, TOMBSTONE), [] as [&str; 0], "this is the doomstone");
 }
 
-/// Forgetting before all have the tombstone is what a stable time is there to prevent. It shows a
-/// deleted value again, and even then loses nothing.
+/// Collecting a tombstone before it is causally stable resurrects the deleted value, but still
+/// loses no write.
 #[test]
 fn a_lagging_value_returns_if_its_tombstone_was_forgotten_too_early_and_harms_no_other() {
     assert_eq!(story(clock(), VALUE), ["first", "second"]);
 }
 
-/// Deletes and writes by turns, with a replica that misses a different part each time: the last
-/// write always stands.
+/// Alternates deletes and writes, with a replica that misses every possible subset of them. The
+/// last write always survives.
 #[test]
 fn no_delete_and_recreate_loses_a_later_write_whatever_a_replica_has_missed() {
     const ROUNDS: usize = 6;

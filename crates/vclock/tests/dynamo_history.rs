@@ -1,6 +1,6 @@
-//! The version history of the Dynamo paper (SOSP 2007, section 4.4, figure 3): D1, D2, then D3 and
-//! D4 beside each other, and D5 which reconciles them; once with vector clocks, once with sibling
-//! sets.
+//! The version history of the Dynamo paper (SOSP 2007, section 4.4, figure 3): D1, D2, the
+//! concurrent D3 and D4, and D5, which reconciles them. It is run with vector clocks and with
+//! sibling sets.
 
 use kvorum_vclock::{Causality, Context, Dot, Siblings, Timestamp, VClock};
 
@@ -66,7 +66,7 @@ fn sibling_sets_keep_the_conflict_until_a_client_reconciles_it() {
     assert_eq!(sx.compare(&sy), Causality::Before);
     sx.merge(&sy);
     sx.merge(&sz);
-    assert_eq!(alive(&sx), ["D3", "D4"], "both are handed to the client");
+    assert_eq!(alive(&sx), ["D3", "D4"], "the client gets both siblings");
     let seen_both = sx.context();
     let entries: Vec<_> = seen_both.iter().collect();
     assert_eq!(

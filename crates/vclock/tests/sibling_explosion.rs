@@ -1,7 +1,7 @@
-//! Two clients write one key through one server by turns, each with the context of its own last
-//! answer. With sibling sets there are never more than two siblings. With vector clocks whose actor
-//! is the server, there are as many as writes, or writes are lost: that is why Riak gave them up
-//! (Almeida et al., DAIS 2014; Riak's documentation of causal contexts).
+//! Two clients take turns writing one key through one server, each with the context of its own last
+//! response. Sibling sets never hold more than two siblings. Vector clocks with the server as actor
+//! either keep a sibling for every write or lose writes, which is why Riak replaced them (Almeida
+//! et al., DAIS 2014; Riak's documentation of causal contexts).
 
 use kvorum_vclock::{Causality, Context, Dot, Siblings, Timestamp, VClock};
 
@@ -11,7 +11,7 @@ const SERVER: &str = "S";
 #[test]
 fn sibling_sets_hold_two_values_after_a_thousand_writes_each() {
     let mut record = Siblings::new();
-    // What each client knows: the server's answer to its last write.
+    // Each client's context, from the response to its last write.
     let mut contexts = [Context::new(), Context::new()];
     for write in 0..WRITES_EACH {
         for (client, context) in contexts.iter_mut().enumerate() {
@@ -21,7 +21,7 @@ fn sibling_sets_hold_two_values_after_a_thousand_writes_each() {
             assert!(record.len() <= 2);
             assert!(
                 record.values().any(|(_, value)| *value == (client, write)),
-                "the own write stands"
+                "the client's own write is live"
             );
         }
     }
@@ -31,11 +31,11 @@ fn sibling_sets_hold_two_values_after_a_thousand_writes_each() {
         [(0, WRITES_EACH - 1), (1, WRITES_EACH - 1)],
         "exactly the two that have not seen each other"
     );
-    assert_eq!(record.discards().count(), 1, "and one discard: nothing else has piled up");
+    assert_eq!(record.discards().count(), 1, "only one discard timestamp accumulates");
 }
 
-/// The same two clients with vector clocks: each writes with the clock of its own last answer,
-/// which has not seen what the other wrote since.
+/// The same two clients with vector clocks. Each writes with the clock of its own last response,
+/// which does not include the other's later write.
 fn alternate(mut put: impl FnMut(&VClock<&'static str>, (usize, u64)) -> VClock<&'static str>) {
     let mut contexts = [VClock::new(), VClock::new()];
     for write in 0..WRITES_EACH {
@@ -45,8 +45,8 @@ fn alternate(mut put: impl FnMut(&VClock<&'static str>, (usize, u64)) -> VClock<
     }
 }
 
-/// One clock for all siblings, as Riak had it: a write that does not cover the clock is added, and
-/// nothing can ever say which of the siblings its writer had seen.
+/// One clock for all siblings, as Riak used to have. A write that does not descend from the clock
+/// is added as a sibling, since the clock cannot show which siblings its writer had seen.
 #[test]
 fn one_vector_clock_for_all_siblings_explodes() {
     let mut clock = VClock::new();
@@ -65,8 +65,8 @@ fn one_vector_clock_for_all_siblings_explodes() {
     assert_eq!(siblings.len() as u64, 2 * WRITES_EACH, "no write ever replaced another");
 }
 
-/// A clock for each sibling: whatever the server writes later looks like a descendant of all it
-/// wrote before, so a blind write erases one that its writer had never seen.
+/// One clock per sibling. Every later write through the server appears to descend from all earlier
+/// ones, so a blind write erases a version that its writer never saw.
 #[test]
 fn a_vector_clock_for_each_sibling_loses_writes() {
     let mut counter = 0;

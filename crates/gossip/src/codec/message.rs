@@ -1,4 +1,4 @@
-//! Owns the bytes of a message, without the envelope.
+//! The wire format of a message, without the envelope.
 //!
 //! ```text
 //! message  = kind:u8 digest(sender) address members:number list:u64le
@@ -26,7 +26,7 @@ use crate::message::{Delta, Digest, Message, MessageKind, Range};
 use crate::record::{Content, MAX_KEY_BYTES, MAX_SLOTS, MAX_VALUE_BYTES, Record, Slot, Suspicion};
 
 impl<I: Codec, A: Codec> Message<I, A> {
-    /// Appends the bytes of this message.
+    /// Appends the encoded message to `out`.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(match self.kind {
             MessageKind::Syn => 0,
@@ -52,7 +52,7 @@ impl<I: Codec, A: Codec> Message<I, A> {
         put_digests(&self.wanted, out);
     }
 
-    /// How many bytes [`encode`](Message::encode) appends.
+    /// Returns the number of bytes that [`encode`](Message::encode) appends.
     pub fn encoded_len(&self) -> usize {
         let range = self.range.as_ref().map_or(0, |range| {
             2 + range.after.as_ref().map_or(0, Codec::encoded_len) + digests_len(&range.digests)
@@ -70,13 +70,14 @@ impl<I: Codec, A: Codec> Message<I, A> {
             + digests_len(&self.wanted)
     }
 
-    /// Reads a message that fills all of `bytes`.
+    /// Decodes a message that spans all of `bytes`.
     ///
-    /// It allocates in proportion to the bytes, whatever the counts in them say.
+    /// Allocation is proportional to the input size, regardless of the counts that the input
+    /// claims.
     ///
     /// # Errors
     ///
-    /// If the bytes are not those of a message.
+    /// Fails if `bytes` is not a valid message.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let kind = match reader.byte()? {
@@ -106,7 +107,7 @@ fn get_flag(reader: &mut Reader<'_>) -> Result<bool, DecodeError> {
     }
 }
 
-/// A list. The count is not believed: nothing is reserved for more than has been read.
+/// Reads a list. The count is untrusted, so no memory is reserved in advance.
 fn get_many<T>(
     reader: &mut Reader<'_>,
     mut get: impl FnMut(&mut Reader<'_>) -> Result<T, DecodeError>,
@@ -126,7 +127,7 @@ fn put_digest<I: Codec>(digest: &Digest<I>, out: &mut Vec<u8>) {
     put_number(digest.version, out);
 }
 
-/// How many bytes a digest takes.
+/// Returns the encoded size of a digest.
 pub(crate) fn digest_len<I: Codec>(digest: &Digest<I>) -> usize {
     let Digest { id, incarnation, heartbeat, version } = digest;
     id.encoded_len() + number_len(incarnation.0) + number_len(*heartbeat) + number_len(*version)
@@ -153,7 +154,7 @@ fn get_range<I: Codec>(reader: &mut Reader<'_>) -> Result<Range<I>, DecodeError>
     Ok(Range { after, to_end, digests: get_many(reader, get_digest)? })
 }
 
-/// The slots of a record that changed between two versions, in the order of their versions.
+/// Returns the slots that changed between two versions, sorted by version.
 fn in_order<I, A>(record: &Record<I, A>, after: u64, upto: u64) -> Vec<(usize, &Slot<I>)> {
     let mut slots: Vec<_> = record.between(after, upto).collect();
     slots.sort_unstable_by_key(|(_, slot)| slot.version);
@@ -203,7 +204,7 @@ fn entry_len<I: Codec>(slot: &Slot<I>, after: u64) -> usize {
     2 + number_len(slot.version - after) + content
 }
 
-/// How many bytes the delta takes without the entries and their count.
+/// Returns the encoded size of a delta, excluding the entries and their count.
 fn head_len<I: Codec, A: Codec>(delta: &Delta<I, A>) -> usize {
     let Delta { id, heartbeat, after, upto, record, whole: _ } = delta;
     let numbers = [record.incarnation.0, *heartbeat, *upto, *after, record.address_version];
@@ -222,14 +223,14 @@ fn delta_len<I: Codec, A: Codec>(delta: &Delta<I, A>) -> usize {
     head_len(delta) + number_len(count) + entries
 }
 
-/// Shortens a delta until it takes at most `space` bytes, and tells how many it does take. None if
-/// not even its first entry fits.
+/// Truncates a delta to at most `space` bytes and returns its encoded size, or `None` if not even
+/// the first entry fits.
 pub(crate) fn fit<I: Codec, A: Codec>(delta: &mut Delta<I, A>, space: usize) -> Option<usize> {
     let whole = delta_len(delta);
     if whole <= space {
         return Some(whole);
     }
-    // Two bytes hold the count of any number of slots.
+    // The entry count never needs more than two bytes.
     let mut left = space.checked_sub(head_len(delta) + 2)?;
     let mut upto = None;
     for (_, slot) in in_order(&delta.record, delta.after, delta.upto) {
@@ -238,7 +239,7 @@ pub(crate) fn fit<I: Codec, A: Codec>(delta: &mut Delta<I, A>, space: usize) -> 
         upto = Some(slot.version);
     }
     delta.upto = upto?;
-    // Several entries of one version belong together. Only a member that lies has them.
+    // Entries with the same version cannot be split. Only a faulty member produces them.
     Some(delta_len(delta)).filter(|len| *len <= space)
 }
 
@@ -265,8 +266,7 @@ fn get_delta<I: Codec, A: Codec>(reader: &mut Reader<'_>) -> Result<Delta<I, A>,
     }
     let mut record =
         Record { incarnation, version: upto, left, address, address_version, slots: Vec::new() };
-    // As many slots as the highest number says are made at once; that is no more than fit into a
-    // small page.
+    // This allocates slots up to the highest slot number, which `MAX_SLOTS` keeps small.
     slots.into_iter().for_each(|(number, slot)| record.place(number, slot));
     Ok(Delta { id, heartbeat, after, upto, record: Arc::new(record), whole: after == 0 })
 }

@@ -1,4 +1,4 @@
-//! Numbers, strings and addresses there and back.
+//! Round trips of integers, strings and addresses.
 
 use super::*;
 use proptest::prelude::*;

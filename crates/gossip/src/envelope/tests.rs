@@ -1,4 +1,4 @@
-//! Who can read what.
+//! Which envelopes accept which messages.
 
 use super::*;
 use crate::member::Incarnation;
@@ -58,7 +58,7 @@ fn each_reason_to_refuse_has_its_name() {
     assert_eq!(
         open(&other, &sealed),
         Err(OpenError::OtherCluster(tag("ours"))),
-        "rather than a wrong key"
+        "the cluster mismatch is reported before the key mismatch"
     );
     assert_eq!(open(&ours, &[2, 0, 0]), Err(OpenError::UnknownVersion(2)));
     assert_eq!(open(&ours, &[]), Err(OpenError::Malformed(DecodeError::Truncated)));

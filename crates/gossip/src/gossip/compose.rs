@@ -1,4 +1,4 @@
-//! Owns what goes into a message, which is never larger than it may be.
+//! Builds outgoing messages within the size limit.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -8,40 +8,40 @@ use crate::codec::{Codec, digest_len, fit};
 use crate::member::{Incarnation, State};
 use crate::message::{Digest, Message, MessageKind, Range};
 
-/// So many counters of other members go along with each exchange with a random partner; in a
-/// cluster so small that they are all of them, with every exchange.
+/// Number of other members' heartbeats piggybacked on each exchange with a random peer. A small
+/// cluster sends all heartbeats in every exchange instead.
 const COUNTERS: usize = 16;
 const SMALL: usize = 24;
-/// So many members that are or were suspected are mentioned in every message.
+/// Maximum number of current or recent suspects piggybacked on a message.
 const SUSPECTS: usize = 16;
-/// The counts of the lists may take so many bytes more than those of empty ones.
+/// Bytes reserved for the list counts, which grow beyond their size for empty lists.
 const COUNTS: usize = 8;
-/// Less space than this is not worth looking for what fits into it.
+/// Stop filling a message once fewer than this many bytes are left.
 const SCRAP: usize = 24;
-/// So many records that do not fit are passed over in search of one that does.
+/// Stop filling a message after this many records did not fit.
 const MISSES: usize = 8;
-/// So much that was asked for is prepared; no message holds more.
+/// Maximum number of requested records to queue for a response. No message can hold more.
 pub(super) const MAX_ANSWERS: usize = 256;
 
-/// How much is said.
+/// How much a message includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Detail {
-    /// To one that is watched: news, and who is suspected.
+    /// For a watched member: rumours and the heartbeats of suspects.
     Brief,
-    /// To a random partner: also counters of others, or a part of the list.
+    /// For a random peer: also other members' heartbeats, or a range of the member list.
     Full,
-    /// An answer to an answer: only what was asked.
+    /// For an `Ack2`: no piggybacked heartbeats.
     Answer,
 }
 
-/// What is to be said in answer to a message.
+/// The pending contents of a response.
 #[derive(Clone, Debug)]
 pub(super) struct Exchange<I> {
-    /// What the other side lacks: all that is newer than this version.
+    /// Members whose records the peer is missing, each with the version that the peer has.
     pub(super) answers: BTreeMap<I, u64>,
-    /// What this side lacks.
+    /// Members whose records this node is missing.
     pub(super) wanted: BTreeSet<I>,
-    /// The lists of both sides differ, and are to be compared.
+    /// The two member lists differ and should be compared.
     pub(super) compare: bool,
 }
 
@@ -92,7 +92,10 @@ impl<I: Id, A: Address> Gossip<I, A> {
         } else if detail == Detail::Full || detail == Detail::Brief && self.roster.len() <= SMALL {
             self.mention_others(&mut message, &mut space);
         }
-        debug_assert!(message.encoded_len() <= self.body_bytes(), "a message is never too long");
+        debug_assert!(
+            message.encoded_len() <= self.body_bytes(),
+            "a message never exceeds the size limit"
+        );
         message
     }
 
@@ -104,7 +107,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
                 .place(id)
                 .filter(|_| *id != self.me)
                 .map(|place| self.roster.digest(place));
-            // Of what is not known, or said in this node's own name, everything is wanted.
+            // Request the whole record of an unknown member, or of a node that claims this node's
+            // id.
             let unknown =
                 || Digest { id: id.clone(), incarnation: Incarnation(0), heartbeat: 0, version: 0 };
             let digest = held.unwrap_or_else(unknown);
@@ -118,8 +122,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// Counters of those that are suspected, so that their accusers know within a few rounds if
-    /// they still rise.
+    /// Adds the heartbeats of suspects, so that their witnesses learn within a few rounds if they
+    /// are alive.
     fn mention_suspects(&mut self, message: &mut Message<I, A>, space: &mut usize) {
         self.turn = self.turn.wrapping_add(1);
         let skip = self.turn.checked_rem(self.suspects.len()).unwrap_or(0);
@@ -150,7 +154,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         true
     }
 
-    /// What the other side lacks, then what everybody may lack, the least told first.
+    /// Adds the deltas that the peer is missing, then rumours, least transmitted first.
     fn tell(&mut self, message: &mut Message<I, A>, exchange: &Exchange<I>, space: &mut usize) {
         let enough = self.enough();
         let mut told = Vec::new();
@@ -180,7 +184,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         told.iter().for_each(|id| self.news.told(id, enough));
     }
 
-    /// A few counters, of all that are live by chance.
+    /// Adds the heartbeats of a random sample of live members.
     fn mention_others(&mut self, message: &mut Message<I, A>, space: &mut usize) {
         self.roster.renew_lists(&self.me);
         let live = &self.roster.lists().live;
@@ -192,7 +196,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// The next part of the list.
+    /// Adds the next range of the member list.
     fn compare(&mut self, message: &mut Message<I, A>, space: &mut usize) {
         // Two flags, and the count of the digests.
         let head = 4 + self.cursor.as_ref().map_or(0, Codec::encoded_len);
@@ -202,7 +206,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         let first = after.as_ref().map_or(0, |id| self.roster.place_after(id));
         let mut digests = Vec::new();
         let mut end = first;
-        // The dead and gone are passed over: who has forgotten them is not to learn them again.
+        // Skip members that are down or have left, so that a peer that has forgotten them does not
+        // learn of them again.
         while end < self.roster.len()
             && (!self.roster.slot(end).is_counted() || self.mention(end, &mut digests, space))
         {
@@ -213,9 +218,9 @@ impl<I: Id, A: Address> Gossip<I, A> {
         message.range = Some(Range { after, digests, to_end });
     }
 
-    /// What a peer lacks of a part of the list; who is down only if it lacks so much that it must
-    /// have come just now. It is looked for from a random place on, so that several peers that are
-    /// asked at once do not all say the same.
+    /// Queues the records that a peer's range is missing. Members that are down are included only
+    /// if the peer is missing so many that it must have just joined (`is_new`). The scan starts at
+    /// a random position, so that several peers that are asked concurrently send different records.
     pub(super) fn answer_range(
         &mut self,
         range: &Range<I>,

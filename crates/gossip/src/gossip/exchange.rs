@@ -1,5 +1,5 @@
-//! Owns the push-pull exchange: what a message asks, and what it is answered. What the records in
-//! it change is `merge.rs`.
+//! The push-pull exchange: handles an incoming message and responds to it. `merge.rs` applies the
+//! records in it.
 
 use super::compose::{Detail, Exchange};
 use super::{Address, Gossip, Id};
@@ -7,7 +7,7 @@ use crate::io::Effect;
 use crate::message::{Digest, Message, MessageKind};
 use crate::roster::MAX_MEMBERS;
 
-/// Lists that differ in length by more than one part in so many are compared at any rate.
+/// Lists whose lengths differ by more than 1/16 are always compared.
 const FAR_APART: u32 = 16;
 
 impl<I: Id, A: Address> Gossip<I, A> {
@@ -20,10 +20,10 @@ impl<I: Id, A: Address> Gossip<I, A> {
         let Message { kind, sender, address, members, list, deltas, digests, range, wanted } =
             message;
         if sender.id == self.me && address == self.own_record().address {
-            return; // Its own, by way of a seed that is this node itself.
+            return; // Our own message: a seed address is this node.
         }
         let mut exchange = Exchange::new();
-        // A message that comes late, or again, is no sign of life.
+        // A late or duplicate message is no evidence of liveness.
         let is_new = self.roster.get(&sender.id).is_none_or(|known| {
             (sender.incarnation, sender.heartbeat) > (known.record.incarnation, known.heartbeat)
         });
@@ -46,7 +46,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             }
             self.answer_range(range, &sender.id, self.is_far_from(members), &mut exchange);
         }
-        // What its own message brought need not be asked for.
+        // Do not request a record that this message has just delivered.
         let held =
             self.roster.get(&sender.id).map(|slot| (slot.record.incarnation, slot.record.version));
         if sender.id != self.me && held >= Some((sender.incarnation, sender.version)) {
@@ -54,7 +54,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
         self.settle(now, out);
         if is_refused {
-            // It must hear from somebody that it is taken for dead.
+            // The sender must learn that it is considered dead.
             exchange.answer(self.me.clone(), 0);
         }
         let is_full = range.is_some() || !digests.is_empty();
@@ -69,7 +69,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             MessageKind::Syn => {
                 (MessageKind::Ack, if is_full { Detail::Full } else { Detail::Brief })
             }
-            // An answer to an answer to an answer asks for nothing, so there is an end to it.
+            // The response to an `Ack2` requests nothing, so the exchange terminates.
             MessageKind::Ack2 if exchange.answers.is_empty() => return,
             MessageKind::Ack2 => {
                 exchange.wanted.clear();
@@ -79,7 +79,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             MessageKind::Ack => (MessageKind::Ack2, Detail::Answer),
         };
         if address == self.own_record().address {
-            return; // Nobody else can be there.
+            return; // No other node can have this address.
         }
         exchange.compare = differs && is_full && self.may_compare(members);
         self.ranges = self.ranges.saturating_sub(u32::from(exchange.compare));
@@ -87,8 +87,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         out.extend([Effect::Send { to: address, message }]);
     }
 
-    /// Whether it is worth comparing lists with a peer that knows so many members: while news is on
-    /// its way lists differ anyhow, and it is enough to do it now and then.
+    /// Whether to compare lists with a peer that knows `members` members. While rumours are
+    /// spreading, lists are expected to differ, so comparisons are rate-limited.
     fn may_compare(&self, members: u32) -> bool {
         self.news.is_empty() || self.ranges > 0 || self.is_far_from(members)
     }
@@ -98,8 +98,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         own.abs_diff(members) > own.max(members) / FAR_APART
     }
 
-    /// Takes a digest's heartbeat at its word, and notes what there is to ask or to answer. True if
-    /// it is that of a member that has been forgotten and is not believed.
+    /// Applies a digest's heartbeat, and records which deltas to request or send. Returns true if a
+    /// death certificate rejected the digest.
     fn hear(
         &mut self,
         now: u64,

@@ -1,4 +1,4 @@
-//! Owns when members are judged, what this node testifies, and what follows from a verdict.
+//! Publishes this node's suspicions, runs the judgement, and applies the verdicts.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -10,8 +10,8 @@ use crate::member::{Incarnation, State};
 use crate::record::{Content, MAX_SUSPICIONS, Suspicion};
 use crate::watch::SLACK;
 
-/// While more members than these are suspected at once, they are judged once a round and not with
-/// every message: half a cluster that is cut off makes thousands of suspicions.
+/// With more suspected members than this, the judgement runs once per round instead of after every
+/// message. A partition through the middle of a cluster creates thousands of suspicions.
 const CROWD: usize = 64;
 
 impl<I: Id, A: Address> Court<I> for Gossip<I, A> {
@@ -30,8 +30,8 @@ impl<I: Id, A: Address> Court<I> for Gossip<I, A> {
 }
 
 impl<I: Id, A: Address> Gossip<I, A> {
-    /// Draws the consequences if anything the judgement depends on has changed: what this node says
-    /// of the others, what it believes of them, and what it answers if it is suspected itself.
+    /// If an input to the judgement has changed, updates this node's published suspicions and the
+    /// member states. Then refutes any suspicion of this node.
     pub(super) fn settle(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
         if self.charges.targets().len() <= CROWD {
             self.settle_all(now, out);
@@ -46,11 +46,11 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// Publishes whom this node suspects at first hand, and of whom others speak although it has
-    /// forgotten them.
+    /// Publishes this node's direct suspicions, and its death certificates for forgotten members
+    /// that are still being gossiped.
     ///
-    /// While it is cut off from all it has nothing to say that would be worth hearing when it is
-    /// back.
+    /// An isolated node publishes no direct suspicions, since they would be wrong once it
+    /// reconnects.
     fn testify(&mut self) {
         let mut wanted: BTreeMap<I, (Incarnation, u64)> = BTreeMap::new();
         for (id, watch) in self.watches.iter().filter(|_| !self.isolated) {
@@ -67,7 +67,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         {
             let Content::Suspicion(said) = content else { continue };
             match wanted.remove(&said.target) {
-                // It has not changed, but for a counter that rose a little.
+                // Unchanged, apart from a small heartbeat increase.
                 Some((incarnation, heartbeat))
                     if incarnation == said.incarnation
                         && (heartbeat == u64::MAX) == (said.heartbeat == u64::MAX)
@@ -113,7 +113,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             let (slot, is_me) = (self.roster.slot(place), id == self.me);
             let to = match verdicts.get(&id) {
                 _ if slot.record.left => State::Left,
-                // A node knows that it lives.
+                // A node never suspects itself.
                 _ if is_me => State::Up,
                 _ if slot.has_fallen => State::Down,
                 _ if self.isolated => State::Unreachable,
@@ -124,8 +124,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// Everybody whom somebody suspects, with those whose suspicion still holds. Who is down stays
-    /// so, and needs no trial.
+    /// Returns each suspected member with the witnesses whose suspicion still holds. Members that
+    /// are already down stay down and are skipped.
     fn cases(&self) -> Vec<Case<I>> {
         let mut cases: BTreeMap<&I, Vec<I>> = BTreeMap::new();
         for (target, charges) in self.charges.targets().filter(|(target, _)| **target != self.me) {
@@ -164,8 +164,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
             }
         }
         if to == State::Down && !slot.has_fallen {
-            // Also if it was down before, and shows too little life for the charges that came
-            // since.
+            // This also applies to a member that was already down, if newer suspicions outweigh its
+            // heartbeat.
             let last = self
                 .charges
                 .against(&id)

@@ -1,9 +1,10 @@
-//! Owns how a record received changes the one held.
+//! Merges received deltas into the local records.
 //!
-//! Records of one member form a join semilattice: the higher incarnation wins whole; within one the
-//! larger heartbeat, the later statement in each slot, the later address, and "left" over "not
-//! left", each by itself. So it does not matter in which order, how often and over whom they
-//! arrive. A part that would leave a gap is not taken in but asked for.
+//! A member's records form a join semilattice. A higher incarnation replaces the whole record.
+//! Within an incarnation, the higher heartbeat, the newer content of each slot, the newer address
+//! and the `left` flag each win independently. The order, duplication and route of deltas therefore
+//! do not matter. A delta that would leave a gap is not applied; the missing versions are requested
+//! instead.
 
 use alloc::sync::Arc;
 
@@ -16,7 +17,7 @@ use crate::record::Record;
 use crate::roster::MAX_MEMBERS;
 
 impl<I: Id, A: Address> Gossip<I, A> {
-    /// Joins a delta with the record held.
+    /// Merges a delta into the local record.
     pub(super) fn merge(
         &mut self,
         now: u64,
@@ -65,7 +66,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// Somebody who is not a member here.
+    /// Handles a delta about an unknown member.
     fn meet(
         &mut self,
         now: u64,
@@ -75,8 +76,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
     ) {
         let (id, incarnation) = (&delta.id, delta.record.incarnation);
         if self.zombies.refuses(id, incarnation, now) {
-            // Also what a zombie says of this node counts: two halves of a cluster that were apart
-            // for so long that each has forgotten the other meet as zombies.
+            // A zombie's death certificate for this node still counts: after a long partition, each
+            // half may have forgotten the other.
             let own = self.incarnation();
             let mut said = delta.record.suspicions();
             if said
@@ -102,8 +103,9 @@ impl<I: Id, A: Address> Gossip<I, A> {
         out.extend([Effect::Event(Event::Joined { id: id.clone() })]);
     }
 
-    /// Somebody speaks of a forgotten member. If it does so itself, it must hear why nobody
-    /// listens; if others do, two witnesses are enough to convince them.
+    /// Handles gossip about a forgotten member by publishing its death certificate. If the member
+    /// sent the gossip itself, it must learn why it is ignored. Otherwise, two witnesses are enough
+    /// to convince the sender.
     pub(super) fn testify_against_zombie(
         &mut self,
         id: &I,
@@ -118,7 +120,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// A higher incarnation: whatever was held against the earlier one is void.
+    /// Replaces a member's record with a higher incarnation, which voids all suspicions of the
+    /// previous one.
     fn restarted(
         &mut self,
         place: usize,
@@ -143,7 +146,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         out.extend([Effect::Event(Event::Restarted { id })]);
     }
 
-    /// A later part of the same life.
+    /// Applies a newer delta of the current incarnation.
     fn take_in(&mut self, place: usize, delta: &Delta<I, A>, out: &mut impl Extend<Effect<I, A>>) {
         let held = &self.roster.slot(place).record;
         let is_new = delta.upto > held.version

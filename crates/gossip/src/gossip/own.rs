@@ -1,5 +1,4 @@
-//! Owns what this node says of itself: its record, its lives, and what it answers when others are
-//! wrong about it.
+//! This node's own record: updates, incarnations and the refutation of suspicions.
 
 use alloc::sync::Arc;
 
@@ -26,28 +25,28 @@ impl<I: Id, A: Address> Gossip<I, A> {
         self.own_record().left
     }
 
-    /// Changes this node's record, and tells so.
+    /// Updates this node's record and starts a rumour about the update.
     pub(super) fn amend(&mut self, change: impl FnOnce(&mut Record<I, A>)) {
         let after = self.own_record().version;
         self.roster.change(self.own_place(), |slot| change(Arc::make_mut(&mut slot.record)));
         self.news.add(&self.me, after);
     }
 
-    /// This node's counter rises by so much.
+    /// Increases this node's heartbeat by `by`.
     pub(super) fn beat(&mut self, by: u64, now: u64) {
         let place = self.own_place();
         let heartbeat = self.roster.slot(place).heartbeat.saturating_add(by);
         self.roster.beat(place, heartbeat, now);
     }
 
-    /// A leap that no suspicion holds against: whoever hears of it knows that this node lives.
+    /// Advances the heartbeat far enough to refute every current suspicion of this node.
     pub(super) fn leap(&mut self, now: u64) {
         if !self.has_left() {
             self.beat(SLACK + 1, now);
         }
     }
 
-    /// Speaks with a higher incarnation from now on. It is told from the beginning.
+    /// Switches to a higher incarnation, and gossips the whole record again.
     pub(super) fn begin_life(&mut self, incarnation: Incarnation) {
         self.amend(|record| {
             record.incarnation = incarnation;
@@ -56,10 +55,9 @@ impl<I: Id, A: Address> Gossip<I, A> {
         self.news.add(&self.me, 0);
     }
 
-    /// Answers what others hold against this node: a suspicion by a leap of its counter, which
-    /// contradicts it wherever it is heard; and a belief that no counter can shake by a new life
-    /// (SWIM, section 4.2). The latter at most once a round, lest two nodes that disagree drive
-    /// each other upwards as fast as messages travel.
+    /// Refutes accusations against this node. A heartbeat jump refutes a suspicion. A death
+    /// certificate needs a new incarnation (SWIM, section 4.2), which happens at most once per
+    /// round, so that two nodes that disagree do not escalate at network speed.
     pub(super) fn answer_accusations(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
         let (incarnation, heartbeat) =
             (self.incarnation(), self.roster.slot(self.own_place()).heartbeat);
@@ -70,8 +68,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             .filter(|charge| charge.holds(incarnation, heartbeat));
         let (mut suspected, mut buried) = (false, self.buried == Some(incarnation));
         for charge in charges {
-            // Nobody can have heard a counter that was never reached, unless it is over the head of
-            // all counters.
+            // A heartbeat that this node never reached can only come from a death certificate.
             buried |= charge.heartbeat > heartbeat;
             suspected = true;
         }
@@ -92,7 +89,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// Somebody mentions this node. True if it is worth asking who it is that speaks in its name.
+    /// Handles a digest with this node's id. Returns true if the conflicting record should be
+    /// requested.
     pub(super) fn hear_own_name(
         &mut self,
         now: u64,
@@ -107,8 +105,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         is_foreign && version > 0
     }
 
-    /// Whether a record of this node is none that it ever issued. Who has left has no more to say,
-    /// not even against a successor.
+    /// Whether a record with this node's id is one that this node never issued. Always false once
+    /// the node has left, so that it does not contradict its successor.
     pub(super) fn is_foreign(
         &self,
         incarnation: Incarnation,
@@ -123,7 +121,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
                 || incarnation == own.record.incarnation && unheard_of)
     }
 
-    /// Somebody else speaks in this node's name, and is outranked: only this node knows its record.
+    /// Supersedes a conflicting record with this node's id. Only this node is authoritative for its
+    /// record.
     pub(super) fn outrank(
         &mut self,
         now: u64,
@@ -133,7 +132,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
     ) {
         let incarnation = foreign.incarnation;
         self.begin_life(Incarnation(incarnation.0.saturating_add(1)));
-        // At the very last incarnation there is none above; larger counters still show life.
+        // The maximum incarnation cannot be exceeded, but a higher version and heartbeat still show
+        // liveness.
         if incarnation.0 == u64::MAX {
             let version = foreign.version;
             self.amend(|own| own.version = own.version.max(version).saturating_add(1));

@@ -1,5 +1,5 @@
-//! Owns what happens as time passes: heartbeats, forgetting, the choice of whom to talk to, and the
-//! farewell. What is then said is `compose.rs`.
+//! Gossip rounds: heartbeats, forgetting members, peer selection and leaving. `compose.rs` builds
+//! the messages.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,16 +10,15 @@ use crate::io::{Effect, Event};
 use crate::member::State;
 use crate::message::{Message, MessageKind};
 
-/// How many times the usual fan-out is contacted at moments that matter: saying goodbye, and
-/// looking for others when alone.
+/// Fan-out multiplier for announcing a leave, and for finding peers when no member is live.
 const BURST: usize = 3;
-/// So many of the watched that are not live are contacted in a round, in turn: a node that is cut
-/// off from a thousand does not call them all.
+/// Maximum number of watched members that are not live to contact per round, in rotation. This
+/// bounds the traffic of a node that is partitioned from a large cluster.
 const LOST_PER_ROUND: usize = 16;
-/// So many parts of the list are sent in a round although news is on its way.
+/// Maximum number of ranges sent per round while rumours are spreading.
 const RANGES_PER_ROUND: u32 = 2;
-/// While a member is suspect, every round so many times fewer are drawn to check it than when that
-/// began.
+/// In each round in which a member stays suspect, a node volunteers to probe it with the initial
+/// probability divided by this.
 const SECOND_LOOK: u64 = 8;
 
 impl<I: Id, A: Address> Gossip<I, A> {
@@ -42,7 +41,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         self.open_exchanges(now, out);
     }
 
-    /// Marks this node as gone and says so to many at once, since it may not run for much longer.
+    /// Marks this node as left and announces it to many members immediately, since the process may
+    /// stop soon.
     pub(super) fn on_leave(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
         if self.has_left() {
             return;
@@ -83,13 +83,13 @@ impl<I: Id, A: Address> Gossip<I, A> {
         exchange.compare = self.differs && detail == Detail::Full;
         if exchange.compare {
             self.ranges = self.ranges.saturating_sub(1);
-            // While news is on its way, one part in a round is enough.
+            // While rumours are spreading, ranges are rate-limited.
             self.differs = self.news.is_empty() || self.ranges > 0;
         }
         self.compose(MessageKind::Syn, detail, &exchange)
     }
 
-    /// The round interval, give or take a tenth.
+    /// Returns the round interval with ±10% jitter.
     fn jittered_interval(&mut self) -> u64 {
         let interval = micros(self.config.round_interval);
         let spread = interval / 5;
@@ -122,18 +122,18 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// Whom to contact in this round.
+    /// Selects this round's peers and sends each a `Syn`.
     ///
-    /// Those that are watched and some random live members, now and then one that is not live
-    /// (partitions heal) and a seed (islands meet). With nobody live the search goes to everybody
-    /// ever heard of; a sample in each round, since that may be a long list.
+    /// The peers are the watched members, some random live members, and occasionally a member that
+    /// is not live (to heal partitions) or a seed (to merge separate groups). If no member is live,
+    /// the node tries all known addresses, a sample per round, since the list may be long.
     fn open_exchanges(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
         let own = self.own_record().address.clone();
         let Self { config, random, me, roster, seeds, known, .. } = self;
         roster.renew_lists(me);
         let lists = roster.lists();
         let is_alone = lists.live.is_empty();
-        // By place; true for those that are told more.
+        // Keyed by roster index. True means `Detail::Full`.
         let mut members: BTreeMap<u32, bool> = BTreeMap::new();
         for place in random.sample(&lists.live, config.fan_out) {
             members.insert(place, true);

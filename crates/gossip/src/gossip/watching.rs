@@ -1,5 +1,5 @@
-//! Owns whom this node waits for: those whom the rings give it, those whom somebody else suspects,
-//! and those whose requests failed. How long is `watch.rs`.
+//! Failure detection. A node watches the members assigned by the rings, members that others
+//! suspect, and members to which requests have failed. `watch.rs` computes the timeouts.
 
 use alloc::vec::Vec;
 
@@ -10,11 +10,11 @@ use crate::watch::{Patience, Watch};
 
 use super::compose::{Detail, Exchange};
 
-/// So many members are watched for a reason other than the rings.
+/// Maximum number of members watched in addition to those assigned by the rings.
 const MAX_CALLED: usize = 64;
-/// A member that was called upon and has answered is watched for so many rounds more.
+/// Rounds for which a temporary watch continues after the member has responded.
 const AFTERCARE: u64 = 4;
-/// One interval in so many decides the mean over all members.
+/// Each interval has a weight of 1/64 in the moving average over all members.
 const PACE_WEIGHT: u64 = 64;
 
 impl<I: Id, A: Address> Gossip<I, A> {
@@ -23,7 +23,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         Patience::new(&self.config, self.pace, health)
     }
 
-    /// Brings the watches in line with the rings.
+    /// Updates the watches to match the rings.
     pub(super) fn renew_watches(&mut self, now: u64) {
         if let Some(places) = self.roster.renew_rings(&self.me, self.config.watchers) {
             self.watches.values_mut().for_each(|watch| watch.ring = false);
@@ -37,20 +37,20 @@ impl<I: Id, A: Address> Gossip<I, A> {
             }
         }
         let roster = &self.roster;
-        // Who is suspected goes on being so until there is a sign of life.
+        // A suspected member stays watched until it shows a sign of life.
         self.watches.retain(|id, watch| {
             let slot = roster.get(id).filter(|slot| !slot.record.left);
             slot.is_some_and(|slot| watch.ring || watch.until > now || slot.stalled)
         });
     }
 
-    /// Suspects every watched member that has been silent for too long.
+    /// Suspects every watched member whose timeout has expired.
     pub(super) fn notice_stalls(&mut self, now: u64) {
         let patience = self.patience();
         let mut changed = Vec::new();
         for (id, watch) in &self.watches {
             let Some(place) = self.roster.place(id) else { continue };
-            // A suspicion ends by a sign of life, not by the patience of its witness.
+            // Only a sign of life ends a suspicion; a timeout that has grown since does not.
             if !self.roster.slot(place).stalled && now >= watch.due(&patience) {
                 changed.push(place);
             }
@@ -59,8 +59,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         for place in changed {
             self.roster.change(place, |slot| slot.stalled = true);
         }
-        // Whatever is wrong with this node itself: who hears nobody at all cannot tell who is
-        // alive.
+        // Ignore local health here: a node that hears from no member cannot judge any of them.
         let wait = Patience::new(&self.config, self.pace, 1).wait(self.pace);
         let isolated = self.roster.present() > 1 && now.saturating_sub(self.last_heard) >= wait;
         if isolated && self.config.lifeguard && !self.isolated {
@@ -69,8 +68,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// Somebody was heard after this node was cut off from all: none of that can be held against
-    /// anybody.
+    /// Records that a member was heard. If this node was isolated, clears the suspicions from that
+    /// period.
     pub(super) fn rejoin(&mut self, now: u64) {
         self.last_heard = now;
         if !core::mem::take(&mut self.isolated) {
@@ -85,8 +84,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         self.leap(now);
     }
 
-    /// This node's own pauses are not held against anybody: when it wakes up, all waits are
-    /// prolonged.
+    /// Detects that this node was paused, and extends all timeouts by the length of the pause.
     pub(super) fn wake(&mut self, now: u64) {
         let interval = micros(self.config.round_interval);
         let late = now.saturating_sub(self.next_round.max(self.excused));
@@ -97,12 +95,12 @@ impl<I: Id, A: Address> Gossip<I, A> {
         self.last_heard = now.min(self.last_heard.saturating_add(late));
         self.watches.values_mut().for_each(|watch| watch.excuse(late, now));
         if late >= micros(self.config.suspect_after_min) / 2 {
-            // Others may have begun to doubt.
+            // Other nodes may have started to suspect this one.
             self.leap(now);
         }
     }
 
-    /// A member's counter was heard, from itself or from others.
+    /// Handles a member's heartbeat, received directly or through other members.
     pub(super) fn sign_of_life(
         &mut self,
         place: usize,
@@ -147,9 +145,9 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
     }
 
-    /// Somebody suspects a member: about as many as it has watchers look for themselves, so that
-    /// either a second witness is found soon or proof of life. Each decides by a draw, made harder
-    /// by `odds`.
+    /// Decides at random whether to probe a member that another node suspects. Across the cluster,
+    /// about `watchers` nodes volunteer, which soon yields a second witness or a refutation. The
+    /// probability is divided by `odds`.
     pub(super) fn check_suspicion(&mut self, id: &I, odds: u64, now: u64) {
         let candidates = u64::from(self.roster.counted()).max(1);
         let wanted = self.config.watchers as u64 + 1;

@@ -1,4 +1,4 @@
-//! The verdict against its table, and the whole judgement against a naive reading of the rules.
+//! Checks the verdict against a table, and the whole judgement against a naive oracle.
 
 use super::*;
 use std::vec;
@@ -24,15 +24,15 @@ fn the_verdict_table() {
             }
         }
     }
-    assert_eq!(verdict(1, 2, 1), Down, "if one is enough");
-    assert_eq!(verdict(1, 1, 1), Unreachable, "nobody else could know");
+    assert_eq!(verdict(1, 2, 1), Down, "one witness is configured to be enough");
+    assert_eq!(verdict(1, 1, 1), Unreachable, "there is no other possible witness");
 }
 
 /// Members are numbered; 0 is the observer.
 #[derive(Clone, Default)]
 struct World {
     left: BTreeSet<usize>,
-    /// Whom each member suspects.
+    /// The members that each member suspects.
     suspects: Vec<Vec<usize>>,
 }
 
@@ -60,7 +60,7 @@ impl World {
         states
     }
 
-    /// The rules word by word, with sets and no cleverness.
+    /// A literal implementation of the rules, as an oracle.
     fn naive(&self) -> Vec<State> {
         let all: Vec<usize> = (0..self.suspects.len()).collect();
         let verdict = |discredited: &BTreeSet<usize>, target: usize| {
@@ -102,7 +102,7 @@ impl Court<usize> for World {
     }
 }
 
-/// Every cluster of an observer and up to three others: who suspects whom, who has left.
+/// Enumerates all suspicions and departures for an observer and up to three other members.
 #[test]
 fn every_small_cluster_is_judged_as_the_rules_say() {
     let mut seen = BTreeSet::new();
@@ -111,7 +111,7 @@ fn every_small_cluster_is_judged_as_the_rules_say() {
             for lists in 0..1_u32 << (n * n) {
                 let suspects_itself = (0..n).any(|i| lists >> (i * n + i) & 1 == 1);
                 if suspects_itself && lists % 7 != 0 {
-                    continue; // Nobody does but a liar; a part of these cases is enough.
+                    continue; // Only a faulty member suspects itself; sample these cases.
                 }
                 let list = |i: usize| (0..n).filter(|t| lists >> (i * n + t) & 1 == 1).collect();
                 let left = (0..n).filter(|i| left >> i & 1 == 1).collect();
@@ -144,7 +144,7 @@ fn a_survivor_of_three_does_not_wait_for_the_dead_to_testify() {
 
 #[test]
 fn what_a_member_judged_down_says_does_not_count() {
-    // 0 does not suspect 1 itself, but 3 and 4 convict it; so 1 and 3 do not convict 2.
+    // 0 does not suspect 1, but 3 and 4 mark it down. That leaves 3 as the only witness against 2.
     let states = World::new(&[&[], &[2], &[], &[1, 2], &[1]]).judged();
     assert_eq!(states[1..], [State::Down, State::Suspect, State::Up, State::Up]);
 }

@@ -1,4 +1,4 @@
-//! The sum over the list, and the rings.
+//! The list checksum and the watcher rings.
 
 use super::*;
 use alloc::collections::BTreeSet;
@@ -12,7 +12,7 @@ fn roster(ids: impl IntoIterator<Item = u32>) -> Roster<u32, u32> {
 }
 
 fn watched(roster: &mut Roster<u32, u32>, me: u32, rings: usize) -> BTreeSet<u32> {
-    // Here one roster serves many nodes.
+    // This test uses one roster for many nodes.
     roster.lists_stale = true;
     roster.renew_lists(&me);
     let places = roster.ring(&me, rings);
@@ -33,9 +33,9 @@ fn equal_lists_have_equal_sums_whatever_led_to_them() {
     b.change(place, |slot| Arc::make_mut(&mut slot.record).version = 2);
     assert_eq!(a.sum(), b.sum());
     a.beat(place, 100, 7);
-    assert_eq!(a.sum(), b.sum(), "counters always differ");
+    assert_eq!(a.sum(), b.sum(), "heartbeats are not part of the checksum");
     a.change(place, |slot| slot.state = State::Down);
-    assert_eq!((a.sum(), a.counted()), (roster([1, 9]).sum(), 2), "the dead are not compared");
+    assert_eq!((a.sum(), a.counted()), (roster([1, 9]).sum(), 2), "down members are not compared");
 }
 
 #[test]
@@ -64,11 +64,14 @@ fn every_member_has_its_watchers_in_clusters_of_any_size() {
         }
         let (least, sum) = (*watchers.iter().min().unwrap(), watchers.iter().sum::<u32>());
         if n <= 9 {
-            assert!(watchers.iter().all(|it| *it == n - 1), "everybody watches everybody");
+            assert!(watchers.iter().all(|it| *it == n - 1), "every member watches all others");
         } else {
             // Two rings may give the same watcher.
-            assert!(least >= 2, "of {n} one has {least} watchers");
-            assert!(f64::from(sum) / f64::from(n) > 3.4, "of {n}: {sum}");
+            assert!(least >= 2, "with {n} members, one has only {least} watchers");
+            assert!(
+                f64::from(sum) / f64::from(n) > 3.4,
+                "{n} members have {sum} watchers in total"
+            );
         }
     }
 }
@@ -87,7 +90,11 @@ fn who_watches_the_dead_also_watches_the_next_one() {
     let stalled = *second.difference(&first).next().unwrap();
     let place = roster.place(&stalled).unwrap();
     roster.change(place, |slot| slot.stalled = true);
-    assert_eq!(watched(&mut roster, 7, 4).len(), 9, "and if it suspects that one, the one before");
+    assert_eq!(
+        watched(&mut roster, 7, 4).len(),
+        9,
+        "a suspected predecessor adds the one before it"
+    );
 }
 
 #[test]
@@ -100,7 +107,7 @@ fn a_node_cut_off_from_all_does_not_watch_them_all() {
 }
 
 impl<I: Ord + Clone + Codec, A> Roster<I, A> {
-    /// Whether what is kept along the way is what counting from scratch finds.
+    /// Whether the incrementally maintained checksum and counts match a full recount.
     pub(crate) fn sums_are_right(&self) -> bool {
         let counted = || self.slots.iter().filter(|slot| slot.is_counted());
         self.sum == counted().fold(0, |sum, slot| sum.wrapping_add(slot.term()))

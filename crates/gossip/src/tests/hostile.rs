@@ -1,4 +1,4 @@
-//! Odd and hostile input, and the laws by which records merge.
+//! Malformed and hostile input, and the merge laws of records.
 
 use super::*;
 use crate::{Evidence, MAX_MEMBERS, Range};
@@ -110,8 +110,8 @@ proptest! {
         }
     }
 
-    /// Records form a join semilattice. (A node never says two things with one version, so what a
-    /// record holds is a function of its incarnation and version.)
+    /// Records form a join semilattice. A node never reuses a version, so a record's contents are a
+    /// function of its incarnation and version.
     #[test]
     fn records_merge_in_any_order_any_number_of_times(
         parts in prop::collection::vec(
@@ -125,7 +125,7 @@ proptest! {
             .into_iter()
             .map(|(id, incarnation, heartbeat, upto, after, whole)| {
                 let after = if whole { 0 } else { after.min(upto) };
-                // One that says no more than it spans, as if it had been read from bytes.
+                // The record holds only the delta's versions, as if it had been decoded.
                 let record = record(id, incarnation, upto);
                 Delta {
                     id: id + 20,
@@ -139,8 +139,8 @@ proptest! {
             .collect();
         let merged = |deltas: &[Delta<u32, u32>]| {
             let mut node = node(1, 1, &[]);
-            // What would leave a gap is asked for, and arrives sooner or later: here the whole
-            // order is repeated.
+            // A delta that would leave a gap is requested again later. Model that by repeating the
+            // whole sequence.
             for delta in deltas.iter().cycle().take(deltas.len() * 4) {
                 told(&mut node, 0, vec![delta.clone()]);
             }
@@ -161,14 +161,14 @@ fn what_exceeds_the_limits_is_ignored() {
     let mut node = node(0, 1, &[]);
     let crowd = MAX_MEMBERS as u32 + 1000;
     told(&mut node, 0, (1..=crowd).map(|id| delta(id, 1, 1, 1)).collect());
-    assert_eq!(node.members().count(), MAX_MEMBERS, "no more are known");
+    assert_eq!(node.members().count(), MAX_MEMBERS, "the member list is bounded");
     assert!(node.member(&crowd).is_none() && node.member(&1000).is_some());
     let mut out = Vec::new();
     let range = Some(Range { after: None, digests: vec![], to_end: true });
     let wanted = (0..crowd).map(|id| digest(id, 0, 0, 0)).collect();
     let syn = Message { range, wanted, ..message(MessageKind::Syn, vec![]) };
     node.handle(ms(0), Input::Message(syn), &mut out);
-    let [(99, reply)] = &sent(&out)[..] else { panic!("one answer") };
+    let [(99, reply)] = &sent(&out)[..] else { panic!("expected one response") };
     assert!(reply.encoded_len() <= node.body_bytes());
     assert!(reply.deltas.len() > 10, "as much as fits");
 }
@@ -195,7 +195,7 @@ fn the_largest_counters_do_not_wedge_it() {
     }
     assert_eq!(node.incarnation(), Incarnation(max));
     assert_eq!(state(&node, 1), Some(State::Up));
-    // A heartbeat at its end is not the end of a node: it outranks who claims it.
+    // A forged maximum heartbeat does not block a node: it supersedes the record.
     let mut other = super::node(3, 3, &[]);
     told(&mut other, 0, vec![delta(3, 3, max, 1)]);
     assert_eq!(other.incarnation(), Incarnation(4));
@@ -210,7 +210,7 @@ fn a_thousand_suspicions_of_one_node_are_told_in_part_and_do_no_harm() {
     for id in 2..1002 {
         node.handle(ms(0), Input::Evidence { id, evidence: Evidence::Failed }, &mut Vec::new());
     }
-    assert!(node.watched().count() <= 64 + 8, "no more are watched at once");
+    assert!(node.watched().count() <= 64 + 8, "the number of watches is bounded");
     for at in (0..4000).step_by(200) {
         heard(&mut node, at, 99, at + 2);
         run_to(&mut node, at);
@@ -218,7 +218,7 @@ fn a_thousand_suspicions_of_one_node_are_told_in_part_and_do_no_harm() {
     assert!(!suspects(&node).is_empty() && suspects(&node).len() <= crate::record::MAX_SUSPICIONS);
     assert!(
         (2..1002).all(|id| state(&node, id) != Some(State::Down)),
-        "one node's word convicts nobody"
+        "a single witness marks no member down"
     );
 }
 

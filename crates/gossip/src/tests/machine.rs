@@ -1,4 +1,4 @@
-//! What one machine does when it is told this or that.
+//! How a single state machine responds to its inputs.
 
 use super::*;
 use crate::Evidence;
@@ -12,13 +12,15 @@ fn the_first_round_is_due_at_once_and_goes_to_the_seeds() {
     let mut node = node(1, 1, &[1, 2]);
     assert_eq!(node.next_timeout(), Some(ms(0)));
     let out = run_to(&mut node, 0);
-    let [(2, syn)] = &sent(&out)[..] else { panic!("to the other seed alone: {out:?}") };
+    let [(2, syn)] = &sent(&out)[..] else {
+        panic!("expected one Syn, to the other seed: {out:?}")
+    };
     assert_eq!(syn.kind, MessageKind::Syn);
     assert_eq!((syn.sender.id, syn.sender.heartbeat, syn.address), (1, 1, address(1)));
     let next = node.next_timeout().unwrap();
     assert!((ms(180)..=ms(220)).contains(&next), "{next:?}");
     node.handle_timeout(ms(100), &mut Vec::new());
-    assert_eq!(node.next_timeout(), Some(next), "too early a call does nothing");
+    assert_eq!(node.next_timeout(), Some(next), "an early call has no effect");
 }
 
 #[test]
@@ -39,7 +41,7 @@ fn every_syn_is_answered_and_nothing_is_answered_for_ever() {
         Input::Message(Message { wanted, ..message(MessageKind::Ack2, vec![]) }),
         &mut out,
     );
-    let [(99, reply)] = &sent(&out)[..] else { panic!("what was wanted: {out:?}") };
+    let [(99, reply)] = &sent(&out)[..] else { panic!("expected the requested record: {out:?}") };
     assert_eq!((reply.kind, reply.deltas.len(), reply.wanted.len()), (MessageKind::Ack2, 1, 0));
 }
 
@@ -59,7 +61,7 @@ fn what_is_older_here_is_wanted_and_what_is_older_there_is_told() {
         digest(6, 1, 1, 1),
     ];
     let mut out = Vec::new();
-    // As an answer it is answered with nothing else.
+    // The response to an `Ack` piggybacks no digests.
     node.handle(
         ms(0),
         Input::Message(Message { digests, ..message(MessageKind::Ack, vec![]) }),
@@ -67,7 +69,11 @@ fn what_is_older_here_is_wanted_and_what_is_older_there_is_told() {
     );
     let [(99, reply)] = &sent(&out)[..] else { panic!("{out:?}") };
     let wanted = |id| digest(id, 0, 0, 0);
-    assert_eq!(reply.wanted, [digest(2, 1, 11, 4), wanted(6)], "the counter was taken at its word");
+    assert_eq!(
+        reply.wanted,
+        [digest(2, 1, 11, 4), wanted(6)],
+        "the digest's heartbeat was applied"
+    );
     let told: Vec<_> = reply.deltas.iter().map(|it| (*it.id(), it.after(), it.upto())).collect();
     assert_eq!(told[..2], [(3, 0, 4), (4, 3, 4)]);
 }
@@ -85,7 +91,11 @@ fn a_part_that_would_leave_a_gap_is_asked_for() {
         |id, incarnation, after| Delta { after, whole: false, ..delta(id, incarnation, 12, 9) };
     assert_eq!(ask(&mut node, part(2, 1, 4)), [digest(2, 1, 12, 3)]);
     assert_eq!(node.member(&2).unwrap().record().version(), 3);
-    assert_eq!(ask(&mut node, part(2, 2, 4)), [digest(2, 1, 12, 3)], "a new life from its middle");
+    assert_eq!(
+        ask(&mut node, part(2, 2, 4)),
+        [digest(2, 1, 12, 3)],
+        "a new incarnation without its start"
+    );
     assert_eq!(ask(&mut node, part(8, 1, 4)), [digest(8, 0, 0, 0)]);
     assert_eq!(ask(&mut node, part(2, 1, 2)), []);
     assert_eq!(node.member(&2).unwrap().record().version(), 9);
@@ -95,7 +105,7 @@ fn a_part_that_would_leave_a_gap_is_asked_for() {
 fn metadata_are_set_removed_and_told_by_key() {
     let mut node = node(1, 1, &[]);
     assert_eq!(node.set("rack", *b"r1"), Ok(true));
-    assert_eq!(node.set("rack", *b"r1"), Ok(false), "it was so already");
+    assert_eq!(node.set("rack", *b"r1"), Ok(false), "the value is unchanged");
     assert_eq!(node.set("dc", *b"x"), Ok(true));
     assert!(node.remove("rack") && !node.remove("rack"));
     assert_eq!(node.set("name", *b"n"), Ok(true));
@@ -104,7 +114,7 @@ fn metadata_are_set_removed_and_told_by_key() {
     all.sort_unstable();
     assert_eq!(all, [("dc", &b"x"[..]), ("name", b"n")]);
     assert_eq!((me.get("dc"), me.get("rack")), (Some(&b"x"[..]), None));
-    assert_eq!(me.record().slots.len(), 2, "what was freed is used again");
+    assert_eq!(me.record().slots.len(), 2, "the freed slot is reused");
 
     let mut other = super::node(2, 1, &[]);
     let whole = delta_of(1, 1, (**me.record()).clone());
@@ -136,7 +146,7 @@ fn what_is_too_long_is_refused_and_changes_nothing() {
     }
     let error = node.set("one more", *b"").unwrap_err();
     assert_eq!(std::format!("{error}"), "a member has at most 64 keys");
-    assert_eq!(node.set("7", *b"x"), Ok(true), "those that are there can still change");
+    assert_eq!(node.set("7", *b"x"), Ok(true), "existing keys can still be updated");
     let setup = Setup::new("i".repeat(64), address(1));
     assert!(Gossip::<std::string::String, u32>::new(Config::default(), setup, ms(0)).is_err());
 }
@@ -149,8 +159,8 @@ fn the_longest_entry_fits_the_smallest_message_whatever_is_around_it() {
     node.set("k".repeat(128), vec![9; 512]).unwrap();
     let mut out = Vec::new();
     node.handle(ms(0), Input::Contact([9; 128]), &mut out);
-    let Some(Effect::Send { message, .. }) = out.pop() else { panic!("it opens an exchange") };
-    assert_eq!(message.deltas[0].upto(), 2, "all of it");
+    let Some(Effect::Send { message, .. }) = out.pop() else { panic!("expected a Syn") };
+    assert_eq!(message.deltas[0].upto(), 2, "the whole record fits");
     let sealed = crate::Envelope::new(crate::ClusterTag::from(1)).with_key([1; 32]).seal(&message);
     assert!(sealed.len() <= 1200, "{} bytes", sealed.len());
 }
@@ -189,12 +199,12 @@ fn a_silent_member_is_suspected_and_down_with_a_second_witness() {
         told(&mut node, 2200, vec![accuser(2, 40, &[(3, 1, 10)])]),
         [changed(3, State::Suspect, State::Down)]
     );
-    // It ends by a counter that rose well above, whatever the witness says now.
+    // Only a sufficiently higher heartbeat ends `Down`; withdrawing the suspicion does not.
     assert_eq!(told(&mut node, 2300, vec![accuser(2, 50, &[])]), []);
     assert_eq!(
         told(&mut node, 2300, vec![delta(3, 1, 14, 1)]),
         [],
-        "that may have been before it died"
+        "this heartbeat may predate the failure"
     );
     assert_eq!(
         told(&mut node, 2300, vec![delta(3, 1, 15, 1)]),
@@ -203,8 +213,8 @@ fn a_silent_member_is_suspected_and_down_with_a_second_witness() {
     assert_eq!(suspects(&node), []);
 }
 
-/// Found with four hundred nodes, whose halves met again while news of older charges was still on
-/// its way.
+/// Regression test: the halves of a 400-node cluster reconnected while older suspicions were still
+/// spreading.
 #[test]
 fn who_is_found_down_a_second_time_still_comes_back() {
     let mut node = node(1, 1, &[]);
@@ -212,7 +222,7 @@ fn who_is_found_down_a_second_time_still_comes_back() {
     let accuse = |at| vec![accuser(2, at, &[(3, 1, at)]), accuser(4, at, &[(3, 1, at)])];
     told(&mut node, 0, accuse(10));
     assert_eq!(state(&node, 3), Some(State::Down));
-    // One message brings proof of life, and later charges that outweigh it.
+    // One message carries both a refutation and newer suspicions that outweigh it.
     let mut all = vec![delta(3, 1, 20, 1)];
     all.extend(accuse(30));
     assert_eq!(told(&mut node, 0, all), []);
@@ -220,7 +230,7 @@ fn who_is_found_down_a_second_time_still_comes_back() {
     assert_eq!(
         state(&node, 3),
         Some(State::Down),
-        "that its witnesses fall silent is no sign of life"
+        "withdrawn suspicions are no evidence of liveness"
     );
     assert_eq!(told(&mut node, 0, vec![delta(3, 1, 35, 1)]), [changed(3, State::Down, State::Up)]);
 }
@@ -256,7 +266,11 @@ fn a_restart_is_up_at_once_and_begins_anew() {
         (member.metadata().count(), member.heartbeat(), member.record().version()),
         (1, 0, 2)
     );
-    assert_eq!(told(&mut node, 100, vec![delta(3, 1, 99, 9)]), [], "the old life is over");
+    assert_eq!(
+        told(&mut node, 100, vec![delta(3, 1, 99, 9)]),
+        [],
+        "the old incarnation is ignored"
+    );
 }
 
 #[test]
@@ -269,7 +283,7 @@ fn a_farewell_is_said_at_once_and_final() {
     assert_eq!(sent(&out).len(), 9);
     assert!(sent(&out).iter().all(|(_, it)| it.deltas[0].id == 1 && it.deltas[0].record.left));
     let heartbeat = node.member(&1).unwrap().heartbeat();
-    assert!(!sent(&run_to(&mut node, 1000)).is_empty(), "it goes on spreading the word");
+    assert!(!sent(&run_to(&mut node, 1000)).is_empty(), "the node keeps announcing its leave");
     assert_eq!(node.member(&1).unwrap().heartbeat(), heartbeat);
     out.clear();
     node.handle(ms(1000), Input::Leave, &mut out);
@@ -278,7 +292,7 @@ fn a_farewell_is_said_at_once_and_final() {
     assert_eq!(
         told(&mut node, 1000, of_successor),
         [],
-        "it contradicts neither its successor nor who suspects it"
+        "a node that has left refutes neither its successor nor a suspicion"
     );
 }
 
@@ -295,7 +309,7 @@ fn failed_requests_make_it_look_at_once_and_lose_patience_soon() {
     };
     assert_eq!(fail(&mut node, 1000, Evidence::Failed), [(target, MessageKind::Syn)]);
     assert_eq!(fail(&mut node, 1100, Evidence::Failed), [], "once");
-    // Everybody else goes on being heard.
+    // All other watched members keep sending heartbeats.
     let mut at = 1000;
     while at < 1900 {
         at += 100;
@@ -313,7 +327,7 @@ fn failed_requests_make_it_look_at_once_and_lose_patience_soon() {
     fail(&mut node, at, Evidence::Failed);
     fail(&mut node, at, Evidence::Answered);
     run_to(&mut node, at + 700);
-    assert_eq!(state(&node, target), Some(State::Up), "an answer takes the failures back");
+    assert_eq!(state(&node, target), Some(State::Up), "a response cancels earlier failures");
 }
 
 #[test]
@@ -326,9 +340,9 @@ fn a_late_round_gives_everybody_the_time_it_missed() {
     node.handle_timeout(ms(61_000), &mut out);
     assert_eq!(events(&out), []);
     run_to(&mut node, 62_000);
-    assert_eq!(state(&node, 2), Some(State::Up), "it was not listening");
+    assert_eq!(state(&node, 2), Some(State::Up), "the pause does not count");
     run_to(&mut node, 70_000);
-    assert_eq!(state(&node, 2), Some(State::Unreachable), "but not for ever");
+    assert_eq!(state(&node, 2), Some(State::Unreachable), "the timeout still expires later");
 }
 
 #[test]
@@ -338,7 +352,7 @@ fn who_hears_nobody_is_isolated_and_takes_nothing_amiss() {
     run_to(&mut node, 3000);
     assert!(node.is_isolated());
     assert!((2..50).all(|id| state(&node, id) == Some(State::Unreachable)));
-    assert_eq!(suspects(&node), [], "it has nothing to say that would be worth hearing");
+    assert_eq!(suspects(&node), [], "an isolated node publishes no suspicions");
     heard(&mut node, 3000, 7, 10);
     assert!(node.is_isolated(), "that message is old");
     heard(&mut node, 3000, 7, 11);

@@ -1,4 +1,4 @@
-//! What a node answers when others are wrong about it, or somebody else speaks in its name.
+//! How a node refutes suspicions and handles conflicting records with its id.
 
 use super::*;
 
@@ -17,9 +17,9 @@ fn a_suspicion_is_contradicted_by_a_leap_and_no_new_life() {
     );
     assert_eq!((heartbeat(&node), node.incarnation()), (before + 5, Incarnation(4)));
     assert_eq!(told(&mut node, 1000, vec![accuser(2, 6, &[(1, 4, before - 1)])]), []);
-    assert_eq!(heartbeat(&node), before + 5, "what was contradicted needs no answer");
+    assert_eq!(heartbeat(&node), before + 5, "a refuted suspicion is ignored");
     told(&mut node, 1000, vec![accuser(2, 7, &[(1, 3, 99)])]);
-    assert_eq!(heartbeat(&node), before + 5, "an earlier life is nobody's concern");
+    assert_eq!(heartbeat(&node), before + 5, "a suspicion of an old incarnation is ignored");
 }
 
 #[test]
@@ -32,7 +32,7 @@ fn who_is_taken_for_forgotten_begins_a_new_life_once_a_round() {
     assert_eq!(
         told(&mut node, 1000, vec![accuser(2, 6, &[(1, 5, u64::MAX)])]),
         [],
-        "not as fast as messages travel"
+        "at most one new incarnation per round"
     );
     assert_eq!(node.incarnation(), Incarnation(5));
     assert_eq!(events(&run_to(&mut node, 1400)), [refuted(6)]);
@@ -60,7 +60,7 @@ fn whoever_speaks_in_its_name_is_outranked() {
     assert_eq!(
         told(&mut node, 1000, vec![delta(1, 4, 0, 1), delta(1, 3, 900, 9)]),
         [],
-        "its own, and its past"
+        "the node's own and older records are ignored"
     );
 }
 
@@ -76,11 +76,11 @@ fn a_digest_in_its_name_is_asked_about_before_it_is_outranked() {
     let Event::Superseded { incarnation, record } =
         told(&mut node, 0, vec![delta(1, 9, 3, 2)]).remove(0)
     else {
-        panic!("it is told");
+        panic!("expected `Superseded`");
     };
     assert_eq!((incarnation, node.incarnation()), (Incarnation(9), Incarnation(10)));
     assert_eq!(record.unwrap().get("key 2").map(|it| it.to_vec()), Some(vec![2]));
-    // Nobody knows more of it.
+    // Version 0 means that there is no record to request.
     out.clear();
     node.handle(ms(0), Input::Message(mention(digest(1, 20, 3, 0))), &mut out);
     assert_eq!(events(&out), [Event::Superseded { incarnation: Incarnation(20), record: None }]);
@@ -107,11 +107,7 @@ fn an_incarnation_is_raised_and_never_lowered() {
     node.raise(Incarnation(1000));
     node.raise(Incarnation(7));
     assert_eq!(node.incarnation(), Incarnation(1000));
-    assert_eq!(
-        node.member(&1).unwrap().get("key"),
-        Some(&b"value"[..]),
-        "it goes on saying what it said"
-    );
+    assert_eq!(node.member(&1).unwrap().get("key"), Some(&b"value"[..]), "the metadata is kept");
 }
 
 #[test]
@@ -126,9 +122,5 @@ fn what_it_says_twice_at_once_is_one_suspicion() {
             delta(4, 1, 1, 1),
         ],
     );
-    assert_ne!(
-        state(&node, 3),
-        Some(State::Down),
-        "one liar repeating itself is still one witness"
-    );
+    assert_ne!(state(&node, 3), Some(State::Down), "duplicate suspicions count as one witness");
 }

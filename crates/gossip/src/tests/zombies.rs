@@ -1,9 +1,8 @@
-//! What a machine does with old news of a member that it has forgotten, and what it would do
-//! without the memory of those.
+//! Stale gossip about a forgotten member, with and without death certificates.
 
 use super::*;
 
-/// A node that has just forgotten member 2, which had left, and how late it is.
+/// Returns a node that has just forgotten member 2, which had left, and the current time.
 fn forgetting() -> (Node, u64) {
     let config = Config { forget_after: Duration::from_secs(30), ..Config::default() };
     let setup = Setup { random_seed: 1, ..Setup::new(1, address(1)) };
@@ -18,7 +17,7 @@ fn forgetting() -> (Node, u64) {
     (node, late)
 }
 
-/// Somebody who never heard that it left goes on telling what it was.
+/// Stale gossip from a node that never learnt of the leave.
 fn old_news() -> Vec<Delta<u32, u32>> {
     vec![delta(2, 1, 12, 4)]
 }

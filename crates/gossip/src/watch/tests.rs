@@ -1,4 +1,4 @@
-//! How long a watch waits.
+//! Suspicion timeouts.
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn patience(health: u64) -> Patience {
     Patience::new(&Config::default(), ROUND, health)
 }
 
-/// A watch that has heard its member this often, at this interval, and when it did last.
+/// Returns a watch that has seen `times` heartbeats at this interval, and the time of the last one.
 fn regular(times: u64, interval: u64) -> (Watch, u64) {
     let mut watch = Watch::new(0, 0);
     for time in 1..=times {
@@ -25,7 +25,7 @@ fn a_regular_member_is_suspicious_after_nine_rounds_of_silence() {
     assert_eq!(
         Watch::new(0, 7).due(&patience(1)) - 7,
         watch.due(&patience(1)) - last,
-        "a new watch waits as long"
+        "a new watch has the same timeout"
     );
 }
 
@@ -36,14 +36,14 @@ fn patience_follows_the_intervals_seen_within_bounds() {
         watch.due(&patience(1)) - last
     };
     assert!(wait(ROUND * 3 / 2) > wait(ROUND) * 13 / 10);
-    assert_eq!(wait(ROUND * 100), 10_000_000, "the ceiling");
-    assert_eq!(wait(1), wait(ROUND), "nobody is expected more often than once a round");
+    assert_eq!(wait(ROUND * 100), 10_000_000, "the upper bound");
+    assert_eq!(wait(1), wait(ROUND), "the mean is at least one round");
     let low = Config { phi: 0.5, ..Config::default() };
-    assert_eq!(Patience::new(&low, ROUND, 1).wait(ROUND), 1_600_000, "the floor");
+    assert_eq!(Patience::new(&low, ROUND, 1).wait(ROUND), 1_600_000, "the lower bound");
     assert_eq!(
         patience(3).wait(ROUND),
         patience(1).wait(ROUND) * 3,
-        "who doubts itself waits longer"
+        "poor local health lengthens the timeout"
     );
 }
 
@@ -67,7 +67,7 @@ fn only_a_counter_that_rises_is_a_sign_of_life() {
     assert_eq!(watch.hear(9, &patience(1), last + 5 * ROUND), None);
     assert!(
         !watch.hear_say(10 + SLACK, true, last + 5 * ROUND),
-        "it may have been read before the silence began"
+        "this heartbeat may predate the failure"
     );
     assert_eq!(watch.due(&patience(1)), due);
     assert!(watch.hear_say(11 + SLACK, false, last + 5 * ROUND));
@@ -114,12 +114,12 @@ fn an_own_pause_is_held_against_nobody() {
     assert_eq!(
         watch.hear(11, &patience(1), last + 31 * ROUND),
         Some(ROUND),
-        "nor taken for an interval"
+        "the pause is not part of the interval"
     );
     watch.excuse(u64::MAX, last + 40 * ROUND);
     assert_eq!(
         watch.due(&patience(1)),
         last + 40 * ROUND + watch.wait(&patience(1)),
-        "there is no credit"
+        "the timeout restarts now at the latest"
     );
 }

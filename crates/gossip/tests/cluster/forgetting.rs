@@ -1,4 +1,4 @@
-//! Forgetting the dead, and not taking old news of them for life.
+//! Forgetting dead members, and ignoring stale gossip about them.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use kvorum_gossip::{Config, Event, Input, State};
 
 use crate::network::{Network, id, ms};
 
-/// A settled cluster in which the dead are forgotten after ten seconds.
+/// A converged cluster that forgets dead members after 10 s.
 fn forgetful(seed: u64, n: usize) -> Network {
     let config = Config { forget_after: Duration::from_secs(10), ..Config::default() };
     Network::settled(seed, n, config)
@@ -21,7 +21,7 @@ fn forgotten(network: &Network) -> bool {
     network.all_others_see(1, None)
 }
 
-/// How often `event` was noted, by anybody.
+/// Counts the occurrences of `event` on all nodes.
 fn count(network: &Network, event: &Event<u64, core::net::SocketAddr>) -> usize {
     network.log.iter().filter(|it| it.2 == *event).count()
 }
@@ -31,16 +31,16 @@ fn the_dead_are_forgotten_everywhere_once_and_for_all() {
     for (seed, n) in [(1, 3), (2, 3), (3, 10), (4, 50)] {
         let mut network = forgetful(seed, n);
         network.kill(1);
-        network.run_until(ms(5000), "it is down", down);
+        network.run_until(ms(5000), "node 1 is down", down);
         network.run_for(ms(9000));
-        assert!(down(&network), "remembered for its time");
-        network.run_until(ms(4000), "it is forgotten", forgotten);
+        assert!(down(&network), "remembered until `forget_after`");
+        network.run_until(ms(4000), "node 1 is forgotten", forgotten);
         network.run_for(ms(40_000));
         assert!(forgotten(&network));
         assert_eq!(count(&network, &Event::Forgotten { id: id(1) }), n - 1);
         assert_eq!(count(&network, &Event::Joined { id: id(1) }), 0, "no zombie");
         network.start(1, &[0]);
-        network.run_until(ms(2000), "it is back", Network::all_see_all_up);
+        network.run_until(ms(2000), "node 1 is back up", Network::all_see_all_up);
     }
 }
 
@@ -72,18 +72,18 @@ fn members_that_are_kept_are_never_forgotten() {
 #[test]
 fn a_newcomer_that_hears_of_the_dead_learns_that_they_are() {
     let mut network = forgetful(7, 5);
-    // One never forgets, and tells everybody who asks.
+    // Node 0 never forgets node 1, and keeps gossiping its record.
     network.node_mut(0).keep(BTreeSet::from([id(1)]));
     network.kill(1);
     network.run_for(ms(16_000));
     assert_eq!(network.state(2, 1), None);
     network.start(5, &[0]);
-    network.run_until(ms(5000), "it hears of it", |network| network.state(5, 1).is_some());
-    network.run_until(ms(8000), "and that it is dead", |network| {
+    network.run_until(ms(5000), "node 5 learns of node 1", |network| network.state(5, 1).is_some());
+    network.run_until(ms(8000), "node 5 marks node 1 down", |network| {
         network.state(5, 1) == Some(State::Down)
     });
     network.run_for(ms(20_000));
-    assert_eq!(network.state(2, 1), None, "who has forgotten it does not learn it again");
+    assert_eq!(network.state(2, 1), None, "a forgotten member is not learnt again");
     assert_eq!(count(&network, &Event::Joined { id: id(1) }), 1);
 }
 
@@ -98,7 +98,7 @@ fn a_live_member_that_was_forgotten_comes_back_with_a_higher_incarnation() {
     );
     assert_eq!(network.state(3, 0), Some(State::Unreachable));
     network.mend();
-    network.run_until(ms(5000), "it is back", Network::all_see_all_up);
+    network.run_until(ms(5000), "node 3 is back up", Network::all_see_all_up);
     assert!(network.node(3).incarnation().0 > 1);
 }
 
@@ -112,11 +112,14 @@ fn two_halves_that_have_forgotten_each_other_meet_again_over_their_seeds() {
         network.run_until(ms(40_000), "each half forgets the other", apart);
         network.mend();
         let taken = network.run_until(ms(40_000), "one cluster", Network::all_see_all_up);
-        println!("two halves of {n} that had forgotten each other are one after {taken:?}");
-        assert!((0..n).all(|node| network.node(node).incarnation().0 > 1), "all had to come back");
+        println!("{n} members that had forgotten the other half merged after {taken:?}");
+        assert!(
+            (0..n).all(|node| network.node(node).incarnation().0 > 1),
+            "every node needed a new incarnation"
+        );
         network.run_for(ms(3000));
         network.log.clear();
         network.run_for(ms(20_000));
-        assert_eq!(network.log.first(), None, "and that was it");
+        assert_eq!(network.log.first(), None, "the cluster stays stable");
     }
 }

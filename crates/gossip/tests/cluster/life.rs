@@ -1,4 +1,4 @@
-//! Finding each other, telling each other what is new, leaving, restarting.
+//! Discovery, dissemination, leaving and restarting.
 
 use kvorum_gossip::{Config, Event, Incarnation, Input, State};
 
@@ -9,13 +9,13 @@ fn two_nodes_meet_over_one_seed() {
     let mut network = Network::new(1, Config::default());
     network.start(0, &[]);
     network.start(1, &[0]);
-    network.run_until(ms(400), "they meet", Network::all_see_all_up);
+    network.run_until(ms(400), "the nodes discover each other", Network::all_see_all_up);
     let noted: Vec<_> = network.log.iter().map(|(_, at, event)| (*at, event.clone())).collect();
     assert!(
         noted.contains(&(0, Event::Joined { id: id(1) }))
             && noted.contains(&(1, Event::Joined { id: id(0) }))
     );
-    assert_eq!(network.log.len(), 2, "each notes the other once: {:?}", network.log);
+    assert_eq!(network.log.len(), 2, "each node reports the other once: {:?}", network.log);
 }
 
 #[test]
@@ -24,7 +24,7 @@ fn a_node_keeps_trying_a_seed_that_starts_late() {
     network.start(1, &[0]);
     network.run_for(ms(60_000));
     network.start(0, &[]);
-    network.run_until(ms(1000), "they meet", Network::all_see_all_up);
+    network.run_until(ms(1000), "the nodes discover each other", Network::all_see_all_up);
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn clusters_of_any_size_form_from_one_seed() {
         let mut network = Network::new(n as u64, Config::default());
         network.counts_traffic = true;
         (0..n).for_each(|node| network.start(node, &[0]));
-        let taken = network.run_until(ms(20_000), "all know all", Network::all_see_all_up);
+        let taken = network.run_until(ms(20_000), "the cluster converges", Network::all_see_all_up);
         let rounds = taken.as_millis() / 200 + 1;
         println!("{n} nodes know each other after {rounds} rounds");
         assert!(rounds <= limit, "{n} nodes: {rounds} rounds");
@@ -51,10 +51,10 @@ fn a_change_reaches_everybody_once() {
         network.node(node).member(&id(3)).and_then(|it| it.get("load")) == Some(b"77")
     };
     let all_know = |network: &Network| (0..100).all(|node| knows(network, node));
-    let taken = network.run_until(ms(2000), "all know it", all_know);
+    let taken = network.run_until(ms(2000), "all nodes have the entry", all_know);
     println!("a change reaches 100 nodes in {taken:?}");
     network.node_mut(3).remove("load");
-    network.run_until(ms(2000), "all have forgotten it", |network| {
+    network.run_until(ms(2000), "all nodes have removed the entry", |network| {
         (0..100).all(|node| !knows(network, node))
     });
 }
@@ -71,9 +71,9 @@ fn a_record_longer_than_a_message_travels_in_pieces() {
         let of_3 = |node| network.node(node).member(&id(3)).map(|it| it.metadata().count());
         (0..20).all(|node| of_3(node) == Some(40))
     };
-    network.run_until(ms(30_000), "all know all of it", complete);
+    network.run_until(ms(30_000), "all nodes have the whole record", complete);
     network.start(20, &[0]);
-    network.run_until(ms(20_000), "so does a newcomer", |network| {
+    network.run_until(ms(20_000), "the joining node has the whole record", |network| {
         complete(network)
             && network.node(20).member(&id(3)).is_some_and(|it| it.metadata().count() == 40)
     });
@@ -88,14 +88,14 @@ fn who_leaves_has_left_everywhere_and_did_not_fail() {
         network.run_for(ms(1000));
         network.kill(1);
         let left = |network: &Network| network.all_others_see(1, Some(State::Left));
-        network.run_until(ms(2000), "it has left", left);
+        network.run_until(ms(2000), "node 1 has left", left);
         network.run_for(ms(10_000));
         assert!(left(&network));
         for state in [State::Suspect, State::Unreachable, State::Down] {
             assert!(network.verdicts(state).iter().all(|(_, target)| *target != 1));
         }
         network.start(1, &[0]);
-        network.run_until(ms(3000), "it is back", Network::all_see_all_up);
+        network.run_until(ms(3000), "node 1 is back up", Network::all_see_all_up);
     }
 }
 
@@ -109,7 +109,7 @@ fn a_restarted_node_is_up_at_once() {
         assert_eq!(was_down, pause > 5000);
         network.log.clear();
         network.start(1, &[0]);
-        let taken = network.run_until(ms(2000), "it is up", |network| {
+        let taken = network.run_until(ms(2000), "node 1 is up", |network| {
             let is_new = |node| {
                 network
                     .node(node)
@@ -120,7 +120,7 @@ fn a_restarted_node_is_up_at_once() {
         });
         println!("up everywhere {taken:?} after its restart");
         let restarts = network.log.iter().filter(|it| it.2 == Event::Restarted { id: id(1) });
-        assert_eq!(restarts.count(), 29, "each notes it once");
+        assert_eq!(restarts.count(), 29, "each node reports the restart once");
         network.run_for(ms(10_000));
         assert_eq!(network.verdicts(State::Down), []);
     }
@@ -129,8 +129,8 @@ fn a_restarted_node_is_up_at_once() {
 #[test]
 fn a_mass_restart_with_stale_incarnations_settles() {
     let mut network = Network::settled(10, 40, Config::default());
-    // Everybody but the first ten restarts, and those of odd number have lost the counter on their
-    // disks.
+    // All but the first ten nodes restart, and the odd-numbered ones have lost their stored
+    // incarnation.
     for node in 10..40 {
         network.kill(node);
         if node % 2 == 1 {
@@ -139,14 +139,14 @@ fn a_mass_restart_with_stale_incarnations_settles() {
     }
     network.run_for(ms(1000));
     (10..40).for_each(|node| network.start(node, &[0, 1]));
-    network.run_until(ms(20_000), "all know all", Network::all_see_all_up);
+    network.run_until(ms(20_000), "the cluster converges", Network::all_see_all_up);
     let superseded =
         network.log.iter().filter(|(_, _, event)| matches!(event, Event::Superseded { .. }));
-    assert!(superseded.count() >= 10, "who lost its counter is told");
+    assert!(superseded.count() >= 10, "nodes that lost their incarnation are superseded");
     network.run_for(ms(3000));
     network.log.clear();
     network.run_for(ms(10_000));
-    assert_eq!(network.log.first(), None, "and that was it");
+    assert_eq!(network.log.first(), None, "the cluster stays stable");
     for node in 10..40 {
         let held = network.node(0).member(&id(node)).map(|it| it.incarnation());
         assert_eq!(held, Some(network.node(node).incarnation()));
@@ -156,7 +156,7 @@ fn a_mass_restart_with_stale_incarnations_settles() {
 #[test]
 fn two_processes_with_one_id_are_both_told() {
     let mut network = Network::settled(24, 3, Config::default());
-    // Another process of node 1 at another address, which node 0 hears of.
+    // A duplicate of node 1, at another address, contacts node 0.
     let mut twin = kvorum_gossip::Setup::new(id(1), address(7));
     twin.incarnation = Incarnation(500);
     let mut twin = kvorum_gossip::Gossip::new(Config::default(), twin, network.now).unwrap();
@@ -164,7 +164,7 @@ fn two_processes_with_one_id_are_both_told() {
     let mut out = Vec::new();
     twin.handle(network.now, Input::Contact(address(0)), &mut out);
     let Some(kvorum_gossip::Effect::Send { message, .. }) = out.pop() else { panic!("a message") };
-    // Nothing listens where the twin wants its answer; so it is sent as an answer itself.
+    // No node listens at the duplicate's address, so send an `Ack2`, which needs no response.
     let message = kvorum_gossip::Message { kind: kvorum_gossip::MessageKind::Ack2, ..message };
     network.input(0, Input::Message(message));
     network.run_for(ms(1000));
@@ -174,7 +174,7 @@ fn two_processes_with_one_id_are_both_told() {
         }
         _ => None,
     });
-    let (incarnation, record) = told.expect("it is told");
+    let (incarnation, record) = told.expect("node 1 reports `Superseded`");
     assert_eq!(incarnation, Incarnation(500));
     assert_eq!(record.and_then(|it| it.get("name").cloned()).as_deref(), Some(&b"twin"[..]));
     assert!(network.node(1).incarnation() > Incarnation(500));

@@ -1,5 +1,4 @@
-//! Whole clusters in virtual time: what they guarantee, and that the guarantees rest on what they
-//! are said to rest on.
+//! Whole clusters in virtual time: their guarantees, and that each mechanism is needed for them.
 
 mod forgetting;
 mod life;

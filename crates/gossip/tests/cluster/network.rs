@@ -1,5 +1,5 @@
-//! Owns a simulated network of nodes in virtual time: delay, loss, duplicates, cuts, pauses,
-//! crashes and restarts, all from one seed. It judges nobody; that is what the tests are for.
+//! A simulated network in virtual time, with delay, loss, duplication, partitions, pauses, crashes
+//! and restarts, all derived from one seed. The assertions about the protocol are in the tests.
 
 use core::net::{Ipv4Addr, SocketAddr};
 use core::time::Duration;
@@ -15,16 +15,16 @@ pub(crate) type Node = Gossip<Id, SocketAddr>;
 pub(crate) type Noted = Event<Id, SocketAddr>;
 type Packet = Message<Id, SocketAddr>;
 
-/// How many messages wait for a node that does not run; the rest is lost.
+/// Maximum number of messages queued for a paused node. Further messages are lost.
 const BACKLOG: usize = 256;
-/// What UDP and IPv4 add to a message.
+/// UDP and IPv4 header overhead per message.
 const HEADERS: usize = 28;
 
 pub(crate) fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// Ids are scattered, so that nothing follows from their order.
+/// Ids are scattered, so that no test depends on their order.
 pub(crate) fn id(node: usize) -> Id {
     (node as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
@@ -41,7 +41,7 @@ pub(crate) fn address(node: usize) -> SocketAddr {
 fn node_at(address: SocketAddr) -> usize {
     match address {
         SocketAddr::V4(it) => (u32::from(*it.ip()) - 0x0a00_0000) as usize,
-        SocketAddr::V6(_) => panic!("there is no such address here"),
+        SocketAddr::V6(_) => panic!("the simulated network has no IPv6 addresses"),
     }
 }
 
@@ -63,7 +63,7 @@ impl Random {
 }
 
 enum Item {
-    /// The timer of a node that was set last, if it has this number.
+    /// A node's timer. It is stale unless `number` is the node's latest timer number.
     Timer {
         node: usize,
         number: u64,
@@ -79,7 +79,7 @@ enum Item {
     },
 }
 
-/// The earliest is the greatest; of two at the same time the one that was queued first.
+/// Ordered for a max-heap: earliest first, and FIFO for equal times.
 struct Due(Duration, u64, Item);
 
 impl PartialEq for Due {
@@ -113,12 +113,12 @@ pub(crate) struct Network {
     pub(crate) max_delay_ms: u64,
     pub(crate) now: Duration,
     pub(crate) nodes: Vec<Option<Node>>,
-    /// How many processes a node has had; the number of the latest is its incarnation.
+    /// Number of times that each node has started, which is also its incarnation.
     pub(crate) lives: Vec<u64>,
     timers: Vec<u64>,
-    /// What waits for a node that is paused.
+    /// The backlog of each paused node.
     paused: Vec<Option<VecDeque<(usize, Packet)>>>,
-    /// Messages from one to the other are lost.
+    /// Directed links that drop all messages.
     pub(crate) cuts: BTreeSet<(usize, usize)>,
     /// Messages between nodes on different sides are lost.
     pub(crate) sides: Vec<u8>,
@@ -126,14 +126,14 @@ pub(crate) struct Network {
     queued: u64,
     pub(crate) random: Random,
     pub(crate) seed: u64,
-    /// All events but those of metadata, by time and node.
+    /// All events except metadata changes, with their time and node.
     pub(crate) log: Vec<(Duration, usize, Noted)>,
-    /// Whether messages are counted, and go through their bytes.
+    /// Whether messages are counted and round-tripped through the wire format.
     pub(crate) counts_traffic: bool,
     pub(crate) traffic: Traffic,
-    /// How many rounds were run, by all nodes together.
+    /// Total number of rounds run by all nodes.
     pub(crate) rounds: u64,
-    /// Tells the time outside, for those who want to know how long the machines took in all.
+    /// A real clock, for measuring the total time spent in the state machines.
     pub(crate) stopwatch: Option<fn() -> Duration>,
     pub(crate) spent: Duration,
 }
@@ -165,7 +165,7 @@ impl Network {
         }
     }
 
-    /// A cluster of so many nodes that know each other, and have nothing new to tell.
+    /// Returns a converged cluster of `n` nodes with no pending rumours.
     pub(crate) fn settled(seed: u64, n: usize, config: Config) -> Self {
         let mut network = Self::new(seed, config);
         (0..n).for_each(|node| network.start(node, &[0, n / 2]));
@@ -177,20 +177,18 @@ impl Network {
         network
     }
 
-    /// Tells every node of all others at once, what a thousand nodes would need some seconds for,
-    /// and that this is no news to anybody.
+    /// Gives every node all records and clears its rumours, which saves several seconds with 1,000
+    /// nodes.
     fn introduce_all(&mut self) {
         let nobody = SocketAddr::from(([127, 0, 0, 1], 1));
         let now = self.now;
         let say = |node: &mut Node| {
             let mut out = Vec::new();
             node.handle(now, Input::Contact(nobody), &mut out);
-            let Some(Effect::Send { message, .. }) = out.pop() else {
-                panic!("it opens an exchange")
-            };
+            let Some(Effect::Send { message, .. }) = out.pop() else { panic!("expected a Syn") };
             message
         };
-        // A contact is told all that is new, which is what the node says of itself.
+        // A new node's `Syn` carries its only rumour: its own record.
         let mut deltas: Vec<_> =
             self.nodes.iter_mut().flatten().flat_map(|node| say(node).deltas).collect();
         deltas.sort_by_key(|delta| *delta.id());
@@ -224,7 +222,7 @@ impl Network {
         }
     }
 
-    /// Starts the next process of a node.
+    /// Starts or restarts a node.
     pub(crate) fn start(&mut self, node: usize, seeds: &[usize]) {
         while self.nodes.len() <= node {
             self.nodes.push(None);
@@ -245,18 +243,18 @@ impl Network {
             Gossip::new(self.config.clone(), setup, self.now).expect("the configuration is valid");
         assert_eq!(started.next_timeout(), Some(self.now));
         self.nodes[node] = Some(started);
-        // Processes do not start at the very same moment.
+        // Stagger the first rounds.
         let interval = self.config.round_interval.as_micros() as u64;
         let offset = Duration::from_micros(self.random.below(interval));
         self.set_timer(node, self.now + offset);
     }
 
     pub(crate) fn kill(&mut self, node: usize) {
-        self.nodes[node].take().expect("it runs");
+        self.nodes[node].take().expect("the node is running");
         self.paused[node] = None;
     }
 
-    /// From now on the node handles neither messages nor time, until so much later.
+    /// Pauses a node for `span`. It handles no messages or timers meanwhile.
     pub(crate) fn pause(&mut self, node: usize, span: Duration) {
         if self.nodes[node].is_some() && self.paused[node].is_none() {
             self.paused[node] = Some(VecDeque::new());
@@ -264,7 +262,7 @@ impl Network {
         }
     }
 
-    /// Cuts the line between two nodes, both ways.
+    /// Drops all messages between two nodes, in both directions.
     pub(crate) fn cut(&mut self, a: usize, b: usize) {
         self.cuts.extend([(a, b), (b, a)]);
     }
@@ -283,23 +281,23 @@ impl Network {
     }
 
     pub(crate) fn node(&self, node: usize) -> &Node {
-        self.nodes[node].as_ref().expect("it runs")
+        self.nodes[node].as_ref().expect("the node is running")
     }
 
     pub(crate) fn node_mut(&mut self, node: usize) -> &mut Node {
-        self.nodes[node].as_mut().expect("it runs")
+        self.nodes[node].as_mut().expect("the node is running")
     }
 
     pub(crate) fn running(&self) -> impl Iterator<Item = usize> {
         self.nodes.iter().enumerate().filter(|(_, node)| node.is_some()).map(|(node, _)| node)
     }
 
-    /// What a node believes of another.
+    /// The state of `target` as seen by `observer`.
     pub(crate) fn state(&self, observer: usize, target: usize) -> Option<State> {
         self.node(observer).member(&id(target)).map(|member| member.state())
     }
 
-    /// Whether every other running node believes this of `target`.
+    /// Whether every other running node sees `target` in this state.
     pub(crate) fn all_others_see(&self, target: usize, state: Option<State>) -> bool {
         self.running().filter(|node| *node != target).all(|node| self.state(node, target) == state)
     }
@@ -315,7 +313,7 @@ impl Network {
         })
     }
 
-    /// Who was believed to be `state` by anybody, and by whom, in order.
+    /// Returns the (observer, target) of every logged transition to `state`, in order.
     pub(crate) fn verdicts(&self, state: State) -> Vec<(usize, usize)> {
         let changes = self.log.iter().filter_map(|(_, at, event)| match event {
             Event::StateChanged { id, to, .. } if *to == state => Some((*at, index(*id))),
@@ -333,7 +331,7 @@ impl Network {
         self.run_for(self.config.round_interval * rounds);
     }
 
-    /// Runs until the condition holds and tells how long that took; not longer than `limit`.
+    /// Runs until the condition holds, and returns the time taken. Panics after `limit`.
     pub(crate) fn run_until(
         &mut self,
         limit: Duration,
@@ -348,7 +346,7 @@ impl Network {
         self.now - start
     }
 
-    /// Performs the next thing due up to `end`, or moves on to `end` if there is none.
+    /// Processes the next item due by `end`, or advances to `end` if there is none.
     fn step(&mut self, end: Duration) -> bool {
         if self.queue.peek().is_none_or(|due| due.0 > end) {
             self.now = end;
@@ -365,7 +363,7 @@ impl Network {
                     let mut effects = Vec::new();
                     it.handle_timeout(now, &mut effects);
                     let next = it.next_timeout().expect("there is always a next round");
-                    assert!(next > now, "time moves on");
+                    assert!(next > now, "time advances");
                     self.stop(start);
                     self.rounds += 1;
                     self.set_timer(node, next);
@@ -376,7 +374,7 @@ impl Network {
             Item::Delivery { from, to, message } => self.deliver(from, to, message),
             Item::Resume { node } => {
                 let backlog = self.paused[node].take().unwrap_or_default();
-                // Which of the two comes first depends on the program around the machine.
+                // The order of timer and backlog depends on the runtime, so test both.
                 let timer_first = self.random.below(2) == 0;
                 if timer_first {
                     self.set_timer(node, now);
@@ -414,7 +412,7 @@ impl Network {
                 Effect::Event(Event::MetaChanged { .. }) => {}
                 Effect::Event(event) => self.log.push((self.now, from, event)),
                 Effect::Send { to, message } => {
-                    assert_ne!(to, address(from), "nobody talks to itself");
+                    assert_ne!(to, address(from), "a node never sends to itself");
                     let message = if self.counts_traffic { self.count(message) } else { message };
                     let copies = 1 + u64::from(self.random.below(100) < self.duplicate_percent);
                     for _ in 0..copies {
@@ -433,7 +431,7 @@ impl Network {
         }
     }
 
-    /// Sends a message through its bytes.
+    /// Counts a message and round-trips it through the wire format.
     fn count(&mut self, message: Packet) -> Packet {
         let envelope = Envelope::new(ClusterTag::from(1)).with_key([7; 32]);
         let bytes = envelope.seal(&message);
@@ -441,7 +439,7 @@ impl Network {
         self.traffic.messages += 1;
         self.traffic.bytes += (bytes.len() + HEADERS) as u64;
         self.traffic.largest = self.traffic.largest.max(bytes.len());
-        let opened = envelope.open(&bytes).expect("what is sealed can be opened");
+        let opened = envelope.open(&bytes).expect("a sealed message can be opened");
         assert_eq!(opened, message);
         opened
     }

@@ -1,17 +1,17 @@
-//! Clusters that are cut in parts, and find together again by themselves.
+//! Network partitions, and automatic recovery from them.
 
 use kvorum_gossip::{Config, State};
 
 use crate::network::{Network, ms};
 
-/// Cuts the nodes below `border` off from the others.
+/// Partitions the nodes below `border` from the others.
 fn split(network: &mut Network, border: usize) {
     for (node, side) in network.sides.iter_mut().enumerate() {
         *side = u8::from(node >= border);
     }
 }
 
-/// Whether everybody takes its own side for up, and the other for down.
+/// Whether every node sees its own side as up and the other side as down.
 fn apart(network: &Network) -> bool {
     let n = network.sides.len();
     let pairs = (0..n).flat_map(|a| (0..n).map(move |b| (a, b)));
@@ -26,13 +26,13 @@ fn a_cluster_split_in_half_rejoins_by_itself() {
     for (seed, n) in [(18, 6), (19, 30), (20, 100)] {
         let mut network = Network::settled(seed, n, Config::default());
         split(&mut network, n / 2);
-        let taken = network.run_until(ms(40_000), "each half condemns the other", apart);
-        println!("the halves of {n} have condemned each other after {taken:?}");
+        let taken = network.run_until(ms(40_000), "each half marks the other down", apart);
+        println!("the halves of {n} marked each other down after {taken:?}");
         network.run_for(ms(20_000));
-        assert!(apart(&network), "and go on doing so");
+        assert!(apart(&network), "the halves stay apart");
         network.mend();
         let taken = network.run_until(ms(10_000), "one cluster", Network::all_see_all_up);
-        println!("two halves of {n} are one cluster {taken:?} after the cut is mended");
+        println!("the halves of {n} merged {taken:?} after the partition healed");
     }
 }
 
@@ -40,7 +40,7 @@ fn a_cluster_split_in_half_rejoins_by_itself() {
 fn a_few_that_are_cut_off_from_many_find_out() {
     let mut network = Network::settled(21, 60, Config::default());
     split(&mut network, 3);
-    network.run_until(ms(120_000), "each side condemns the other", apart);
+    network.run_until(ms(120_000), "each side marks the other down", apart);
     network.mend();
     network.run_until(ms(10_000), "one cluster", Network::all_see_all_up);
 }
@@ -68,10 +68,10 @@ fn a_node_that_loses_everybody_returns() {
         assert!((1..n).all(|node| network.state(node, 0) == Some(State::Down)));
         network.log.clear();
         network.mend();
-        network.run_until(ms(3000), "it is back", Network::all_see_all_up);
+        network.run_until(ms(3000), "node 0 is back up", Network::all_see_all_up);
         network.run_for(ms(10_000));
         for state in [State::Suspect, State::Down] {
-            assert_eq!(network.verdicts(state), [], "nobody is blamed for what the network did");
+            assert_eq!(network.verdicts(state), [], "the isolation causes no false suspicions");
         }
     }
 }
@@ -82,21 +82,22 @@ fn a_node_that_is_heard_and_hears_nothing_convicts_nobody() {
     (0..20).filter(|node| *node != 1).for_each(|node| network.cuts.extend([(node, 1)]));
     network.run_for(ms(60_000));
     assert!(network.node(1).is_isolated());
-    assert_eq!(network.verdicts(State::Down), [], "it is heard, and says nothing worth hearing");
+    assert_eq!(network.verdicts(State::Down), [], "node 1 is heard, and publishes no suspicions");
     network.mend();
-    network.run_until(ms(3000), "all is well", Network::all_see_all_up);
+    network.run_until(ms(3000), "all nodes are up", Network::all_see_all_up);
 }
 
 #[test]
 fn a_node_that_hears_and_is_not_heard_is_down_and_returns() {
     let mut network = Network::settled(9, 20, Config::default());
     (0..20).filter(|node| *node != 1).for_each(|node| network.cuts.extend([(1, node)]));
-    network
-        .run_until(ms(6000), "it is down", |network| network.all_others_see(1, Some(State::Down)));
+    network.run_until(ms(6000), "node 1 is down", |network| {
+        network.all_others_see(1, Some(State::Down))
+    });
     network.run_for(ms(20_000));
     assert!(network.verdicts(State::Down).iter().all(|(_, target)| *target == 1));
     network.mend();
-    network.run_until(ms(3000), "all is well", Network::all_see_all_up);
+    network.run_until(ms(3000), "all nodes are up", Network::all_see_all_up);
 }
 
 #[test]
@@ -109,11 +110,12 @@ fn all_seeds_may_die_and_return() {
     };
     network.run_until(ms(6000), "the seeds are down", dead);
     network.run_for(ms(20_000));
-    // A newcomer that knows only the seeds waits for them.
+    // A joining node that knows only the seeds waits for them.
     network.start(30, &seeds);
     network.run_for(ms(5000));
     assert_eq!(network.node(30).members().count(), 1);
-    // They come back, knowing nobody but each other; the members look for those they have lost.
+    // The seeds restart knowing only each other. The other members find them by retrying down
+    // members.
     network.start(0, &seeds);
     network.start(15, &seeds);
     network.run_until(ms(10_000), "one cluster", Network::all_see_all_up);

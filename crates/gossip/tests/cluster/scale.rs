@@ -1,5 +1,4 @@
-//! What a few hundred nodes do in the time of a test; a thousand and more are measured by
-//! `examples/tables.rs`.
+//! Tests with a few hundred nodes. `examples/tables.rs` measures 1,000 and more.
 
 use kvorum_gossip::{Config, State};
 
@@ -17,8 +16,8 @@ fn a_change_reaches_three_hundred_nodes_within_ten_rounds() {
                 network.node(node).member(&id(7)).is_some_and(|it| it.get("key") == Some(b"value"))
             })
         };
-        let taken = network.run_until(ms(2000), "all know it", all_know);
-        println!("at {loss} % loss a change reaches 300 nodes in {taken:?}");
+        let taken = network.run_until(ms(2000), "all nodes have the update", all_know);
+        println!("at {loss}% loss an update reaches 300 nodes in {taken:?}");
     }
 }
 
@@ -26,8 +25,9 @@ fn a_change_reaches_three_hundred_nodes_within_ten_rounds() {
 fn a_crash_among_three_hundred_is_noticed_within_twenty_five_rounds() {
     let mut network = Network::settled(2, 300, Config::default());
     network.kill(9);
-    network
-        .run_until(ms(5000), "it is down", |network| network.all_others_see(9, Some(State::Down)));
+    network.run_until(ms(5000), "node 9 is down", |network| {
+        network.all_others_see(9, Some(State::Down))
+    });
 }
 
 #[test]
@@ -38,6 +38,6 @@ fn at_rest_a_node_sends_less_than_twenty_kilobytes_a_second() {
     let per_second = network.traffic.bytes / 300 / 4;
     println!("{per_second} bytes/s, the largest message {} bytes", network.traffic.largest);
     assert!(per_second < 20_000, "{per_second} bytes/s");
-    assert!(network.traffic.largest < 600, "nothing is compared while all agree");
+    assert!(network.traffic.largest < 600, "no ranges are sent while all lists agree");
     assert_eq!(network.log, []);
 }

@@ -1,4 +1,4 @@
-//! Noticing the dead, and not more than those.
+//! Failure detection: completeness and accuracy.
 
 use kvorum_gossip::{Config, Event, Evidence, Input, State};
 
@@ -17,13 +17,13 @@ fn a_crash_is_noticed_everywhere() {
         network.loss_percent = loss;
         network.run_rounds(50);
         network.kill(1);
-        let taken = network.run_until(ms(8000), "it is down", down);
+        let taken = network.run_until(ms(8000), "node 1 is down", down);
         let rounds = taken.as_millis() / 200;
-        println!("one of {n} at {loss} % loss is down everywhere after {rounds} rounds");
-        assert!(rounds >= 7, "not before its silence is long: {rounds}");
+        println!("one of {n} at {loss}% loss is down everywhere after {rounds} rounds");
+        assert!(rounds >= 7, "marked down too early, after {rounds} rounds");
         assert!(loss > 0 || rounds <= 15, "{rounds}");
         network.run_for(ms(10_000));
-        assert!(down(&network), "and stays so");
+        assert!(down(&network), "node 1 stays down");
         let others = network.verdicts(State::Down).into_iter().find(|(_, target)| *target != 1);
         assert_eq!(others, None);
     }
@@ -43,7 +43,7 @@ fn a_third_of_all_dying_at_once_is_noticed() {
     (40..60).for_each(|node| network.kill(node));
     let all_down =
         |network: &Network| (40..60).all(|node| network.all_others_see(node, Some(State::Down)));
-    let taken = network.run_until(ms(20_000), "they are down", all_down);
+    let taken = network.run_until(ms(20_000), "the killed nodes are down", all_down);
     println!("twenty of sixty are down everywhere after {taken:?}");
     network.run_for(ms(10_000));
     assert!(all_down(&network));
@@ -61,7 +61,7 @@ fn of_three_with_two_killed_at_once_the_survivor_finds_both_unreachable() {
         };
         network.run_until(ms(5000), "both are unreachable", gone);
         network.run_for(ms(20_000));
-        assert!(gone(&network), "and stay so");
+        assert!(gone(&network), "both stay unreachable");
     }
 }
 
@@ -74,7 +74,8 @@ fn a_fifth_of_all_messages_lost_convicts_nobody() {
     assert_eq!(network.verdicts(State::Unreachable), []);
 }
 
-/// False verdicts on members that never stopped, while a tenth of all others do for seconds.
+/// Counts how often a healthy member is marked down while a tenth of the members pause for seconds
+/// at a time.
 fn wrong_verdicts(config: Config) -> usize {
     let mut network = Network::settled(16, 60, config);
     let mut script = network.random.clone();
@@ -98,7 +99,7 @@ fn nodes_that_stop_now_and_then_convict_nobody() {
 fn without_witnesses_and_self_doubt_they_do() {
     let wrong = wrong_verdicts(Config { witnesses: 1, lifeguard: false, ..Config::default() });
     println!("{wrong} wrong verdicts");
-    assert!(wrong > 0, "otherwise the test beside this one shows nothing");
+    assert!(wrong > 0, "the scenario must cause false positives without these mechanisms");
 }
 
 #[test]
@@ -107,7 +108,7 @@ fn a_node_cut_off_from_one_peer_only_stays_up() {
         [(7, 3, false), (8, 5, false), (9, 5, true), (10, 40, false), (11, 40, true)]
     {
         let mut network = Network::settled(seed, n, Config::default());
-        // Some peer that watches it.
+        // Find a watcher of node 1.
         let watcher = (0..n)
             .find(|node| *node != 1 && network.node(*node).watched().any(|it| *it == id(1)))
             .unwrap();
@@ -123,12 +124,12 @@ fn a_node_cut_off_from_one_peer_only_stays_up() {
         });
         let suspicions = suspicions.count();
         println!("{n} nodes: its watcher suspected it {suspicions} times in 1500 rounds");
-        assert!(suspicions <= 12, "a witness that was wrong learns from it");
+        assert!(suspicions <= 12, "a witness backs off after false suspicions");
     }
 }
 
-/// Who is found down when one node can reach another neither by gossip nor by requests, while all
-/// others can.
+/// Returns the `Down` verdicts when exactly one node cannot reach another, by gossip or by
+/// requests.
 fn found_down_by_one(witnesses: u32) -> Vec<(usize, usize)> {
     let mut network = Network::settled(10, 40, Config { witnesses, ..Config::default() });
     network.cut(0, 1);
@@ -142,7 +143,7 @@ fn found_down_by_one(witnesses: u32) -> Vec<(usize, usize)> {
 #[test]
 fn one_node_that_is_cut_off_does_not_convict_in_the_name_of_all() {
     assert_eq!(found_down_by_one(2), []);
-    assert!(!found_down_by_one(1).is_empty(), "otherwise two witnesses would be good for nothing");
+    assert!(!found_down_by_one(1).is_empty(), "a single witness must cause a false positive");
 }
 
 #[test]
@@ -153,7 +154,7 @@ fn failed_requests_hasten_the_verdict() {
         for node in [0, 2, 3] {
             network.input(node, Input::Evidence { id: id(1), evidence: Evidence::Failed });
         }
-        let taken = network.run_until(ms(5000), "it is down", down);
+        let taken = network.run_until(ms(5000), "node 1 is down", down);
         println!("with failed requests one of {n} is down after {taken:?}");
         assert!(taken < ms(1400), "{taken:?}");
     }
@@ -182,7 +183,7 @@ fn a_node_that_was_frozen_blames_nobody_and_is_up_again_soon() {
         }
         network.log.clear();
         network.run_for(ms(100));
-        network.run_until(ms(2000), "it is up", Network::all_see_all_up);
+        network.run_until(ms(2000), "node 1 is up", Network::all_see_all_up);
         network.run_for(ms(10_000));
         for state in [State::Suspect, State::Unreachable, State::Down] {
             assert!(network.verdicts(state).iter().all(|(_, target)| *target == 1));

@@ -1,4 +1,4 @@
-//! Reading a target's rows for delivery: which partition is next, and what a page of it says.
+//! Reads a target's index for replay: selects the next partition, and processes each page.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -8,7 +8,7 @@ use super::{Page, Reading, Target};
 use crate::partition::Sums;
 use crate::{Config, Kind, Seq};
 
-/// A read to be done.
+/// A read to issue.
 #[derive(Clone, Debug)]
 pub(crate) struct Wanted<P> {
     pub(crate) partition: P,
@@ -20,15 +20,15 @@ impl<P> Reading<P> {
     pub(super) fn grew(&mut self, seq: Seq, after: (u32, Kind)) {
         if Some(seq) > self.after {
             self.grown.insert(seq, after);
-            // The page has the first rows: more of them than its limit cannot all be in it.
+            // A page holds only the first `limit` entries, so later ones need not be tracked.
             if self.grown.len() > self.limit {
                 self.grown.pop_last();
             }
         }
     }
 
-    /// What can be an answer: ascending rows after where it began, no more than asked for. And
-    /// whether there are more behind the last: only if there is a last, so that reading goes on.
+    /// Sanitises a page: keeps only ascending entries after `after`, up to the limit. `more` is
+    /// cleared for an empty page, so that reading always makes progress.
     fn sensible(&self, rows: Vec<(Seq, u32, Kind)>, more: bool) -> (Vec<(Seq, u32, Kind)>, bool) {
         let (mut last, mut kept, asked) = (self.after, Vec::new(), rows.len());
         for row in rows.into_iter().take(self.limit) {
@@ -43,13 +43,13 @@ impl<P> Reading<P> {
 }
 
 impl<P: Ord + Clone> Target<P> {
-    /// The next read, which is outstanding from now on: of the partition with the oldest hint that
-    /// was not read, once the last page is used up.
+    /// Starts the next read once the previous page is consumed, on the partition with the oldest
+    /// unread hint.
     pub(crate) fn next_read(&mut self, now: Duration, config: &Config) -> Option<Wanted<P>> {
         if !self.is_ready(now) {
             return self.next_sweep(config);
         }
-        // Delivery meets what is too old.
+        // Replay drops expired hints itself, so no sweep is needed.
         self.sweep = None;
         let room = self.page.is_none() && self.open.len() < config.in_flight;
         if self.reading.is_some() || !room || !self.sums.unread() {
@@ -119,7 +119,7 @@ impl<P: Ord + Clone> Target<P> {
         let mut queue = VecDeque::with_capacity(rows.len());
         for (seq, bytes, kind) in rows {
             let (bytes, kind) = reading.newest(seq, bytes, kind);
-            // A spare row where a sweep has been was dropped, and is on its way out.
+            // A best-effort entry behind the sweep cursor was dropped, and is being deleted.
             let dropped = kind == Kind::Spare && Some(seq) <= swept;
             let place = (partition.clone(), seq);
             if !dropped && !self.open.contains_key(&place) && !self.ahead.contains(&place) {
@@ -153,7 +153,7 @@ impl<P: Ord + Clone> Target<P> {
 }
 
 impl<P> Reading<P> {
-    /// A row as it is by now. What is owed stays owed.
+    /// Returns an entry's current size and kind. A counted hint stays counted.
     pub(super) fn newest(&self, seq: Seq, bytes: u32, kind: Kind) -> (u32, Kind) {
         let (bytes, grown) = self.grown.get(&seq).copied().unwrap_or((bytes, kind));
         (bytes, if kind == Kind::Owed { kind } else { grown })

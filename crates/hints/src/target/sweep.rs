@@ -1,5 +1,5 @@
-//! The sweep: dropping spare hints that are too old while their target cannot be sent to. It reads
-//! only partitions that may have such, and of these only the rows that are old enough.
+//! The sweep drops expired best-effort hints while their target is unavailable. It reads only the
+//! partitions that may have such hints, and only entries that are old enough.
 
 use alloc::vec::Vec;
 
@@ -7,14 +7,14 @@ use super::{Open, Reading, State, Target, Wanted};
 use crate::{Config, Kind, Seq};
 
 impl<P: Ord + Clone> Target<P> {
-    /// Asks for a sweep of everything before `end`.
+    /// Starts a sweep of all hints before `end`.
     pub(crate) fn begin_sweep(&mut self, end: Seq) {
         if self.sums.spare() > 0 {
             self.sweep = Some(end);
         }
     }
 
-    /// The next hint to be dropped by a sweep, which is in flight from now on.
+    /// Returns the next hint for the sweep to drop, and marks it in flight.
     pub(crate) fn next_drop(&mut self) -> Option<(P, Seq)> {
         let end = self.sweep?;
         if self.waiting == 0 {
@@ -29,11 +29,10 @@ impl<P: Ord + Clone> Target<P> {
         Some((partition.clone(), *seq))
     }
 
-    /// The next read of the sweep, which is outstanding from now on. The sweep is over when there
-    /// is none.
+    /// Starts the sweep's next read, or ends the sweep if none is needed.
     pub(super) fn next_sweep(&mut self, config: &Config) -> Option<Wanted<P>> {
         let end = self.sweep?;
-        // What a sweep holds takes the place of the page.
+        // The sweep uses the page's memory budget.
         self.drop_page();
         let room = (config.in_flight.saturating_add(config.page))
             .saturating_sub(self.open.len() + self.ahead.len());
@@ -65,8 +64,8 @@ impl<P: Ord + Clone> Target<P> {
                 looked = seq.before();
                 break;
             }
-            // A row that does not show yet that its hint is owed could be taken for a dropped one
-            // later.
+            // Stop at a stale entry of a hint that has become counted. Behind the sweep cursor, it
+            // could later be mistaken for a dropped hint.
             if newest.1 != kind {
                 looked = end.before();
                 break;

@@ -1,5 +1,4 @@
-//! Whose turn it is among a target's hints, and when the target is left alone because something
-//! failed.
+//! Selects a target's next hint, and backs off after failures.
 
 use core::time::Duration;
 
@@ -7,19 +6,19 @@ use super::{Open, State, Target};
 use crate::partition::Partition;
 use crate::{Config, Kind, Seq};
 
-/// The longest a target is left alone, unless the configuration says longer.
+/// Maximum backoff, unless `retry_after` is longer.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-/// What is to be done with the hint whose turn it is.
+/// The action for the next hint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Act {
-    /// Send so many bytes.
+    /// Send the hint, which has this size in bytes.
     Send(u32),
     Drop,
 }
 
 impl<P: Ord + Clone> Target<P> {
-    /// Whether a hint's turn can come now.
+    /// Whether a hint can be processed now.
     pub(crate) fn has_turn(&self, now: Duration, config: &Config) -> bool {
         let in_flight = self.open.len() - self.waiting;
         self.is_ready(now)
@@ -27,8 +26,8 @@ impl<P: Ord + Clone> Target<P> {
             && (self.waiting > 0 || (self.page.is_some() && self.open.len() < config.in_flight))
     }
 
-    /// The hint whose turn it is, which is in flight from now on: first the oldest of those that
-    /// failed or changed, then the next row. To be called when [`Target::has_turn`] says so.
+    /// Returns the next hint and marks it in flight. Failed and changed hints come first, oldest
+    /// first, then the page's next entry. Call this only if [`Target::has_turn`] is true.
     pub(crate) fn turn(&mut self, too_old_before: Seq) -> Option<(P, Seq, Act)> {
         if self.waiting > 0 {
             let waiting = self.open.iter_mut().filter(|(_, open)| open.state == State::Waiting);
@@ -52,8 +51,8 @@ impl<P: Ord + Clone> Target<P> {
         Some((partition, seq, act))
     }
 
-    /// When [`Target::has_turn`] or [`Target::next_read`] will have something that they have not
-    /// now, if nothing is told before; apart from the throttle.
+    /// When [`Target::has_turn`] or [`Target::next_read`] will next have new work without further
+    /// input, ignoring the rate limit.
     pub(crate) fn wakes_at(&self, now: Duration) -> Option<Duration> {
         if !self.up || (self.sums.count == 0 && !self.sums.unread()) {
             return None;
@@ -71,7 +70,8 @@ impl<P: Ord + Clone> Target<P> {
         self.up && self.paused_until <= now
     }
 
-    /// The holder's store failed, and will for the next hint too: the sweep is over for this time.
+    /// Handles a failure of the local store. The next hint would fail too, so the sweep is
+    /// abandoned.
     pub(super) fn own_failure(&mut self, now: Duration, config: &Config) {
         self.sweep = None;
         self.pause(now, config);
@@ -91,7 +91,7 @@ impl<P: Ord + Clone> Target<P> {
 }
 
 impl Open {
-    /// Puts it in flight.
+    /// Marks the hint as in flight.
     fn act(&mut self, attempt: u64, too_old: bool) -> Act {
         if self.kind == Kind::Spare && too_old {
             self.state = State::Dropping;

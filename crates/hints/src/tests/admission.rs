@@ -1,4 +1,4 @@
-//! What is taken, how it is counted, and what is summed up.
+//! Admission, totals and summaries.
 
 use std::vec::Vec;
 
@@ -45,12 +45,12 @@ fn a_merged_write_changes_the_size_and_may_make_a_hint_owed() {
     let summary =
         |count, bytes, owed| Summary { target: 'a', count, bytes, owed, oldest: Some(seq) };
     assert_eq!(bench.hints.summaries().collect::<Vec<_>>(), [summary(1, 110, 1)]);
-    // It was not refused, but nothing is taken on top of it.
+    // The merge exceeded the limit, so new hints are rejected.
     assert_eq!(bench.hints.take(1, 'a', 1, 1, Kind::Owed), Taken::Refused);
-    // What is owed stays owed.
+    // A counted hint stays counted.
     bench.hints.grew(&'a', &1, seq, (110, Kind::Owed), (30, Kind::Spare));
     assert_eq!(bench.hints.summaries().collect::<Vec<_>>(), [summary(1, 30, 1)]);
-    // What is not kept does not grow.
+    // A merge into an unknown hint is ignored.
     bench.hints.grew(&'a', &2, seq, (0, Kind::Spare), (30, Kind::Owed));
     bench.hints.grew(&'b', &1, seq, (0, Kind::Spare), (30, Kind::Owed));
     assert_eq!(bench.hints.bytes(), 30);
@@ -102,7 +102,7 @@ fn a_forgotten_target_is_not_counted_and_its_answers_are_ignored() {
         bench.delivered('a', 1, seqs[0]).is_empty() && bench.failed('a', 1, seqs[1]).is_empty()
     );
 
-    // Its name may be used again: for a target that is down until it is said to be up.
+    // The target's id may be reused, and is initially down.
     let again = bench.owed('a', 1, 1);
     assert_eq!((bench.hints.len(), bench.next()), (1, None));
     assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, again[0].before(), 256)]);

@@ -1,4 +1,5 @@
-//! Counters and rows that disagree: rows not visible yet, not counted, found late, or not there.
+//! Mismatches between totals and index: entries that are not yet visible, unreported, recovered
+//! late, or missing.
 
 use std::vec::Vec;
 
@@ -24,7 +25,7 @@ fn an_empty_page_sets_the_counters_of_recovered_hints_right_without_looping() {
         seqs.push(Seq(number << 20));
         let (target, partition, seq) = ('a', 1, Seq(number << 20));
         bench.tell(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Owed });
-        // Reported twice: by a crash between the two rows of a hint, say.
+        // Reported twice, for example after a crash between writing a hint's two entries.
         bench.tell(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Spare });
     }
     bench.tell(Input::Up('a'));
@@ -71,7 +72,7 @@ fn further_hints_do_not_make_reads_for_invisible_ones_more_frequent() {
         assert!(bench.wait_until(now).is_empty());
     }
     assert_eq!(bench.wait_until(501), [read('a', 1, seqs[0].before(), 256)]);
-    // They are as young as the youngest.
+    // The visibility timeout runs from the newest hint.
     bench.wait_until(60_400);
     bench.rows('a', 1, &[], false);
     assert_eq!(bench.hints.len(), 500);
@@ -90,7 +91,7 @@ fn rows_that_nobody_counted_are_counted_and_delivered() {
         [sends('a', 1, &seqs[..2]), [read('a', 1, Some(seqs[1]), 2)].to_vec()].concat()
     );
     assert_eq!(bench.hints.len(), 2);
-    // The end is not forgotten when all that is counted has been delivered.
+    // Reading continues even after all hints in the totals have been delivered.
     bench.delivered('a', 1, seqs[0]);
     bench.delivered('a', 1, seqs[1]);
     assert_eq!(bench.rows('a', 1, &seqs[2..], false), sends('a', 1, &seqs[2..]));
@@ -112,7 +113,7 @@ fn a_hint_recovered_behind_what_was_read_is_read_again() {
     });
     assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, Some(Seq(4)), 256)]);
     bench.tell(late);
-    // The answer to the read before does not move the reader past it.
+    // The response to the earlier read must not move the cursor past the recovered hint.
     assert_eq!(bench.rows('a', 1, &[Seq(5)], false), [read('a', 1, Some(Seq(1)), 256)]);
     assert_eq!(bench.rows('a', 1, &[Seq(2), Seq(5)], false), sends('a', 1, &[Seq(2), Seq(5)]));
     let late =

@@ -1,4 +1,4 @@
-//! Inputs that make no sense, and numbers out of all proportion.
+//! Invalid inputs and extreme values.
 
 use core::time::Duration;
 use std::vec::Vec;
@@ -45,9 +45,9 @@ fn rows_out_of_order_or_before_the_page_are_left_out() {
     let seqs = bench.owed('a', 1, 3);
     bench.tell(Input::Up('a'));
     let out = bench.rows('a', 1, &[Seq(7), seqs[1], seqs[0], seqs[2]], false);
-    // The fourth row is more than was asked for.
+    // The fourth entry exceeds the limit.
     assert_eq!(out, [send('a', 1, seqs[1]), read('a', 1, Some(seqs[1]), 3)]);
-    // An end without a row is an end.
+    // An empty page ends the read, even if `more` is set.
     assert!(bench.rows('a', 1, &[Seq(7)], true).is_empty());
     assert_eq!(bench.next(), Some(ms(1500)));
 }
@@ -101,8 +101,7 @@ proptest! {
         ..ProptestConfig::with_cases(200)
     })]
 
-    /// Whatever it is told, and whenever: nothing panics, every sum stays the sum of its parts, and
-    /// nothing is sent twice at once.
+    /// For any inputs at any times: no panic, consistent totals, and no hint in flight twice.
     #[test]
     fn nothing_breaks_whatever_is_said(
         inputs in proptest::collection::vec((edge(), edge(), input()), 0..60),

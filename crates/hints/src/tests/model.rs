@@ -1,4 +1,5 @@
-//! Random runs against the model store: writes, returns, failures, crashes and time, in any order.
+//! Random runs against the model store, interleaving writes, recoveries, failures, crashes and
+//! time.
 
 use core::time::Duration;
 use std::vec::Vec;
@@ -27,7 +28,7 @@ enum Step {
         which: usize,
         fate: Fate,
     },
-    /// So many answers without a failure.
+    /// This many successful responses.
     Answers(usize),
     Flush(usize),
     Advance(u64),
@@ -105,7 +106,7 @@ fn run(world: &mut World, steps: Vec<Step>) {
             }
             Step::Flush(entries) => world.flush(entries),
             Step::Advance(ms) => {
-                // No log is silent for a minute.
+                // A real WAL is flushed well within the one-minute visibility timeout.
                 if ms > 2000 {
                     world.flush(usize::MAX);
                 }
@@ -131,7 +132,7 @@ proptest! {
         ..ProptestConfig::with_cases(100)
     })]
 
-    /// Counters are exact, limits hold, and nothing owed is lost.
+    /// Totals are exact, limits hold, and no counted hint is lost.
     #[test]
     fn with_faults_and_rows_that_are_visible_at_once(config in config(), steps in steps(10)) {
         let mut world = World::new(config, true);
@@ -139,7 +140,7 @@ proptest! {
         world.settle(TARGETS);
     }
 
-    /// Reads lag behind: a row may be invisible, outdated, or erased.
+    /// Reads lag behind writes: an entry may be invisible, stale or already deleted.
     #[test]
     fn with_faults_and_rows_that_become_visible_late(config in config(), steps in steps(10)) {
         let mut world = World::new(config, false);

@@ -1,4 +1,4 @@
-//! Reading back and sending: order, windows, throttle, failures, and writes that race with it.
+//! Replay: order, windows, rate limiting, failures, and concurrent writes.
 
 use std::vec::Vec;
 
@@ -12,7 +12,7 @@ fn nothing_is_read_or_sent_until_the_target_is_up() {
     assert_eq!(bench.next(), None);
     assert!(bench.wait_until(100_000).is_empty());
     assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, seqs[0].before(), 256)]);
-    // Again is no news.
+    // A repeated `Up` has no effect.
     assert!(bench.tell(Input::Up('a')).is_empty());
     assert_eq!(bench.rows('a', 1, &seqs, false), sends('a', 1, &seqs));
     for seq in &seqs {
@@ -29,7 +29,7 @@ fn the_partition_with_the_oldest_hint_comes_first() {
     let last = bench.owed('a', 7, 1);
     assert_eq!(bench.tell(Input::Up('a')), [read('a', 7, first[0].before(), 2)]);
     let out = bench.rows('a', 7, &first, true);
-    // Partition 7 has more, but what partition 3 has is older.
+    // Partition 7 has more hints, but those of partition 3 are older.
     assert_eq!(
         out,
         [sends('a', 7, &first), [read('a', 3, second[0].before(), 2)].to_vec()].concat()
@@ -50,9 +50,9 @@ fn no_more_than_the_window_is_in_flight_and_a_page_is_read_when_the_last_is_used
     let seqs = bench.owed('a', 1, 4);
     bench.tell(Input::Up('a'));
     assert_eq!(bench.rows('a', 1, &seqs[..3], true), sends('a', 1, &seqs[..2]));
-    // Any of them may be answered first.
+    // Responses may arrive in any order.
     assert_eq!(bench.delivered('a', 1, seqs[1]), [send('a', 1, seqs[2])]);
-    // The window is full: a page that nobody can send is not read.
+    // While the window was full, the next page was not read.
     assert_eq!(bench.delivered('a', 1, seqs[0]), [read('a', 1, Some(seqs[2]), 3)]);
     assert_eq!(bench.rows('a', 1, &seqs[3..], false), [send('a', 1, seqs[3])]);
     assert_eq!(bench.hints.len(), 2);
@@ -60,14 +60,14 @@ fn no_more_than_the_window_is_in_flight_and_a_page_is_read_when_the_last_is_used
 
 #[test]
 fn the_rate_holds_over_all_targets_and_turns_go_round() {
-    // The bucket gives 100 bytes at once, and then a hint of ten bytes each 10 ms.
+    // The bucket allows a burst of 100 bytes, then one 10-byte hint every 10 ms.
     let mut bench = Bench::new(Config { bytes_per_second: 1000, ..Config::default() });
     for target in ['a', 'b', 'c'] {
         let seqs = bench.owed(target, 1, 20);
         bench.tell(Input::Down(target));
         bench.hints.handle(ms(1), 1, Input::Up(target), &mut Vec::new());
         if target != 'c' {
-            // Up to here only 'a' has something to send; what 'b' has waits for its turn.
+            // 'a' uses up the burst, so the hints of 'b' must wait.
             let sent = bench.rows(target, 1, &seqs, false).len();
             assert_eq!(sent, if target == 'a' { 11 } else { 0 });
         } else {
@@ -97,24 +97,24 @@ fn a_failed_target_is_left_alone_for_longer_each_time_and_a_success_resets_that(
     bench.rows('a', 1, &seqs, false);
     let mut at = bench.now;
     for pause in [500, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000] {
-        // What was in flight together fails together, and counts once.
+        // Hints that were in flight together count as one failure.
         for seq in &seqs[..3] {
             assert!(bench.failed('a', 1, *seq).is_empty());
         }
         at += pause;
         assert_eq!(bench.next(), Some(ms(at)));
         assert!(bench.wait_until(at - 1).is_empty());
-        // What failed is first in line.
+        // Failed hints are retried first.
         assert_eq!(bench.wait_until(at), sends('a', 1, &seqs[..3]));
     }
     assert_eq!(bench.failed('a', 1, seqs[1]).len(), 0);
-    // A success does not cut the pause short that another failure began.
+    // A success does not end a backoff that another failure started.
     assert!(bench.delivered('a', 1, seqs[0]).is_empty());
     assert_eq!(bench.next(), Some(ms(at + 30_000)));
     assert_eq!(bench.wait_until(at + 30_000), sends('a', 1, &[seqs[1], seqs[3]]));
     bench.failed('a', 1, seqs[3]);
     assert_eq!(bench.next(), Some(ms(at + 30_500)));
-    // Word that it is up does.
+    // `Up` ends the backoff.
     assert_eq!(bench.tell(Input::Up('a')), [send('a', 1, seqs[3])]);
 }
 
@@ -127,10 +127,10 @@ fn a_target_that_goes_down_is_sent_nothing_until_it_is_up_and_then_what_failed_f
     assert!(bench.tell(Input::Down('a')).is_empty());
     assert!(bench.failed('a', 1, seqs[1]).is_empty());
     assert_eq!(bench.next(), None);
-    // The other one is still in flight, and is not sent twice. What was read is read again.
+    // The other hint is still in flight, and is not sent twice. The discarded page is read again.
     let out = bench.tell(Input::Up('a'));
     assert_eq!(out, [send('a', 1, seqs[1])]);
-    // It failed before the target was up, so that this failure says nothing about it now.
+    // This hint was sent before the target came back up, so its failure causes no backoff.
     assert_eq!(bench.failed('a', 1, seqs[0]), [send('a', 1, seqs[0])]);
     assert_eq!(bench.delivered('a', 1, seqs[1]), [read('a', 1, Some(seqs[1]), 256)]);
     assert_eq!(bench.rows('a', 1, &seqs[2..], false), [send('a', 1, seqs[2])]);
@@ -168,10 +168,10 @@ fn hints_taken_during_the_replay_are_found_by_later_reads() {
     let mut seqs = bench.owed('a', 1, 2);
     bench.tell(Input::Up('a'));
     seqs.extend(bench.owed('a', 1, 1));
-    // The page was read before.
+    // The page was read before the third hint was stored.
     let out = bench.rows('a', 1, &seqs[..2], false);
     assert_eq!(out, sends('a', 1, &seqs[..2]));
-    let again = bench.next().expect("it is read again");
+    let again = bench.next().expect("another read is scheduled");
     let out = bench.wait_until(u64::try_from(again.as_millis()).expect("a small number"));
     assert_eq!(out, [read('a', 1, Some(seqs[1]), 2)]);
     assert_eq!(bench.rows('a', 1, &seqs[2..], false), [send('a', 1, seqs[2])]);
@@ -179,7 +179,7 @@ fn hints_taken_during_the_replay_are_found_by_later_reads() {
         bench.delivered('a', 1, seq);
     }
     assert!(bench.hints.is_empty());
-    // The first hint for a target that is up is looked for at once.
+    // The first hint for a target that is up is read immediately.
     let seq = bench.take('a', 2, 10, Kind::Spare);
     assert_eq!(bench.next(), Some(ms(bench.now)));
     assert_eq!(bench.wait_until(bench.now), [read('a', 2, seq.before(), 2)]);

@@ -1,4 +1,4 @@
-//! Dropping spare hints that are too old, met on the way or swept up while the target is away.
+//! Dropping expired best-effort hints, during replay or in a sweep while the target is down.
 
 use core::time::Duration;
 use std::vec::Vec;
@@ -34,7 +34,7 @@ fn too_old_spare_hints_are_dropped_when_they_are_met_and_owed_ones_delivered() {
     assert_eq!(bench.hints.take_dirty(), [('a', 1)]);
     bench.delivered('a', 1, spare);
     assert_eq!((bench.hints.len(), bench.hints.bytes()), (2, 20));
-    // Delivering makes nothing dirty.
+    // A delivery does not mark the partition dirty.
     bench.delivered('a', 1, owed);
     assert!(bench.hints.take_dirty().is_empty());
 }
@@ -46,7 +46,7 @@ fn a_hint_of_exactly_the_greatest_age_is_still_sent() {
     bench.now = 3 * HOUR + 1;
     bench.tell(Input::Up('a'));
     assert_eq!(bench.tell(page(1, &[(spare, Kind::Spare)], false)), [send('a', 1, spare)]);
-    // Failed and too old by now: it is not sent again.
+    // The hint fails and expires, so it is not retried.
     bench.failed('a', 1, spare);
     assert_eq!(bench.wait_until(3 * HOUR + 501), [drop('a', 1, spare)]);
 }
@@ -65,24 +65,24 @@ fn a_target_that_is_down_is_swept_each_minute_and_only_where_something_may_be_to
     assert_eq!(bench.next(), Some(ms(3 * HOUR + 30_000)));
     // A minute has not passed since the last sweep.
     assert!(bench.wait_until(3 * HOUR + 29_999).is_empty());
-    // Partition 2 has no spare hint, and those of partition 3 are too young.
+    // Partition 2 has no best-effort hints, and those of partition 3 have not expired.
     assert_eq!(bench.wait_until(3 * HOUR + 30_000), [read('a', 1, owed.before(), 256)]);
     let rows = [(owed, Kind::Owed), (first, Kind::Spare), (young, Kind::Spare)];
     assert_eq!(bench.tell(page(1, &rows, false)), [drop('a', 1, first)]);
     assert_eq!(bench.hints.take_dirty(), [('a', 1)]);
     bench.delivered('a', 1, first);
     assert_eq!(bench.hints.len(), 4);
-    // What was looked at is not read again.
+    // Swept entries are not read again.
     assert!(bench.wait_until(3 * HOUR + 90_000).is_empty());
     let out = bench.wait_until(4 * HOUR + 60_000);
     assert_eq!(out, [read('a', 1, Some(first), 256)]);
     let out = bench.tell(page(1, &[(young, Kind::Spare)], false));
     assert_eq!(out, [drop('a', 1, young), read('a', 3, Some(young), 256)]);
-    // The owed one is still delivered.
+    // The counted hint is still delivered.
     bench.tell(page(3, &[], false));
     bench.delivered('a', 1, young);
     assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, owed.before(), 256)]);
-    // A row on its way out is not dropped twice.
+    // An entry that is being deleted is not dropped twice.
     let rows = [(owed, Kind::Owed), (first, Kind::Spare), (young, Kind::Spare)];
     assert_eq!(bench.tell(page(1, &rows, false))[0], send('a', 1, owed));
     assert_eq!(bench.hints.len(), 3);
@@ -118,7 +118,7 @@ fn what_failed_before_the_target_went_down_is_swept_as_well() {
     bench.tell(Input::Down('a'));
     bench.failed('a', 1, spare);
     assert_eq!(bench.wait_until(4 * HOUR), [drop('a', 1, spare)]);
-    // The store failed: not before the next sweep.
+    // The store failed, so the drop waits for the next sweep.
     assert!(bench.failed('a', 1, spare).is_empty());
     assert_eq!(bench.next(), Some(ms(4 * HOUR + 60_000)));
     assert_eq!(bench.wait_until(4 * HOUR + 60_000), [drop('a', 1, spare)]);
@@ -143,7 +143,7 @@ fn a_hint_that_became_owed_is_not_dropped_although_its_row_says_spare() {
     let mut bench = Bench::new(aged());
     let seq = bench.take('a', 1, 10, Kind::Spare);
     assert_eq!(bench.wait_until(4 * HOUR), [read('a', 1, seq.before(), 256)]);
-    // While the row is read:
+    // A write merges in while the read is outstanding.
     bench.hints.grew(&'a', &1, seq, (10, Kind::Spare), (20, Kind::Owed));
     assert!(bench.tell(page(1, &[(seq, Kind::Spare)], false)).is_empty());
     assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, seq.before(), 256)]);
@@ -156,7 +156,7 @@ fn a_hint_that_became_owed_is_not_dropped_although_its_row_says_spare() {
 fn a_drop_that_the_caller_declines_leaves_an_owed_hint() {
     let mut bench = Bench::new(aged());
     let seq = bench.take('a', 1, 10, Kind::Spare);
-    // Merged before the row was read, and not visible to the read.
+    // The merge precedes the read, but is not visible to it.
     bench.hints.grew(&'a', &1, seq, (10, Kind::Spare), (10, Kind::Owed));
     bench.take('a', 1, 10, Kind::Spare);
     bench.wait_until(4 * HOUR);
@@ -181,7 +181,7 @@ fn what_was_delivered_before_reading_came_to_its_row_is_not_sent_again() {
         [read('a', 1, first.before(), 256), send('a', 1, first)]
     );
     bench.delivered('a', 1, first);
-    // Its row is on its way out.
+    // The delivered hint's entry is still being deleted.
     let rows = [(first, Kind::Owed), (second, Kind::Owed)];
     assert_eq!(bench.tell(page(1, &rows, false)), [send('a', 1, second)]);
     bench.delivered('a', 1, second);
@@ -221,6 +221,6 @@ fn after_a_leap_of_the_clock_no_spare_hint_is_taken_that_would_not_grow_old() {
     let years = 10 * 365 * 24 * HOUR;
     assert!(matches!(bench.hints.take(years, 'a', 1, 10, Kind::Spare), Taken::New(_)));
     assert_eq!(bench.hints.take(HOUR, 'a', 2, 10, Kind::Spare), Taken::Refused);
-    assert_eq!(bench.hints.take_dirty(), [('a', 2)], "replicas are compared instead");
+    assert_eq!(bench.hints.take_dirty(), [('a', 2)], "anti-entropy repairs the write instead");
     assert!(matches!(bench.hints.take(HOUR, 'a', 2, 10, Kind::Owed), Taken::New(_)));
 }

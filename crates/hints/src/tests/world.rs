@@ -1,6 +1,6 @@
-//! A naive caller: a store of rows, a log that makes them visible to reads in order, targets that
-//! learn what they are sent. It performs every effect, and checks each promise at every step (also
-//! in `checks`).
+//! A model of the caller: a hint store, a WAL that makes entries visible to reads in order, and
+//! targets that record the hints they receive. It executes every effect and checks the invariants
+//! at every step (see also `checks`).
 
 mod checks;
 
@@ -15,17 +15,17 @@ pub(super) type Place = (u8, u8, Seq);
 #[derive(Clone, Debug)]
 pub(super) struct Row {
     key: u8,
-    /// Rises with each write of the whole run.
+    /// Increases with every write in the run.
     version: u64,
     bytes: u32,
     kind: Kind,
 }
 
-/// What becomes of something that was sent.
+/// The outcome of a send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     Arrives,
-    /// It arrives, and its answer is lost.
+    /// The hint arrives, but the response is lost.
     AnswerLost,
     Lost,
 }
@@ -35,26 +35,27 @@ pub(super) struct World {
     pub(super) hints: Hints<u8, u8>,
     config: Config,
     pub(super) now: Duration,
-    /// The newest rows, and those that reads see, which follow.
+    /// The current entries. Reads see `visible`, which lags behind.
     pub(super) rows: BTreeMap<Place, Row>,
     visible: BTreeMap<Place, Row>,
     log: Vec<(Place, Option<Row>)>,
-    /// Whether rows are visible to reads at once.
+    /// Whether entries are visible to reads immediately.
     at_once: bool,
     up: BTreeSet<u8>,
     pub(super) reads: Vec<(u8, u8, Option<Seq>, usize)>,
-    /// With the version that was sent; nothing for a drop.
+    /// In-flight hints, with the version sent, or `None` for a drop.
     pub(super) flights: BTreeMap<Place, Option<u64>>,
     /// The newest version of a key that a target holds.
     received: BTreeMap<(u8, u8, u8), u64>,
-    /// What it has to hold in the end: owed writes, and spare ones unless its partition is dirty.
+    /// The versions that targets must eventually have: all counted writes, and best-effort writes
+    /// unless the partition is dirty.
     owed: BTreeMap<(u8, u8, u8), u64>,
     spare: BTreeMap<(u8, u8, u8), u64>,
     dirty: BTreeSet<(u8, u8)>,
     version: u64,
-    /// When how many bytes were sent.
+    /// The time and size of each send.
     sent: Vec<(Duration, u64)>,
-    /// The last hint that was sent of a partition, as long as nothing failed.
+    /// The last hint sent for each partition. `None` after any failure.
     order: Option<BTreeMap<(u8, u8), Seq>>,
 }
 
@@ -107,7 +108,7 @@ impl World {
                     self.append((target, partition, seq), Some(Row { key, version, bytes, kind }));
                 }
                 Taken::Refused => {
-                    assert!(!fits, "a hint was refused that fits");
+                    assert!(!fits, "a hint that fits was rejected");
                     if kind == Kind::Owed {
                         return;
                     }
@@ -130,7 +131,7 @@ impl World {
         }
     }
 
-    /// The log becomes durable up to here, and visible.
+    /// Makes the next `entries` WAL entries durable and visible.
     pub(super) fn flush(&mut self, entries: usize) {
         for (place, row) in self.log.drain(..entries.min(self.log.len())) {
             match row {
@@ -170,9 +171,10 @@ impl World {
         self.tell(Input::Forgotten(target));
     }
 
-    /// The holder starts again with what its disk has.
+    /// Restarts the node from its disk.
     pub(super) fn crash(&mut self) {
-        // What was not durable was not acknowledged either; what it replaced still is.
+        // Writes that were not durable were not acknowledged either, but the versions that they
+        // replaced were.
         self.flush(usize::MAX);
         self.hints = Hints::new(self.config);
         self.reads.clear();
@@ -205,11 +207,15 @@ impl World {
         self.hints.handle_timeout(self.now, self.unix_ms(), &mut out);
         self.perform(out);
         let next = self.hints.next_timeout();
-        assert!(next.is_none_or(|next| next > self.now), "{next:?} is over at {:?}", self.now);
+        assert!(
+            next.is_none_or(|next| next > self.now),
+            "timeout {next:?} is not after {:?}",
+            self.now
+        );
         self.check();
     }
 
-    /// Answers a read with what it sees now.
+    /// Responds to a read with the currently visible entries.
     pub(super) fn page(&mut self, index: usize, fails: bool) {
         let (target, partition, after, limit) = self.reads.remove(index);
         if fails {
@@ -227,7 +233,7 @@ impl World {
         self.tell(Input::Page { target, partition, rows: page, more });
     }
 
-    /// What was sent, or is to be dropped, meets its fate, and is answered.
+    /// Completes a send or a drop with the given outcome, and responds.
     pub(super) fn arrive(&mut self, place: Place, fate: Fate) {
         let Some(version) = self.flights.remove(&place) else { return };
         let (target, partition, seq) = place;
@@ -293,9 +299,9 @@ impl World {
                         u128::from(age) > self.config.max_age.as_millis(),
                         "{place:?} is too young to be dropped"
                     );
-                    // A read may not see yet that it has become owed.
+                    // A read may not yet show that the hint has become counted.
                     let spare = self.rows.get(&place).is_some_and(|row| row.kind == Kind::Spare);
-                    assert!(spare || !self.at_once, "{place:?} is dropped and is not spare");
+                    assert!(spare || !self.at_once, "{place:?} is dropped but is not best-effort");
                     assert_eq!(
                         self.flights.insert(place, None),
                         None,
@@ -310,7 +316,7 @@ impl World {
         let (target, partition, seq) = place;
         assert!(self.up.contains(&target), "{place:?} is sent to a target that is down");
         let row =
-            self.rows.get(&place).unwrap_or_else(|| panic!("{place:?} is sent and not there"));
+            self.rows.get(&place).unwrap_or_else(|| panic!("{place:?} is sent but not stored"));
         assert_eq!(
             self.flights.insert(place, Some(row.version)),
             None,

@@ -1,8 +1,8 @@
-//! The estimate against sequences whose percentiles are known.
+//! Checks the estimate against distributions with known percentiles.
 
 use super::*;
 
-/// Numbers in `[0, 1)` that look random and are the same each time (splitmix64).
+/// Deterministic pseudo-random numbers in `[0, 1)` (SplitMix64).
 struct Numbers(u64);
 
 impl Numbers {
@@ -14,7 +14,7 @@ impl Numbers {
     }
 }
 
-/// Draws one answer, in milliseconds.
+/// Draws one response time, in milliseconds.
 type Draw = fn(&mut Numbers) -> f64;
 
 fn uniform(numbers: &mut Numbers) -> f64 {
@@ -25,13 +25,13 @@ fn exponential(numbers: &mut Numbers) -> f64 {
     -(1.0 - numbers.next()).ln()
 }
 
-/// Nine of ten within 1 to 2 ms, the tenth within 50 to 100.
+/// 90% between 1 and 2 ms, and 10% between 50 and 100 ms.
 fn bimodal(numbers: &mut Numbers) -> f64 {
     let slow = numbers.next() < 0.1;
     (1.0 + numbers.next()) * if slow { 50.0 } else { 1.0 }
 }
 
-/// Each with its true 95th percentile. Half of the slow tenth of the bimodal one is above 75 ms.
+/// Each distribution with its true p95. Half of the bimodal distribution's slow 10% is above 75 ms.
 const DISTRIBUTIONS: [(&str, Draw, f64); 3] = [
     ("uniform", uniform, 9.5),
     ("exponential", exponential, 2.995_732),
@@ -52,9 +52,9 @@ fn estimate(latency: &Latency) -> f64 {
     latency.p95().as_secs_f64() * 1e3
 }
 
-/// The lowest, the mean and the highest of the estimates, as shares of the true percentile, over
-/// 100 sequences of 2000 samples each, after as many to settle; and the share of the samples above
-/// them.
+/// Returns the minimum, mean and maximum estimate relative to the true p95, and the share of
+/// samples above the estimate. Uses 100 sequences of 2,000 samples, each after a warm-up of the
+/// same length.
 fn observe(draw: Draw, p95: f64, initial: f64) -> (f64, f64, f64, f64) {
     let (mut lowest, mut sum, mut highest, mut above) = (f64::MAX, 0.0, 0.0f64, 0.0);
     for seed in 0..100 {
@@ -79,8 +79,8 @@ fn the_estimate_stays_near_the_true_percentile_wherever_it_began() {
             std::eprintln!(
                 "{name} from {initial} ms: {lowest:.3} {mean:.3} {highest:.3}, above {above:.4}"
             );
-            assert!((0.98..1.02).contains(&mean), "{name}: on average {mean} of the true one");
-            assert!(lowest > 0.5 && highest < 1.6, "{name}: {lowest} to {highest} of the true one");
+            assert!((0.98..1.02).contains(&mean), "{name}: on average {mean} of the true p95");
+            assert!(lowest > 0.5 && highest < 1.6, "{name}: {lowest} to {highest} of the true p95");
             assert!((0.045..0.058).contains(&above), "{name}: {above} of the samples are above");
         }
     }
@@ -135,7 +135,7 @@ fn a_peer_gone_silent_is_noticed_at_once_and_forgiven_within_some_hundred_sample
     assert_eq!(latency.p95(), ms(5000.0));
     feed(&mut latency, exponential, &mut numbers, 300);
     let share = estimate(&latency) / 2.995_732;
-    assert!((0.5..2.0).contains(&share), "{share} of the true one");
+    assert!((0.5..2.0).contains(&share), "{share} of the true p95");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Reads, one rule at a time; and against the oracle, in every order and at random.
+//! Tests of reads: an example for each rule, and exhaustive and random runs against the oracle.
 
 use super::*;
 use crate::Level;
@@ -16,7 +16,7 @@ const START: Duration = Duration::from_millis(100);
 const HEDGE: Duration = Duration::from_millis(10);
 const DEADLINE: Duration = Duration::from_millis(1000);
 
-/// A hedge each time it has passed, whatever the budget says.
+/// Hedges after every `HEDGE`, regardless of the budget.
 const EACH: Hedge = Hedge { early: HEDGE, late: HEDGE };
 
 fn config(case: &Case<'_>, hedge: Option<Hedge>) -> ReadConfig {

@@ -1,4 +1,4 @@
-//! Repairs, one rule at a time; and against the oracle, in every order and at random.
+//! Tests of repairs: an example for each rule, and exhaustive and random runs against the oracle.
 
 use super::*;
 use crate::oracle::{self, Sets, all, enough, of_first, requirement, set, subsets, without};
@@ -18,7 +18,7 @@ fn repairs(replicas: &[usize]) -> Vec<Effect> {
     replicas.iter().map(|&replica| Effect::Repair { replica }).collect()
 }
 
-/// What a repair of the first `n` was asked to do.
+/// The parameters of a repair among the first `n` replicas.
 #[derive(Debug)]
 struct Case<'a> {
     sets: &'a Sets,
@@ -38,8 +38,7 @@ impl Case<'_> {
         (repair, out)
     }
 
-    /// The effects of a step: what it must do now that these inputs have come, of which all but the
-    /// last had come before, and these been sent to.
+    /// The expected effects of the last of `inputs`, given the replicas already contacted.
     fn judge(&self, sent: &[usize], inputs: &[Input], done: bool) -> Vec<Effect> {
         let answers = inputs.iter().filter_map(|input| {
             if let Input::Answer { replica } = input { Some(*replica) } else { None }
@@ -78,7 +77,7 @@ impl Case<'_> {
     }
 }
 
-/// Every order of answers and errors of those sent to; the number of states.
+/// Explores every order of responses and errors, and returns the number of states.
 fn walk(case: &Case<'_>, repair: &Repair, sent: &[usize], inputs: &mut Vec<Input>) -> u64 {
     let mut steps = 1;
     let (mut late, mut out) = (repair.clone(), Vec::new());
@@ -157,7 +156,7 @@ proptest! {
         };
         let (mut repair, mut all_effects) = case.start();
         prop_assert_eq!(&all_effects, &case.judge(&[], &[], false));
-        // An error after an answer of the same replica counts for nothing.
+        // An error after a response from the same replica is ignored.
         for (heard, &input) in inputs.iter().enumerate() {
             let (done, sent, mut out) =
                 (repair.outcome().is_some(), repaired(&all_effects), Vec::new());
@@ -166,7 +165,7 @@ proptest! {
             all_effects.extend(out);
         }
         let sent = repaired(&all_effects);
-        prop_assert_eq!(set(&sent).len(), sent.len(), "nobody is sent it twice");
+        prop_assert_eq!(set(&sent).len(), sent.len(), "no replica is repaired twice");
         let ends = all_effects.iter().filter(|effect| matches!(effect, Effect::Done(_))).count();
         prop_assert_eq!(ends, usize::from(repair.outcome().is_some()));
     }

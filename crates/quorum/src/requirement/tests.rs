@@ -1,4 +1,4 @@
-//! What levels mean, and the laws of quorums, against brute force.
+//! The resolution of consistency levels, and quorum properties checked by brute force.
 
 use super::*;
 use crate::oracle::{any_sets, of_first, requirement, set, some_of, subsets};
@@ -148,7 +148,7 @@ fn levels_meet_across_centres_as_they_promise() {
     assert!(!meet(Level::LocalQuorum, 0, Level::Quorum, 1));
 }
 
-/// Whether any answers that meet one requirement share a replica with any that meet the other.
+/// Whether every read quorum intersects every write quorum.
 fn always_meet(read: &Requirement, write: &Requirement, replicas: &[usize]) -> bool {
     let meeting = |requirement: &Requirement| -> Vec<ReplicaSet> {
         subsets(replicas).iter().map(|s| set(s)).filter(|s| requirement.is_met(*s)).collect()
@@ -166,7 +166,7 @@ fn replica_sets(n: usize) -> impl Strategy<Value = ReplicaSet> {
     some_of(n, 0..=n).prop_map(|positions| set(&positions))
 }
 
-/// The fewest further answers, by trying all of them.
+/// The minimum number of further responses, by brute force.
 fn fewest_missing(requirement: &Requirement, answered: ReplicaSet, n: usize) -> usize {
     let all: Vec<usize> = (0..n).collect();
     subsets(&all)
@@ -184,8 +184,8 @@ proptest! {
         shared in any::<proptest::sample::Index>(),
         picks in proptest::collection::vec(any::<u64>(), 12),
     ) {
-        // Needs and answers drawn at random in every centre; in the shared one, R + W = N + 1 and
-        // the answers are barely enough.
+        // Draw random quorum sizes and responses for every data centre. In the shared one, R + W =
+        // N + 1 and the responses just suffice.
         let shared = shared.index(sizes.len());
         let (mut reads, mut writes, mut first) = (Vec::new(), Vec::new(), 0);
         let (mut read, mut written) = (ReplicaSet::EMPTY, ReplicaSet::EMPTY);

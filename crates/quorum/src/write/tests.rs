@@ -1,4 +1,4 @@
-//! Writes, one rule at a time; and against the oracle, in every order and at random.
+//! Tests of writes: an example for each rule, and exhaustive and random runs against the oracle.
 
 use super::*;
 use crate::Level;

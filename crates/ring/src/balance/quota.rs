@@ -1,7 +1,7 @@
-//! How many partitions each node of a data centre is to hold: its weighted share, as far as each
-//! node holds a partition once and the racks have their part.
+//! Computes each node's partition quota within a data centre: its weighted share, subject to one
+//! replica per partition and node, and to the rack constraint.
 
-/// What a group of nodes may hold in all.
+/// A rack's nodes, and the bounds on their total number of replicas.
 #[derive(Debug)]
 struct Rack {
     nodes: Vec<usize>,
@@ -9,8 +9,8 @@ struct Rack {
     most: usize,
 }
 
-/// The quota of each node. They add up to `copies` times `partitions`. Where shares are no whole
-/// numbers, who holds more already (`loads`) gets the larger one.
+/// Returns each node's quota. The quotas sum to `copies * partitions`. Fractional shares are
+/// rounded up for the nodes that already hold more (`loads`).
 pub(super) fn quotas(
     weights: &[u32],
     racks: &[usize],
@@ -23,7 +23,7 @@ pub(super) fn quotas(
     let rack = |rack| {
         let nodes: Vec<usize> = (0..racks.len()).filter(|node| racks[*node] == rack).collect();
         let most = partitions * nodes.len().min(1 + repeats);
-        // With fewer racks than copies, each partition has one everywhere.
+        // With fewer racks than replicas, every partition has a replica in every rack.
         let least = if count < copies { partitions } else { 0 };
         Rack { nodes, least, most }
     };
@@ -53,9 +53,9 @@ pub(super) fn quotas(
     quotas
 }
 
-/// What one unit of weight holds, so that all together hold so many.
+/// Finds by bisection the share per unit of weight at which the nodes hold `total` replicas.
 fn level(partitions: usize, total: f64, held: impl Fn(f64) -> f64) -> f64 {
-    // A node of weight 1 holds everything at the upper end.
+    // At the upper bound, a node of weight 1 holds every partition.
     let (mut low, mut high) = (0.0, partitions as f64);
     for _ in 0..100 {
         let middle = (low + high) / 2.0;
@@ -64,9 +64,9 @@ fn level(partitions: usize, total: f64, held: impl Fn(f64) -> f64) -> f64 {
     high
 }
 
-/// Whole numbers next to these that add up to the total.
+/// Rounds the shares to adjacent integers that sum to `total`.
 fn whole(shares: &[f64], total: usize, loads: &[usize]) -> Vec<usize> {
-    // What is a whole number but for the error of the arithmetic is one.
+    // Tolerate floating-point error just below an integer.
     let lower = |share: &f64| (share + 1e-6).floor() as usize;
     let mut whole: Vec<usize> = shares.iter().map(lower).collect();
     let mut order: Vec<usize> = (0..shares.len()).collect();

@@ -27,13 +27,13 @@ fn moved(before: &[Row], after: &[Row]) -> usize {
     before.iter().zip(after).map(new).sum()
 }
 
-/// How far copies are spread over racks.
+/// Counts the racks that a replica set spans.
 fn racks_used(members: &[Member<u64>], row: &Row) -> usize {
     let rack = |id| members.iter().find(|member| member.id == id).map(|member| &member.rack);
     row.iter().map(|id| rack(*id)).collect::<BTreeSet<_>>().len()
 }
 
-/// All that must hold of any plan.
+/// Checks the invariants of a plan.
 fn check(count: u32, copies: u8, members: &[Member<u64>], rows: &[Row]) {
     let holders: Vec<&Member<u64>> = members.iter().filter(|member| member.weight > 0).collect();
     let copies = usize::from(copies).min(holders.len());
@@ -45,7 +45,7 @@ fn check(count: u32, copies: u8, members: &[Member<u64>], rows: &[Row]) {
         assert!(row.iter().all(|id| holders.iter().any(|holder| holder.id == *id)));
         assert_eq!(racks_used(members, row), copies.min(racks.len()), "{row:?}");
     }
-    // Where racks and nodes have room for the weights, these decide.
+    // Shares follow the weights wherever the rack and node constraints allow.
     let weights: u32 = holders.iter().map(|member| member.weight).sum();
     let share =
         |weight: u32| f64::from(weight) * copies as f64 * f64::from(count) / f64::from(weights);
@@ -88,7 +88,7 @@ fn what_a_node_held_that_goes_is_dealt_out_and_nothing_else_moves() {
     for five in [plan(256, 3, &left, &six), plan(256, 3, &[&all[..2], &all[3..]].concat(), &six)] {
         check(256, 3, &left, &five);
         assert_eq!(moved(&six, &five), load(&six, 3));
-        // Who stays keeps its position.
+        // Remaining replicas keep their positions.
         for (before, after) in six.iter().zip(&five) {
             let kept = before.iter().zip(after).filter(|(before, after)| before == after).count();
             assert_eq!(kept, if before.contains(&3) { 2 } else { 3 });
@@ -103,7 +103,7 @@ fn changing_back_changes_nothing() {
     let before = plan(64, 2, &three, &[]);
     assert_eq!(plan(64, 2, &three, &before), before);
     let after = plan(64, 2, &four, &before);
-    // Nothing has moved yet when it is given up.
+    // The change is cancelled before any data has moved.
     assert_eq!(plan(64, 2, &three, &before), before);
     assert_eq!(plan(64, 2, &four, &after), after);
 }
@@ -118,17 +118,21 @@ fn what_is_on_its_way_goes_on_when_another_node_comes() {
     check(256, 3, &nodes(5), &five);
     let planned = |row: &(&Row, &Row)| row.0.contains(&4) && row.1.contains(&4);
     let kept = four.iter().zip(&five).filter(planned).count();
-    assert_eq!(kept, load(&five, 4), "all that the fourth one gets was on its way to it");
+    assert_eq!(
+        kept,
+        load(&five, 4),
+        "node 4 gets only partitions that were already planned for it"
+    );
 }
 
 #[test]
 fn racks_go_before_weights() {
-    // One rack has a single small node: it holds a copy of everything all the same.
+    // One rack has a single small node, which still holds a replica of every partition.
     let uneven = members([(1, 1, 0), (2, 4, 1), (3, 4, 1), (4, 4, 1)]);
     let rows = plan(64, 2, &uneven, &[]);
     check(64, 2, &uneven, &rows);
     assert_eq!(load(&rows, 1), 64);
-    // With more racks than copies a heavy rack has at most everything.
+    // With more racks than replicas, a heavy rack holds at most one replica of each partition.
     let heavy = members([(1, 1000, 0), (2, 1, 1), (3, 1, 2)]);
     let rows = plan(64, 2, &heavy, &[]);
     assert_eq!([1, 2, 3].map(|id| load(&rows, id)), [64, 32, 32]);
@@ -146,14 +150,14 @@ fn each_data_centre_has_copies_of_its_own() {
     let before = balance(partitions, &"a=3,b=2".parse().unwrap(), &one, &[], &[]).unwrap();
     let after = balance(partitions, &"a=3,b=2".parse().unwrap(), &both, &before, &[]).unwrap();
     for (before, after) in before.iter().zip(&after) {
-        assert_eq!(after[..3], before[..], "what is in one centre does not move");
+        assert_eq!(after[..3], before[..], "replicas in the first data centre do not move");
         assert_eq!(after[3..].iter().filter(|id| **id >= 4).count(), 2);
     }
     assert_eq!((4..9).map(|id| load(&after, id)).sum::<usize>(), 128);
     assert!((4..9).all(|id| (25..=26).contains(&load(&after, id))));
 }
 
-/// All rows that are allowed.
+/// Enumerates all valid replica sets.
 fn allowed(copies: usize, members: &[Member<u64>]) -> Vec<Row> {
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     let racks = members.iter().map(|member| &member.rack).collect::<BTreeSet<_>>().len();
@@ -165,7 +169,7 @@ fn allowed(copies: usize, members: &[Member<u64>]) -> Vec<Row> {
     subsets.filter(is_allowed).collect()
 }
 
-/// The fewest moves by which each node comes to hold as much as in the plan.
+/// The minimum number of moves that gives each node the same load as `plan`.
 fn fewest_moves(held: &[Row], allowed: &[Row], members: &[Member<u64>], plan: &[Row]) -> usize {
     let wanted: Vec<usize> = members.iter().map(|member| load(plan, member.id)).collect();
     let mut reached = BTreeMap::from([(vec![0; members.len()], 0)]);
@@ -205,10 +209,11 @@ proptest! {
         check(64, copies, &before, &first);
         let second = plan(64, copies, &after, &first);
         check(64, copies, &after, &second);
-        prop_assert_eq!(&plan(64, copies, &after, &second), &second, "there is nothing left to do");
+        prop_assert_eq!(&plan(64, copies, &after, &second), &second,
+            "a balanced plan is a fixed point");
     }
 
-    /// A search through everything finds plans that are as good, and move little less.
+    /// An exhaustive search finds equally balanced plans with only slightly fewer moves.
     #[test]
     fn little_more_moves_than_must(
         before in prop::collection::btree_map(0..5u64, (1..3u32, 0..3usize), 1..5),

@@ -17,8 +17,8 @@ fn compute(count: u32, replication: &str, members: &[Member<u64>]) -> PartitionT
     PartitionTable::compute(partitions(count), &replication.parse().unwrap(), members).unwrap()
 }
 
-/// One whole table, taken from a second implementation. If this changes, an update would move every
-/// user's data.
+/// A golden table, from a second implementation. If it changes, an upgrade would move every user's
+/// data.
 #[test]
 fn a_table_never_changes() {
     let members = [
@@ -146,8 +146,8 @@ fn every_rack_and_every_centre_holds_every_partition() {
     }
 }
 
-/// The shares of members of weights 1, 2 and 4, over several clusters with different ids, so that
-/// the luck of one does not decide.
+/// Averages the shares for weights 1, 2 and 4 over several clusters with different ids, to reduce
+/// variance.
 #[test]
 fn shares_follow_the_weights_1_2_4() {
     let (mut held, mut weights) = ([0; 3], [0; 3]);
@@ -194,14 +194,14 @@ fn a_newcomer_takes_its_part_of_primary_ownership_and_nothing_else_moves() {
                 let old = before.replicas(partition);
                 assert!(
                     row.iter().all(|id| old.contains(id) || *id == newcomer),
-                    "only the newcomer is new to a row"
+                    "only the new node joins a replica set"
                 );
             }
         }
         let relative = f64::from(moved) * (size + 1) as f64 / (1024.0 * CLUSTERS as f64);
         assert!(
             (0.8..1.2).contains(&relative),
-            "{relative} of the fair part of {size} + 1 nodes moved"
+            "{relative} of the fair share moved with {size} + 1 nodes"
         );
     }
 }
@@ -217,7 +217,7 @@ fn any_members() -> impl Strategy<Value = Vec<Member<u64>>> {
         };
         homes.into_iter().map(member).collect::<Vec<_>>()
     });
-    members.prop_filter("somebody has weight", |members| {
+    members.prop_filter("a member has a non-zero weight", |members| {
         members.iter().any(|member| member.weight > 0)
     })
 }

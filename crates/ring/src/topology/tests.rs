@@ -12,8 +12,8 @@ fn place(members: &[Member<usize>], replication: &Replication) -> Placed {
     Topology::new(&members, replication).place(0..members.len())
 }
 
-/// The naive oracle: for each data centre by itself, the first member of every rack, then the
-/// earliest others; all of them sorted as they stand in the walk.
+/// A naive oracle: for each data centre, take the first member of every rack, then the earliest
+/// others, and sort the result in walk order.
 fn oracle(members: &[Member<usize>], replication: &Replication) -> Placed {
     let mut replicas = Vec::new();
     for dc in CENTRES {
@@ -37,8 +37,8 @@ fn oracle(members: &[Member<usize>], replication: &Replication) -> Placed {
     Placed { replicas, fallbacks }
 }
 
-/// All ways to spread up to five members over two data centres of three racks, under all factors up
-/// to four.
+/// Enumerates all assignments of up to five members to two data centres of three racks, with all
+/// factors up to four.
 #[test]
 fn every_small_topology_is_placed_as_the_oracle_says() {
     let homes: Vec<(&str, &str)> =

@@ -38,7 +38,7 @@ fn positions_never_change() {
     assert_eq!(last, expected.each_ref().map(|(at, id)| (Token(*at), id)));
 }
 
-/// Written without the ring's code: key, then index, hashed in one go.
+/// Computes positions independently of the ring's code, by hashing the key and the index.
 #[test]
 fn a_position_is_the_hash_of_key_and_index() {
     let mut expected: Vec<(Token, u64)> = Vec::new();
@@ -66,7 +66,7 @@ fn every_unit_of_weight_adds_virtual_nodes_and_weight_zero_has_none() {
     assert_eq!(ring.walk(Token(0)).len(), 2);
 }
 
-/// A key that hashes its bytes, to ask `hashring` itself.
+/// A key that hashes its raw bytes, for querying `hashring` directly.
 struct Key<'a>(&'a [u8]);
 
 impl Hash for Key<'_> {
@@ -120,7 +120,7 @@ fn a_token_on_a_virtual_node_belongs_to_it_and_the_next_one_does_not() {
     assert_eq!(ring.walk(Token(u64::MAX))[0], *first);
 }
 
-/// The scatter that [`VNODES_PER_WEIGHT`] and the README tell.
+/// Checks the standard deviation documented in [`VNODES_PER_WEIGHT`] and the README.
 #[test]
 fn parts_of_the_circle_scatter_as_documented() {
     for (weight, documented) in [(1, 1.0 / 8.0), (4, 1.0 / 16.0)] {
@@ -140,7 +140,9 @@ fn parts_of_the_circle_scatter_as_documented() {
 fn any_members() -> impl Strategy<Value = Vec<(u64, u32)>> {
     prop::collection::btree_map(any::<u64>(), 0..4u32, 1..9)
         .prop_map(|members| members.into_iter().collect::<Vec<_>>())
-        .prop_filter("somebody has weight", |members| members.iter().any(|&(_, weight)| weight > 0))
+        .prop_filter("a member has a non-zero weight", |members| {
+            members.iter().any(|&(_, weight)| weight > 0)
+        })
 }
 
 proptest! {
@@ -163,7 +165,7 @@ proptest! {
         prop_assert_eq!(ring(members), ring(shuffled));
     }
 
-    /// Read backwards: a member that leaves changes nothing between the others.
+    /// Conversely, a leaving member does not affect the order of the others.
     #[test]
     fn a_newcomer_enters_every_walk_and_changes_nothing_else(
         members in any_members(),

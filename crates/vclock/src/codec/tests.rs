@@ -1,4 +1,4 @@
-//! Hostile bytes, for every type that decodes them.
+//! Malformed and hostile input for every decoder.
 
 use std::{vec, vec::Vec};
 
@@ -7,8 +7,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::{Context, Siblings, SiblingsView, VClock};
 
-/// Re-encodes what each decoder accepts, so that a difference shows an encoding that is not
-/// canonical.
+/// Re-encodes the output of each decoder that accepts `bytes`, to detect non-canonical encodings.
 fn accepted_as(bytes: &[u8]) -> [Option<Vec<u8>>; 3] {
     let encoded = |encode: &dyn Fn(&mut Vec<u8>)| {
         let mut out = vec![];
@@ -19,15 +18,16 @@ fn accepted_as(bytes: &[u8]) -> [Option<Vec<u8>>; 3] {
         VClock::decode(bytes).ok().map(|clock| encoded(&|out| clock.encode(out))),
         Context::decode(bytes).ok().map(|context| encoded(&|out| context.encode(out))),
         Siblings::<u64, &[u8]>::decode(bytes).ok().map(|record| {
-            let view = SiblingsView::parse(bytes).expect("a view accepts what the decoder accepts");
+            let view =
+                SiblingsView::parse(bytes).expect("a view accepts the same input as the decoder");
             assert_eq!(view.to_siblings(), record);
             encoded(&|out| record.encode(out))
         }),
     ]
 }
 
-/// How many of the three decoders accept the bytes, having checked that they accept nothing but
-/// canonical ones.
+/// Returns 1 for each of the three decoders that accepts `bytes`, and checks that accepted input is
+/// canonical.
 fn acceptances(bytes: &[u8]) -> [usize; 3] {
     assert_eq!(SiblingsView::parse(bytes).err(), Siblings::<u64, &[u8]>::decode(bytes).err());
     accepted_as(bytes).map(|accepted| {
@@ -38,7 +38,7 @@ fn acceptances(bytes: &[u8]) -> [usize; 3] {
     })
 }
 
-/// Why a clock is refused, and where.
+/// The offset and reason at which a clock is rejected.
 fn refusal(bytes: &[u8]) -> (usize, &'static str) {
     match VClock::decode(bytes) {
         Err(Error::Malformed { offset, what }) => (offset, what),
@@ -46,7 +46,7 @@ fn refusal(bytes: &[u8]) -> (usize, &'static str) {
     }
 }
 
-/// Why a record is refused, and where.
+/// The offset and reason at which a record is rejected.
 fn record_refusal(bytes: &[u8]) -> (usize, &'static str) {
     match Siblings::<u64, Vec<u8>>::decode(bytes) {
         Err(Error::Malformed { offset, what }) => (offset, what),
@@ -54,8 +54,8 @@ fn record_refusal(bytes: &[u8]) -> (usize, &'static str) {
     }
 }
 
-/// All strings of up to six tokens: bytes that matter to varints and counts, and numbers of eight
-/// bytes.
+/// Enumerates all strings of up to six tokens: bytes that are significant in varints and counts,
+/// and 8-byte integers.
 #[test]
 fn every_short_string_is_refused_or_canonical() {
     let tokens: [&[u8]; 8] = [&[0], &[1], &[2], &[4], &[0x80], &[0xFF], &actor(1), &actor(2)];
@@ -74,12 +74,11 @@ fn every_short_string_is_refused_or_canonical() {
                 .collect();
         }
     }
-    // Otherwise this test would hold for a decoder that refuses everything.
+    // Otherwise a decoder that rejects all input would pass.
     assert!(total.iter().all(|accepted| *accepted > 10), "{total:?}");
 }
 
-/// Numbers of eight bytes whose last byte is given, written after one another with what stands
-/// between.
+/// An 8-byte integer with the given low byte.
 fn actor(low: u8) -> [u8; 8] {
     [0, 0, 0, 0, 0, 0, 0, low]
 }
@@ -98,13 +97,10 @@ fn what_is_not_canonical_is_refused_where_it_goes_wrong() {
     assert!(VClock::decode(&clock(2, &[(1, &[5]), (2, &[6])], &[])).is_ok());
     assert_eq!(refusal(&[]), (0, "the input ends inside a number"));
     assert_eq!(refusal(&clock(2, &[(1, &[5]), (2, &[6])], &[0])), (19, "bytes after the end"));
-    assert_eq!(refusal(&clock(2, &[(2, &[5]), (1, &[6])], &[])), (18, "keys that do not ascend"));
-    assert_eq!(refusal(&clock(2, &[(1, &[5]), (1, &[6])], &[])), (18, "keys that do not ascend"));
-    assert_eq!(refusal(&clock(1, &[(1, &[0])], &[])), (10, "an entry that says nothing"));
-    assert_eq!(
-        refusal(&clock(1, &[(1, &[0x85, 0x00])], &[])),
-        (10, "a number spelt longer than needed")
-    );
+    assert_eq!(refusal(&clock(2, &[(2, &[5]), (1, &[6])], &[])), (18, "actors out of order"));
+    assert_eq!(refusal(&clock(2, &[(1, &[5]), (1, &[6])], &[])), (18, "actors out of order"));
+    assert_eq!(refusal(&clock(1, &[(1, &[0])], &[])), (10, "an empty entry"));
+    assert_eq!(refusal(&clock(1, &[(1, &[0x85, 0x00])], &[])), (10, "a non-canonical varint"));
     assert_eq!(refusal(&clock(1, &[(1, &[0x85])], &[])), (10, "the input ends inside a number"));
     assert_eq!(
         refusal(&clock(3, &[(1, &[5]), (2, &[6])], &[])),
@@ -130,23 +126,23 @@ fn a_context_that_is_not_canonical_is_refused_where_it_goes_wrong() {
     );
     assert_eq!(
         refusal(&bytes_of(&[&[1], &actor(9), &actor(1), &[9]])),
-        (18, "a time before all times")
+        (18, "a timestamp out of range")
     );
     assert_eq!(
         refusal(&bytes_of(&[&[1], &actor(9), &actor(1), &[10]])),
-        (18, "a time before all times")
+        (18, "a timestamp out of range")
     );
     assert_eq!(
         refusal(&bytes_of(&[&[1], &actor(0), &actor(1), &[0]])),
-        (18, "a time before all times")
+        (18, "a timestamp out of range")
     );
     assert_eq!(refusal(&bytes_of(&[&[1], &actor(9)])), (1, "a count larger than the input"));
     let unsorted = bytes_of(&[&[2], &actor(9), &actor(2), &[0], &actor(1), &[4]]);
-    assert_eq!(refusal(&unsorted), (26, "keys that do not ascend"));
+    assert_eq!(refusal(&unsorted), (26, "actors out of order"));
     assert_eq!(refusal(&[&canonical, [0].as_slice()].concat()), (27, "bytes after the end"));
 }
 
-/// One actor of a record: name 1, newest time 9, then its head and what follows.
+/// A record with one actor, 1, and newest time 9. `rest` starts with the entry's head.
 fn one_actor(rest: &[u8]) -> Vec<u8> {
     bytes_of(&[&[1], &actor(9), &actor(1), rest])
 }
@@ -165,21 +161,21 @@ fn a_record_that_is_not_canonical_is_refused_where_it_goes_wrong() {
     assert_eq!(record_refusal(&[0, 0]), (1, "bytes after the end"));
     assert_eq!(
         record_refusal(&one_actor(&[3, 0, 0, 1, 77])),
-        (20, "dots that do not ascend"),
+        (20, "dots out of order"),
         "a dot that is discarded"
     );
-    assert_eq!(record_refusal(&one_actor(&[4, 0, 0, 1, 0])), (21, "dots that do not ascend"));
+    assert_eq!(record_refusal(&one_actor(&[4, 0, 0, 1, 0])), (21, "dots out of order"));
     assert_eq!(
         record_refusal(&one_actor(&[2, 9, 1, 77])),
-        (19, "a time before all times"),
-        "a dot that never was"
+        (19, "a timestamp out of range"),
+        "a dot at time 0"
     );
     assert_eq!(
         record_refusal(&one_actor(&[1, 9, 0])),
-        (19, "a time before all times"),
-        "a discard of nothing"
+        (19, "a timestamp out of range"),
+        "a discard at time 0"
     );
-    assert_eq!(record_refusal(&one_actor(&[0, 0, 0])), (18, "an entry that says nothing"));
+    assert_eq!(record_refusal(&one_actor(&[0, 0, 0])), (18, "an empty entry"));
     assert_eq!(record_refusal(&one_actor(&[2, 0, 2, 77])), (20, "a count larger than the input"));
     assert_eq!(record_refusal(&one_actor(&[2, 1, 1, 77])), (21, "no entry at the newest time"));
     assert_eq!(record_refusal(&one_actor(&[1, 0, 0])), (19, "bytes after the end"));
@@ -278,7 +274,7 @@ proptest! {
         acceptances(&bytes);
     }
 
-    /// Damage to a valid encoding reaches deeper into the decoders than noise does.
+    /// Corrupting a valid encoding reaches deeper into the decoders than random bytes do.
     #[test]
     fn damaged_encodings_never_panic_and_are_refused_or_canonical(
         entries in prop::collection::btree_map(any::<u64>(), 1..=u64::MAX, 1..6),
@@ -312,7 +308,7 @@ proptest! {
             prop_assert_eq!(
                 acceptances(&whole[..cut.index(whole.len())])[decoder],
                 0,
-                "a part of an encoding is not one"
+                "a truncated encoding is rejected"
             );
             acceptances(&damaged(whole, &damage));
         }

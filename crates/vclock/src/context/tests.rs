@@ -1,4 +1,4 @@
-//! What a context covers, and what it may forget.
+//! Coverage, merging, pruning and encoding of contexts.
 
 use std::{vec, vec::Vec};
 
@@ -46,8 +46,8 @@ fn the_newest_time_is_that_of_all_actors() {
     assert_eq!(Context::from_iter([(1, t(40)), (2, t(70)), (3, t(20))]).newest(), t(70));
 }
 
-/// What a client carries for a key that three random actors wrote lately, with the rest of its
-/// token: a version byte, the keyspace as a varint of up to two bytes, and a MAC of eight.
+/// The size of a client's token for a key recently written by three random actors. The rest of the
+/// token is a version byte, the keyspace (a varint of up to two bytes), and an 8-byte MAC.
 #[test]
 fn a_token_with_three_actors_fits_64_bytes() {
     let rest = 1 + 2 + 8;
@@ -70,7 +70,7 @@ fn a_token_with_three_actors_fits_64_bytes() {
         [[0, 40, 5 * minute], [hour, 0, hour], [0, year, year]].map(encoded_len),
         [43, 46, 50]
     );
-    // Half a century, and clocks that started at nought.
+    // Fifty years apart, and clocks that started at zero.
     assert_eq!(
         [[0, 50 * year, 50 * year], [0, 1_800_000_000_000, 1_799_999_999_999]].map(encoded_len),
         [52, 52]

@@ -1,5 +1,4 @@
-//! The hybrid logical clock under wall clocks that jump, peers that drift and ceilings that are
-//! low.
+//! The hybrid logical clock with jumping wall clocks, drifting peers and low high-water marks.
 
 use std::collections::BTreeSet;
 use std::{vec, vec::Vec};
@@ -74,7 +73,7 @@ fn what_is_observed_is_passed_and_what_is_refused_is_not() {
         clock.observe(Timestamp::MAX, 50),
         Err(Error::ClockDrift { ahead_ms: Timestamp::MAX_MILLIS - 50, max_ms: 100 })
     );
-    assert_eq!(clock, before, "a refused timestamp does not advance the clock");
+    assert_eq!(clock, before, "a rejected timestamp does not advance the clock");
     assert_eq!(clock.observe(t(2, 0), 50), Ok(()), "an old one is fine");
     assert_eq!(clock, before);
 }
@@ -90,8 +89,8 @@ fn minting_above_passes_what_is_stored_unless_it_drifts_too_far() {
         Err(Error::ClockDrift { ahead_ms: 450, max_ms: 100 })
     );
     assert_eq!(clock, before);
-    // The wall clock went back by more than the bound; what the clock itself has passed is no
-    // drift.
+    // The wall clock went back by more than the bound. A timestamp that the clock has passed does
+    // not count as drift.
     assert_eq!(clock.mint_above(t(120, 11), 0), Ok(t(120, 12)));
 
     let mut low = Hlc::new(Timestamp::MIN, t(60, 0), 100);
@@ -105,7 +104,7 @@ fn the_end_of_time_is_an_error_and_not_a_repeated_timestamp() {
     assert_eq!(
         clock.mint_above(Timestamp::MAX, 50),
         Err(Error::Overflow),
-        "forged, but the next write goes on"
+        "a forged timestamp does not block later writes"
     );
     assert_eq!(clock.mint(50), Ok(t(50, 0)));
     assert_eq!(clock.mint(Timestamp::MAX_MILLIS + 1), Err(Error::Overflow));
@@ -210,8 +209,8 @@ proptest! {
         }
     }
 
-    /// Three nodes with skewed walls exchange timestamps: causes are below their effects, and no
-    /// clock runs further ahead of the fastest wall than the number of events there could be.
+    /// Three nodes with skewed wall clocks exchange timestamps. Causes precede their effects, and
+    /// no clock runs far ahead of the fastest wall clock.
     #[test]
     fn happened_before_implies_a_smaller_timestamp(
         skews in prop::array::uniform3(0_u64..50),
@@ -235,8 +234,8 @@ proptest! {
         }
     }
 
-    /// Restarting with the last durable ceiling as the floor never repeats a timestamp, whatever
-    /// the wall clock says.
+    /// Restarting from the last durable high-water mark never repeats a timestamp, regardless of
+    /// the wall clock.
     #[test]
     fn a_restart_at_the_ceiling_never_mints_twice(
         walls in prop::collection::vec((0_u64..30, any::<bool>()), 0..60),

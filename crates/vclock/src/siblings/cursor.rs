@@ -1,27 +1,25 @@
-//! Owns the grammar of an encoded record: the one reader of its bytes, which checks them as it
-//! goes. Does not own what is made of the items: a record that owns its values, or a view that
-//! borrows them.
+//! The validating parser for encoded records, shared by `Siblings::decode` and `SiblingsView`.
 
 use core::ops::Range;
 
 use crate::codec::{FIXED, Reader, Times};
 use crate::{Error, Limits, Timestamp};
 
-/// The least that an actor takes: its name, its head, and a discard or the time of a live dot.
+/// Minimum encoded size of an actor's entry: its id, its head, and one timestamp.
 const LEAST_ENTRY: usize = FIXED + 2;
-/// The least that a live dot takes: its time and the length of its value.
+/// Minimum encoded size of a live dot: its timestamp and its value's length.
 const LEAST_LIVE: usize = 2;
 
-/// What an encoded record is made of, in order.
+/// An element of an encoded record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Item {
-    /// An actor: its discard, and how many live dots follow.
+    /// An actor, its discard timestamp, and the number of live dots that follow.
     Entry { actor: u64, discard: Timestamp, live: usize },
-    /// A live dot of the actor before it, and where in the input its value lies.
+    /// A live dot of the preceding actor, and the range of its value in the input.
     Live { actor: u64, time: Timestamp, value: Range<usize> },
 }
 
-/// Reads one item after the other.
+/// Reads a record's items in order.
 #[derive(Debug, Clone)]
 pub(super) struct Cursor<'a> {
     reader: Reader<'a>,
@@ -29,7 +27,7 @@ pub(super) struct Cursor<'a> {
     actors_left: usize,
     live_left: usize,
     actor: Option<u64>,
-    /// The discard or the last live dot of the present actor: the next one is above it.
+    /// The current actor's discard timestamp or last live dot. The next dot must be above it.
     reached: Timestamp,
 }
 
@@ -43,12 +41,12 @@ impl<'a> Cursor<'a> {
         Ok(Self { reader, times, actors_left, live_left: 0, actor: None, reached: Timestamp::MIN })
     }
 
-    /// How many actors are still to come: never more than the rest of the input could hold.
+    /// Number of actors still to be read. It is bounded by the remaining input.
     pub(super) fn actors_left(&self) -> usize {
         self.actors_left
     }
 
-    /// The next item; none behind the last, where the input has to end.
+    /// Returns the next item, or `None` after the last, where the input must end.
     #[inline]
     pub(super) fn next_item(&mut self) -> Result<Option<Item>, Error> {
         if self.live_left > 0 {
@@ -71,7 +69,7 @@ impl<'a> Cursor<'a> {
         self.actor = Some(actor);
         let head = self.reader.varint()?;
         if head == 0 {
-            return Err(self.reader.malformed("an entry that says nothing"));
+            return Err(self.reader.malformed("an empty entry"));
         }
         let has_discard = head & 1 == 1;
         let live = self.reader.fitting(head >> 1, LEAST_LIVE)?;
@@ -87,7 +85,7 @@ impl<'a> Cursor<'a> {
         self.live_left -= 1;
         let time = self.times.read(&mut self.reader)?;
         if time <= self.reached {
-            return Err(self.reader.malformed("dots that do not ascend"));
+            return Err(self.reader.malformed("dots out of order"));
         }
         self.reached = time;
         let value = self.reader.bytes()?;
@@ -95,9 +93,9 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// How many live dots and whether there is a discard, in one number.
+/// Packs the number of live dots and the presence of a discard timestamp into one integer.
 pub(super) const fn head(live: usize, discard: Timestamp) -> u64 {
     let has_discard = discard.to_bits() > Timestamp::MIN.to_bits();
-    // Lengths fit 64 bits on every platform, and vectors of pairs are never half that long.
+    // The shift cannot overflow, since a vector's length is below 2^63.
     ((live as u64) << 1) | has_discard as u64
 }

@@ -1,5 +1,4 @@
-//! Owns the bytes of a record whose actors are `u64` and whose values are bytes. Does not own the
-//! bytes of the values, nor the order in which bytes are checked: see `cursor`.
+//! The encoding of a record with `u64` actors and byte values. `cursor` has the parser.
 
 use alloc::vec::Vec;
 
@@ -12,12 +11,13 @@ use crate::{Error, Limits, Timestamp};
 impl<V: AsRef<[u8]>> Siblings<u64, V> {
     /// Appends the canonical encoding. Equal records have equal bytes. O(n).
     ///
-    /// The number of actors; unless that is 0, the newest time of all discards and live dots (8
-    /// bytes, big-endian); then for each actor, ascending: its name (8 bytes, big-endian), its
-    /// *head* (twice the number of live dots, and 1 more if there is a discard), the discard if
-    /// there is one, and for each live dot, ascending: the time, the length of the value and its
-    /// bytes. Times are written as how far they are below the newest. All numbers but those of 8
-    /// bytes are LEB128 varints.
+    /// The encoding starts with the number of actors. Unless that is 0, the newest of all
+    /// timestamps follows (8 bytes, big-endian), and then each actor in ascending order.
+    ///
+    /// An actor's entry consists of its id (8 bytes, big-endian), its *head* (twice the number of
+    /// live dots, plus 1 if it has a discard timestamp), the discard timestamp if any, and its live
+    /// dots in ascending order. A live dot consists of its time, its value's length and the value.
+    /// Times are deltas below the newest. All integers except the 8-byte ones are LEB128 varints.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let newest = self.newest_time();
         let times = Times::up_to(newest);
@@ -42,7 +42,7 @@ impl<V: AsRef<[u8]>> Siblings<u64, V> {
         }
     }
 
-    /// How many bytes [`Siblings::encode`] appends, without encoding. O(n).
+    /// Returns the number of bytes that [`Siblings::encode`] appends. O(n).
     #[must_use]
     pub fn encoded_len(&self) -> usize {
         self.encoded_len_up_to(&Times::up_to(self.newest_time()))
@@ -68,16 +68,16 @@ impl<V: AsRef<[u8]>> Siblings<u64, V> {
 }
 
 impl<'a, V: From<&'a [u8]>> Siblings<u64, V> {
-    /// Reads what [`Siblings::encode`] wrote. All of `input` must be used. O(n), and never
-    /// allocates more than twenty times the input's length, values not counted (a live dot takes
-    /// two bytes at least).
+    /// Decodes the output of [`Siblings::encode`], which must span all of `input`. O(n), and
+    /// allocates at most 20 times the input's length, excluding values (a live dot takes at least
+    /// two bytes).
     ///
-    /// With `V = &[u8]` the values borrow from the input; [`Siblings::try_map`] then makes of them
-    /// what they mean. A [`SiblingsView`](crate::SiblingsView) allocates nothing at all.
+    /// With `V = &[u8]`, the values borrow from the input, and [`Siblings::try_map`] can then
+    /// decode them. A [`SiblingsView`](crate::SiblingsView) does not allocate at all.
     ///
     /// # Errors
     ///
-    /// [`Error::Malformed`] for anything but a canonical encoding.
+    /// [`Error::Malformed`] if the input is not a canonical encoding.
     pub fn decode(input: &'a [u8]) -> Result<Self, Error> {
         Self::decode_within(input, Limits::NONE)
     }
@@ -96,7 +96,7 @@ impl<'a, V: From<&'a [u8]>> Siblings<u64, V> {
                     entries.push(Entry { actor, discard, live: Vec::with_capacity(live) });
                 }
                 Item::Live { time, value, .. } => {
-                    let entry = entries.last_mut().expect("a live dot stands behind its actor");
+                    let entry = entries.last_mut().expect("a live dot follows its actor");
                     entry.live.push((time, V::from(&input[value])));
                 }
             }

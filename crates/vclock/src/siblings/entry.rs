@@ -1,23 +1,22 @@
-//! Owns what a record knows of one actor's writes. Does not own the order of actors: see
-//! `Siblings`.
+//! One actor's entry in a record.
 
 use alloc::vec::Vec;
 
 use crate::Timestamp;
 use crate::join::merge_into;
 
-/// What is known of one actor's writes.
+/// An actor's discard timestamp and live values.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Entry<A, V> {
     pub(super) actor: A,
-    /// Dots at or below it are gone; [`Timestamp::MIN`] if none is.
+    /// Dots at or below this time are superseded; [`Timestamp::MIN`] if there are none.
     pub(super) discard: Timestamp,
     /// Strictly ascending by time, all above the discard.
     pub(super) live: Vec<(Timestamp, V)>,
 }
 
 impl<A, V> Entry<A, V> {
-    /// An entry that says nothing yet.
+    /// Creates an empty entry.
     pub(super) const fn vacant(actor: A) -> Self {
         Self { actor, discard: Timestamp::MIN, live: Vec::new() }
     }
@@ -39,7 +38,7 @@ impl<A, V> Entry<A, V> {
         }
     }
 
-    /// Adds what the other entry, of the same actor, knows: the larger discard, and the union of
+    /// Merges another entry of the same actor: takes the larger discard timestamp and the union of
     /// the dots above it.
     pub(super) fn absorb(&mut self, other: &Self)
     where
@@ -57,8 +56,8 @@ impl<A, V> Entry<A, V> {
         );
     }
 
-    /// Whether this entry knows something that the other does not: a later discard, or a dot above
-    /// the other's discard that the other does not hold.
+    /// Whether this entry has information that `other` is missing: a later discard timestamp, or a
+    /// dot above the other's discard timestamp that the other does not have.
     pub(super) fn ahead_of(&self, other: &Self) -> bool {
         let is_news = |time: &Timestamp| {
             *time > other.discard

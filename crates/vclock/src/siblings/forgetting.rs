@@ -1,6 +1,5 @@
-//! Owns how a record gets smaller again: what may be forgotten without any harm, and what is
-//! dropped when it has grown past a limit. Does not own the stable time: who knows all replicas
-//! does.
+//! Shrinking a record: safe garbage collection below a causally stable time, and pruning to a size
+//! limit. The caller determines the stable time.
 
 use alloc::vec::Vec;
 
@@ -10,22 +9,22 @@ use crate::prune::oldest;
 use crate::{Dot, Timestamp};
 
 impl<A: Ord + Clone, V> Siblings<A, V> {
-    /// Forgets what no longer matters once everything up to `stable` has reached every replica
-    /// (causal stability): the live dots there for which `is_absent` holds, such as tombstones,
-    /// and, **if no live dot above `stable` is left**, the discards there. Returns how many dots
-    /// and discards went. O(n).
+    /// Garbage-collects the record up to the causally stable time `stable`. Removes the live dots
+    /// at or below it for which `is_absent` is true, such as tombstones. **If no live dot above
+    /// `stable` remains**, also removes the discard timestamps at or below it. Returns the number
+    /// of dots and discard timestamps removed. O(n).
     ///
-    /// `stable` must be a time such that every replica has absorbed all dots of this key up to it,
-    /// that none can be minted there any more, and that no copy of the record which still holds one
-    /// of them, be it in a message, a hint or a backup, is merged again before its holder has
-    /// caught up. Then nothing comes back. Forgetting with a later time lets overwritten and
-    /// deleted values return from wherever they are still held; nothing is lost even then.
+    /// `stable` must meet three conditions. Every replica has seen all dots of this key up to it.
+    /// No new dot can be created at or below it. No copy of the record that still has such a dot,
+    /// whether in a message, a hint or a backup, is merged again before it has caught up. If
+    /// `stable` is too late, overwritten and deleted values can be resurrected from such copies,
+    /// but no write is lost.
     ///
-    /// A discard is knowledge of the write that raised it, and as old as that write, not as the
-    /// dots it covers: right after an old, stable value was overwritten, other replicas still hold
-    /// it, and only the discard tells them that it is gone. When all that is alive is stable, the
-    /// writes that raised the discards are as well, because each of them is alive, or was discarded
-    /// by a later one whose context it belongs to.
+    /// A discard timestamp is as recent as the write that raised it, not as the dots that it
+    /// covers. Right after an old, stable value is overwritten, other replicas still have that
+    /// value, and only the discard timestamp tells them to drop it. Once all live dots are stable,
+    /// so are the writes that raised the discard timestamps, because each of those is either live
+    /// or in the context of a later write that superseded it.
     pub fn forget(
         &mut self,
         stable: Timestamp,
@@ -53,12 +52,12 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
         forgotten
     }
 
-    /// Drops the oldest discards, by (time, actor), until at most `keep` are left; returns how many
-    /// went. Never drops a live value. O(n log n).
+    /// Drops the oldest discard timestamps, by (time, actor), until at most `keep` are left.
+    /// Returns the number dropped. Never drops a live value. O(n log n).
     ///
-    /// This bounds a record whatever happens (Dynamo, section 4.4) at a price: an overwritten value
-    /// may return from a replica that still has it, as a sibling. No write is lost: a record that
-    /// knows fewer discards discards less, and a context made of it covers less.
+    /// Pruning bounds the size of a record (Dynamo, section 4.4), but an overwritten value may
+    /// return as a false sibling from a replica that still has it. No write is lost, since a pruned
+    /// record supersedes fewer versions and its context covers fewer.
     pub fn prune(&mut self, keep: usize) -> usize {
         let holders: Vec<usize> = (0..self.entries.len())
             .filter(|place| self.entries[*place].discard > Timestamp::MIN)

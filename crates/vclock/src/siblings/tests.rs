@@ -1,5 +1,4 @@
-//! Stories of one record or two, and what the other tests of records share: any record at all, and
-//! the plainest form of one.
+//! Scenarios with one or two records, and shared helpers: arbitrary records and a naive model.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -38,14 +37,13 @@ fn merged<A: Ord + Clone, V: Clone>(
     merged
 }
 
-/// Any record that could exist, reachable or not. The value is determined by the dot, as one
-/// event's is.
+/// Generates any valid record, reachable or not. Each value is determined by its dot.
 fn records() -> impl Strategy<Value = Siblings<u64, Vec<u8>>> {
     let entry = (0_u64..8, prop::collection::btree_set(1_u64..12, 0..4));
     prop::collection::btree_map(0_u64..5, entry, 0..5).prop_map(|actors| from_naive(&actors))
 }
 
-/// Per actor the discard and the live times: what a record is, in the plainest form.
+/// A naive model of a record: the discard timestamp and the live times of each actor.
 type Naive = BTreeMap<u64, (u64, BTreeSet<u64>)>;
 
 fn from_naive(actors: &Naive) -> Siblings<u64, Vec<u8>> {
@@ -73,7 +71,7 @@ fn to_naive(record: &Siblings<u64, Vec<u8>>) -> Naive {
     actors
 }
 
-/// The definition of merging, word for word: larger discards, union of the dots above them.
+/// The definition of merging: the larger discard timestamps, and the union of the dots above them.
 fn naive_merge(left: &Naive, right: &Naive) -> Naive {
     let mut merged = left.clone();
     for (actor, (discard, times)) in right {
@@ -92,7 +90,7 @@ fn blind_writes_of_one_actor_are_siblings_of_each_other() {
     let mut record = Siblings::new();
     record.put(&Context::new(), dot("a", 5), "one").unwrap();
     record.put(&Context::new(), dot("a", 9), "two").unwrap();
-    assert_eq!(alive(&record), ["one", "two"], "minting discards nothing");
+    assert_eq!(alive(&record), ["one", "two"], "a blind write supersedes no version");
     let context = Context::from_iter([("a", t(5))]);
     record.put(&context, dot("a", 12), "three").unwrap();
     assert_eq!(
@@ -122,7 +120,7 @@ fn a_dot_that_was_reached_already_is_refused_and_changes_nothing() {
         covered(8, u64::MAX),
         "a forged context"
     );
-    assert_eq!(refused(&[], dot("c", 0)), covered(0, 0), "a time that nothing has");
+    assert_eq!(refused(&[], dot("c", 0)), covered(0, 0), "the minimum timestamp");
 }
 
 #[test]
@@ -148,28 +146,27 @@ fn a_context_from_elsewhere_discards_what_has_not_arrived_yet() {
     assert_eq!(record.discards().collect::<Vec<_>>(), [(&"a", t(1))]);
 }
 
-/// The story behind the prefix rule. A coordinator's write reaches another replica but not its own
-/// disk; it restarts and writes again. What a reader of the second write then overwrites depends on
-/// who the coordinator says it is.
+/// Why the prefix rule is needed. A coordinator's write reaches another replica but not its own
+/// disk. The coordinator restarts and writes again. Whether a reader of the second write erases the
+/// first depends on the coordinator's actor id.
 #[test]
 fn a_restarted_coordinator_must_be_a_new_actor_or_its_lost_write_is_erased_unseen() {
     let story = |actor_after_restart: &'static str| {
         let mut own_disk = Siblings::new();
         own_disk.put(&Context::new(), dot("n", 1), "first").unwrap();
         let mut other = own_disk.clone();
-        // Reaches `other`, is lost with the coordinator's memory. Acknowledged by `other`, seen by
-        // nobody.
+        // This write is acknowledged by `other`, lost on the coordinator, and seen by no client.
         other.put(&Context::new(), dot("n", 2), "unseen").unwrap();
         own_disk.put(&Context::new(), dot(actor_after_restart, 3), "second").unwrap();
 
-        // A client reads the coordinator's record and overwrites what it saw.
+        // A client reads the coordinator's record and overwrites those versions.
         assert_eq!(alive(&own_disk), ["first", "second"]);
         let context = own_disk.context();
         own_disk.put(&context, dot("c", 4), "third").unwrap();
         own_disk.merge(&other);
         alive(&own_disk).into_iter().collect::<BTreeSet<_>>()
     };
-    assert_eq!(story("n, second tenure"), BTreeSet::from(["third", "unseen"]));
+    assert_eq!(story("n, second incarnation"), BTreeSet::from(["third", "unseen"]));
     assert_eq!(story("n"), BTreeSet::from(["third"]), "this is the loss that the rule prevents");
 }
 
@@ -181,12 +178,12 @@ fn a_dot_is_covered_while_it_is_alive_and_when_it_is_gone() {
     assert_eq!(record.get(&dot("a", 5)), Some(&"one"));
     assert_eq!([dot("a", 6), dot("b", 3), dot("c", 1)].map(|dot| record.get(&dot)), [None; 3]);
     let covered = [dot("a", 5), dot("a", 6), dot("a", 7), dot("b", 3)];
-    assert!(covered.iter().all(|dot| record.covers(dot)), "a prefix of what each actor wrote");
+    assert!(covered.iter().all(|dot| record.covers(dot)), "a prefix of each actor's writes");
     assert!([dot("a", 8), dot("b", 4), dot("c", 1)].iter().all(|dot| !record.covers(dot)));
 }
 
-/// A record from a stranger with the largest time there is: whoever writes next goes on, and
-/// replaces it if it was read.
+/// A forged record with the maximum timestamp blocks no other actor, and a write that has read it
+/// replaces it.
 #[test]
 fn a_forged_maximal_time_wedges_nobody_but_the_actor_it_names() {
     let mut record = Siblings::new();
@@ -200,7 +197,7 @@ fn a_forged_maximal_time_wedges_nobody_but_the_actor_it_names() {
     assert_eq!(
         refused,
         Err(Error::DotCovered { time: Timestamp::MAX, covered: Timestamp::MAX }),
-        "and says why"
+        "the forged actor gets a typed error"
     );
 }
 

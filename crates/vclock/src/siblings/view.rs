@@ -1,5 +1,4 @@
-//! Owns an encoded record that is read where it lies. Deliberately changes nothing: what is to be
-//! merged or written to is decoded first.
+//! A read-only, zero-copy view of an encoded record. Decode the record to merge or update it.
 
 use core::iter;
 use core::ops::Range;
@@ -8,11 +7,11 @@ use super::Siblings;
 use super::cursor::{Cursor, Item};
 use crate::{Context, Dot, Error, Limits, Timestamp};
 
-/// A record in the bytes that [`Siblings::encode`] wrote: checked once, then read without copying
-/// or allocating anything.
+/// A view of the output of [`Siblings::encode`]: validated once, then read without copying or
+/// allocating.
 ///
-/// For who answers a read with a record as it came from a disk, and needs its context and where its
-/// values lie. Equal views are equal records, because the encoding is canonical.
+/// Use it to serve a read straight from stored bytes, when only the context and the values are
+/// needed. Equal views are equal records, because the encoding is canonical.
 ///
 /// ```
 /// use kvorum_vclock::{Context, Dot, Siblings, SiblingsView, Timestamp};
@@ -37,11 +36,11 @@ pub struct SiblingsView<'a> {
 }
 
 impl<'a> SiblingsView<'a> {
-    /// Checks the bytes. All of `input` must be used. O(n).
+    /// Validates an encoded record, which must span all of `input`. O(n).
     ///
     /// # Errors
     ///
-    /// [`Error::Malformed`] for anything but a canonical encoding.
+    /// [`Error::Malformed`] if the input is not a canonical encoding.
     pub fn parse(input: &'a [u8]) -> Result<Self, Error> {
         Self::parse_within(input, Limits::NONE)
     }
@@ -61,19 +60,19 @@ impl<'a> SiblingsView<'a> {
         Ok(Self { bytes: input, live, actors })
     }
 
-    /// The bytes.
+    /// The encoded record.
     #[must_use]
     pub fn as_bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// How many values are alive; more than one is a conflict. O(1).
+    /// Number of live values. More than one is a conflict. O(1).
     #[must_use]
     pub fn len(&self) -> usize {
         self.live
     }
 
-    /// Whether no value is alive.
+    /// Whether there are no live values.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.live == 0
@@ -86,7 +85,7 @@ impl<'a> SiblingsView<'a> {
         self.ranges().map(move |(dot, range)| (dot, &bytes[range]))
     }
 
-    /// Where in the bytes the live values lie, in the same order.
+    /// The byte ranges of the live values, in the same order.
     pub fn ranges(&self) -> impl Iterator<Item = (Dot<u64>, Range<usize>)> + Clone + use<'a> {
         self.items().filter_map(|item| match item {
             Item::Live { actor, time, value } => Some((Dot { time, actor }, value)),
@@ -104,7 +103,7 @@ impl<'a> SiblingsView<'a> {
         })
     }
 
-    /// Everything the record has seen, see [`Siblings::context`]. O(n), and allocates the context.
+    /// The record's causal context; see [`Siblings::context`]. O(n), and allocates the context.
     #[must_use]
     pub fn context(&self) -> Context<u64> {
         let mut reached = alloc::vec::Vec::with_capacity(self.actors);
@@ -112,7 +111,7 @@ impl<'a> SiblingsView<'a> {
             match item {
                 Item::Entry { actor, discard, .. } => reached.push((actor, discard)),
                 Item::Live { time, .. } => {
-                    let last = reached.last_mut().expect("a live dot stands behind its actor");
+                    let last = reached.last_mut().expect("a live dot follows its actor");
                     last.1 = time;
                 }
             }
@@ -128,7 +127,7 @@ impl<'a> SiblingsView<'a> {
 
     fn items(&self) -> impl Iterator<Item = Item> + Clone + use<'a> {
         let mut cursor = Cursor::new(self.bytes, Limits::NONE).ok();
-        // Nothing is refused here: the bytes have been checked.
+        // Parsing cannot fail, since the bytes have been validated.
         iter::from_fn(move || cursor.as_mut()?.next_item().ok()?)
     }
 }

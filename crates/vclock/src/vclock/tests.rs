@@ -1,4 +1,4 @@
-//! The laws of vector clocks, held against a map that says the same naively.
+//! The laws of vector clocks, checked against a naive map.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::{vec, vec::Vec};
@@ -13,7 +13,7 @@ fn clock(entries: &[(u64, u64)]) -> VClock<u64> {
     entries.iter().copied().collect()
 }
 
-/// The definition, word for word: a clock descends from another if none of its counters is smaller.
+/// The definition: a clock descends from another if none of its counters is smaller.
 fn naive_descends(descendant: &Naive, ancestor: &Naive) -> bool {
     ancestor.iter().all(|(actor, counter)| descendant.get(actor).copied().unwrap_or(0) >= *counter)
 }
@@ -103,7 +103,7 @@ fn a_forged_maximal_counter_is_an_error_at_the_next_increment() {
     let before = clock.clone();
     assert_eq!(clock.increment(9), Err(Error::Overflow));
     assert_eq!(clock, before);
-    assert_eq!(clock.increment(1), Ok(5), "other actors go on");
+    assert_eq!(clock.increment(1), Ok(5), "other actors are unaffected");
 }
 
 #[test]
@@ -124,8 +124,8 @@ fn pruning_drops_the_oldest_first_and_ties_by_actor() {
     assert!(left_after(0).is_empty());
 }
 
-/// Ten thousand coordinators take turns; the bound holds, and no update ever looks older than the
-/// one before.
+/// 10,000 coordinators take turns. The bound holds, and no update appears older than its
+/// predecessor.
 #[test]
 fn a_pruned_clock_stays_bounded_and_never_looks_older_than_its_ancestor() {
     let mut clock = VClock::new();

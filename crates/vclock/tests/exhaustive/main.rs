@@ -1,10 +1,9 @@
-//! Every short history of three replicas and three clients, held against the definition of
-//! causality. Does not own the definition: see `model`.
+//! Checks every short history of three replicas and three clients against the definition of
+//! causality in `model`.
 //!
-//! Worlds that differ in names, or in the order of steps that do not touch each other, are explored
-//! once. Measured with two processors: seven steps, 105 563 taken, in 1.6 s unoptimised; the
-//! ignored nine, 6 393 238 taken in 260 000 worlds, in 11 s with `--release`, and about 100 s of
-//! processor time without.
+//! States that differ only in names, or in the order of independent steps, are explored once. On
+//! two cores, depth 7 takes 105,563 steps and 1.6 s unoptimised. The ignored depth 9 takes
+//! 6,393,238 steps in 260,000 states: 11 s with `--release`, and about 100 s of CPU time without.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +11,9 @@ use crate::model::{Step, World};
 
 mod model;
 
-/// Explores all histories of up to `depth` steps; returns how many worlds are first reached after
-/// each number of steps but the last, and how many steps were taken. A wrong world is an error that
-/// tells its history.
+/// Explores all histories of up to `depth` steps. Returns the number of new states at each depth
+/// but the last, and the total number of steps. A violation is returned as an error with its
+/// history.
 fn explore(start: World, depth: usize) -> Result<(Vec<usize>, usize), String> {
     let mut level: Vec<(World, Vec<Step>)> = vec![(start, vec![])];
     let mut seen = BTreeSet::from([level[0].0.key()]);
@@ -30,7 +29,7 @@ fn explore(start: World, depth: usize) -> Result<(Vec<usize>, usize), String> {
                 after.step(step);
                 let then = || [history.as_slice(), &[step]].concat();
                 after.check().map_err(|error| format!("{error} after {:?}", then()))?;
-                // Worlds after the last step are checked and forgotten.
+                // States after the last step are checked but not stored.
                 if remaining > 0 && seen.insert(after.key()) {
                     next.push((after, then()));
                 }
@@ -43,13 +42,12 @@ fn explore(start: World, depth: usize) -> Result<(Vec<usize>, usize), String> {
 
 #[test]
 fn all_histories_of_seven_steps_agree_with_the_definition() {
-    let (sizes, taken) = explore(World::new(true), 7).expect("each replica shows what it must");
+    let (sizes, taken) = explore(World::new(true), 7).expect("every replica matches the model");
     println!("new worlds by steps: {sizes:?}; steps taken: {taken}");
 }
 
-/// The exploration finds what is wrong: a replica that lost a write and goes on under the same name
-/// breaks the prefix rule. Its next write makes contexts cover the lost one, which another replica
-/// still holds.
+/// The exploration can fail: a replica that loses a write and reuses its actor breaks the prefix
+/// rule. Its next write makes contexts cover the lost one, which another replica still has.
 #[test]
 fn a_restarted_replica_that_reuses_its_actor_is_found_out() {
     let error = explore(World::new(false), 4)
@@ -58,21 +56,20 @@ fn a_restarted_replica_that_reuses_its_actor_is_found_out() {
     assert!(error.contains("Restart"), "{error}");
 }
 
-/// The whole story, which is the one of issue 679 of `riak_kv`: the write that nobody overwrote is
-/// gone.
+/// The full scenario of issue 679 of `riak_kv`: a write is lost although no client overwrote it.
 #[test]
 fn a_restarted_replica_that_reuses_its_actor_loses_a_write_that_nobody_saw() {
     let story = |fresh_actors| {
         let mut world = World::new(fresh_actors);
         for step in [
             Step::BlindPut { replica: 0 },
-            // Reaches another replica, and is acknowledged by it.
+            // The write reaches another replica, which acknowledges it.
             Step::Exchange { one: 0, other: 1 },
-            // Was never on the own disk.
+            // The write never reached the coordinator's own disk.
             Step::Restart { replica: 0 },
             Step::BlindPut { replica: 0 },
             Step::Get { client: 0, replica: 0 },
-            // Replaces what the client saw: the second write.
+            // This should replace only the second write, which the client saw.
             Step::Put { client: 0, replica: 1 },
         ] {
             world.step(step);
@@ -85,14 +82,14 @@ fn a_restarted_replica_that_reuses_its_actor_loses_a_write_that_nobody_saw() {
     assert_eq!(error, "replica 1 shows 0b100 and should show 0b101");
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn all_histories_of_nine_steps_agree_with_the_definition() {
-        let (sizes, taken) = explore(World::new(true), 9).expect("each replica shows what it must");
+        let (sizes, taken) = explore(World::new(true), 9).expect("every replica matches the model");
         println!("new worlds by steps: {sizes:?}; steps taken: {taken}");
     }
 }

@@ -1,19 +1,18 @@
-//! Owns a small world of replicas and clients in which every write is an event that remembers the
-//! set of events its writer had seen. What a replica must show then follows from the definition: a
-//! version is visible if and only if it was received and no received version's past contains it.
-//! Does not choose what happens: `main.rs` does.
+//! A model of replicas and clients in which every write is an event with its causal past. A replica
+//! must show a version if and only if it has received that version, and no received version has it
+//! in its past. `main.rs` chooses the steps.
 
 use kvorum_vclock::{Causality, Context, Dot, Siblings, Timestamp};
 
 pub(crate) const REPLICAS: usize = 3;
 pub(crate) const CLIENTS: usize = 3;
-/// No replica restarts as often as this in one history.
+/// An upper bound on a replica's incarnations in one history.
 const TENURES: u64 = 8;
 
 /// A set of events, by number.
 type Set = u64;
 
-/// What can happen. Deleting writes a tombstone, which is a version like any other.
+/// An event in the model. A delete writes a tombstone, which is an ordinary version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Step {
     /// The client writes with the context of its latest get.
@@ -21,7 +20,7 @@ pub(crate) enum Step {
         client: usize,
         replica: usize,
     },
-    /// Somebody writes without any context.
+    /// A write without a context.
     BlindPut {
         replica: usize,
     },
@@ -39,8 +38,8 @@ pub(crate) enum Step {
         one: usize,
         other: usize,
     },
-    /// The replica loses everything since just before its last own write, and goes on: a new tenure
-    /// of it.
+    /// The replica reverts to its state before its own last write, and continues as a new
+    /// incarnation.
     Restart {
         replica: usize,
     },
@@ -63,7 +62,7 @@ struct Copy {
 struct Replica {
     actor: u64,
     copy: Copy,
-    /// What is on its disk if the last own write never got there.
+    /// The replica's state on disk if its own last write was not durable.
     before_last_write: Option<Copy>,
 }
 
@@ -78,7 +77,7 @@ pub(crate) struct World {
     events: Vec<Event>,
     replicas: [Replica; REPLICAS],
     clients: [Client; CLIENTS],
-    /// Whether a restarted replica goes on as a new actor.
+    /// Whether a restarted replica continues as a new actor.
     fresh_actors: bool,
 }
 
@@ -91,7 +90,7 @@ impl World {
         Self { events: Vec::new(), replicas, clients: Default::default(), fresh_actors }
     }
 
-    /// Every step that may change something now.
+    /// All steps that can change the state.
     pub(crate) fn steps(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         for replica in 0..REPLICAS {
@@ -106,7 +105,7 @@ impl World {
                 if self.clients[client].past != self.replicas[replica].copy.known {
                     steps.push(Step::Get { client, replica });
                 }
-                // Without a context a put is a blind one, whoever makes it.
+                // A put without a context is the same as `BlindPut`.
                 if self.clients[client].past != 0 {
                     steps.extend([Step::Put { client, replica }, Step::Delete { client, replica }]);
                 }
@@ -154,12 +153,12 @@ impl World {
             .copy
             .record
             .put(&client.context, dot, number)
-            .expect("an actor's clock passes all its dots");
+            .expect("an actor's clock is above all its dots");
         replica.copy.known |= client.past | 1 << number;
         self.events.push(Event { dot, past: client.past });
     }
 
-    /// Whether every replica shows, knows and compares as its history says.
+    /// Checks every replica's values, context and comparisons against its history.
     pub(crate) fn check(&self) -> Result<(), String> {
         for check in [Self::check_visible, Self::check_context] {
             for (number, replica) in self.replicas.iter().enumerate() {
@@ -179,7 +178,9 @@ impl World {
                 one.record.context().compare(&other.record.context()),
             ];
             if answers != [by_history; 2] {
-                return Err(format!("comparing says {answers:?}, histories say {by_history:?}"));
+                return Err(format!(
+                    "comparison gives {answers:?}, but the histories give {by_history:?}"
+                ));
             }
         }
         Ok(())
@@ -212,8 +213,8 @@ impl World {
         Ok(())
     }
 
-    /// What all worlds have in common that differ in the names of replicas and clients only, or in
-    /// the order of steps that do not touch each other, or in what is a tombstone.
+    /// A canonical key, equal for states that differ only in the names of replicas and clients, the
+    /// order of independent steps, or which versions are tombstones.
     pub(crate) fn key(&self) -> Vec<u8> {
         const ORDERS: [[u64; REPLICAS]; 6] =
             [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
@@ -287,7 +288,7 @@ impl<'a> Naming<'a> {
                 None => key.push(u8::MAX),
             }
         }
-        // Clients differ in nothing but what they have seen.
+        // Clients are interchangeable apart from their contexts.
         let mut clients: Vec<Vec<u8>> =
             world.clients.iter().map(|client| self.client(client)).collect();
         clients.sort_unstable();

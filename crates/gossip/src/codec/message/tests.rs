@@ -1,4 +1,4 @@
-//! Messages there and back, their bytes, and bytes that are no messages.
+//! Message round trips, the exact wire format, and malformed input.
 
 use super::*;
 use proptest::prelude::*;
@@ -90,7 +90,7 @@ fn a_message_comes_back() {
     other.deltas = vec![delta(record(), 3)];
     other.range = None;
     let decoded = Packet::decode(&bytes(&other)).unwrap();
-    assert_eq!(decoded, other, "a delta is what lies between its versions");
+    assert_eq!(decoded, other, "a delta covers only its version range");
     assert_ne!(decoded, message);
     assert!(!decoded.deltas[0].whole);
 }
@@ -142,7 +142,7 @@ fn entries_lie_within_their_delta() {
     }
     assert!(forged(0, 5, 5).is_ok());
     assert_eq!(forged(0, 6, 5), Err(DecodeError::VersionOutOfRange));
-    assert_eq!(forged(0, 4, 2), Err(DecodeError::VersionOutOfRange), "it ends before it begins");
+    assert_eq!(forged(0, 4, 2), Err(DecodeError::VersionOutOfRange), "`upto` is below `after`");
     assert_eq!(forged(MAX_SLOTS, 5, 5), Err(DecodeError::TooLong { limit: MAX_SLOTS }));
 }
 
@@ -160,7 +160,7 @@ fn a_delta_is_cut_in_the_order_of_versions() {
         let len = fit(&mut piece, 300).unwrap();
         assert_eq!(len, delta_len(&piece));
         assert!(len <= 300);
-        // Through its bytes, as it would travel.
+        // Round-trip through the wire format.
         let sent = Message { deltas: vec![piece], ..message() };
         let piece = Packet::decode(&bytes(&sent)).unwrap().deltas.remove(0);
         match &mut held {
@@ -184,7 +184,7 @@ proptest! {
         }
     }
 
-    /// Most of these are nearly messages.
+    /// Most of these inputs are almost valid messages.
     #[test]
     fn changed_bytes_are_a_message_or_an_error(
         at in any::<prop::sample::Index>(),

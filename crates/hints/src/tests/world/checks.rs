@@ -1,5 +1,5 @@
-//! What holds at every step: the rate, the sums, that something goes on, and that nothing is lost;
-//! and in the end, that nothing is left behind.
+//! Invariants checked at every step (rate, totals, progress, no loss), and at the end (all hints
+//! delivered).
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -9,7 +9,8 @@ use super::{Fate, World};
 use crate::Kind;
 
 impl World {
-    /// In any time up to now, no more was sent than the rate allows, a burst, and the last hint.
+    /// In every interval ending now, the bytes sent are at most the rate, plus a burst, plus the
+    /// last hint.
     pub(super) fn check_rate(&self) {
         let mut bytes = 0;
         let mut later = 0;
@@ -19,7 +20,7 @@ impl World {
             let span = self.now - *at + Duration::from_millis(100);
             let allowed =
                 u128::from(self.config.bytes_per_second) * span.as_nanos() / 1_000_000_000;
-            // `bytes` and the earliest of them, without the last.
+            // All bytes sent since `at`, except the last hint.
             let last = self.sent.last().map_or(0, |sent| sent.1);
             assert!(u128::from(bytes + later - last) <= allowed, "{bytes} bytes since {at:?}");
         }
@@ -39,8 +40,11 @@ impl World {
             );
         }
         for (target, (count, bytes, owed, oldest)) in &summaries {
-            let summary =
-                self.hints.summaries().find(|it| it.target == *target).expect("it has hints");
+            let summary = self
+                .hints
+                .summaries()
+                .find(|it| it.target == *target)
+                .expect("the target has hints");
             assert_eq!(summary.count, *count, "hints for {target}");
             assert!(summary.oldest.is_some_and(|it| it <= *oldest), "{summary:?} has {oldest:?}");
             if self.at_once {
@@ -49,13 +53,14 @@ impl World {
             let going_on = self.reads.iter().any(|read| read.0 == *target)
                 || self.flights.keys().any(|place| place.0 == *target)
                 || self.hints.next_timeout().is_some();
-            assert!(going_on || !self.up.contains(target), "nothing goes on for {target}");
+            assert!(going_on || !self.up.contains(target), "replay to {target} has stalled");
         }
         assert_eq!(self.hints.len(), self.rows.len() as u64);
         self.check_kept();
     }
 
-    /// What is neither stored nor held by its target is known to be missing, or was never promised.
+    /// Every accepted write is stored or delivered, unless it is best-effort and its partition is
+    /// dirty.
     pub(super) fn check_kept(&self) {
         let promised = |kind: Kind| {
             let of_kind = if kind == Kind::Owed { &self.owed } else { &self.spare };
@@ -70,11 +75,12 @@ impl World {
             let safe =
                 stored.get(&place).max(self.received.get(&place)).is_some_and(|it| *it >= version);
             let dirty = kind == Kind::Spare && self.dirty.contains(&(place.0, place.1));
-            assert!(safe || dirty, "version {version} of {place:?} is lost, which is {kind:?}");
+            assert!(safe || dirty, "version {version} of {place:?} is lost ({kind:?})");
         }
     }
 
-    /// Everybody is up and nothing fails any more: all is delivered, in so many rounds.
+    /// With all targets up and no more failures, all hints are delivered in a bounded number of
+    /// rounds.
     pub(in crate::tests) fn settle(&mut self, targets: u8) {
         (0..targets).for_each(|target| self.up(target));
         let mut rounds = 0;

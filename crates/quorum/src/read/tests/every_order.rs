@@ -1,4 +1,4 @@
-//! Every order of everything that can happen to a small read, step by step judged by the oracle.
+//! Checks every step of every event order of small reads against the oracle.
 
 use super::judge::{Call, judge};
 use super::*;
@@ -43,7 +43,7 @@ impl Walk<'_> {
         }
     }
 
-    /// The next hedge: it comes when there is somebody to ask, and not when there is nobody.
+    /// A late hedge fires if and only if a replica or fallback is left to contact.
     fn check_late(
         &mut self,
         read: &Read,
@@ -60,7 +60,7 @@ impl Walk<'_> {
         if due < DEADLINE {
             assert!(
                 after.next_timeout().unwrap() > due,
-                "the hedge does not come again at once: {history:?}"
+                "the hedge does not fire again immediately: {history:?}"
             );
             let asked = after.asked().iter().collect();
             history.push((None, effects));
@@ -77,20 +77,20 @@ impl Walk<'_> {
         let sloppy =
             !oracle::enough(self.case.sets, &facts.answered) && facts.done == [Outcome::Reached];
         assert_eq!(read.is_sloppy(), sloppy);
-        assert_eq!(facts.sent.len(), set(&facts.sent).len(), "nobody is asked twice");
-        assert_eq!(facts.covered.len(), set(&facts.covered).len(), "no place is covered twice");
+        assert_eq!(facts.sent.len(), set(&facts.sent).len(), "no replica is contacted twice");
+        assert_eq!(facts.covered.len(), set(&facts.covered).len(), "no slot gets two fallbacks");
     }
 
     fn check_time(&self, read: &Read, history: &[Step]) {
         let (mut late, mut effects) = (read.clone(), Vec::new());
         late.handle_timeout(START, &mut HedgeBudget::default(), &mut effects);
-        assert_eq!(effects, [], "too early for anything");
+        assert_eq!(effects, [], "no timer is due yet");
         late.handle_timeout(DEADLINE, &mut HedgeBudget::default(), &mut effects);
         judge(&self.case, history, &Call::Over, &effects);
         self.check_silence(&late);
     }
 
-    /// After the end nothing is emitted and nothing but the counts changes.
+    /// After the end, no effects are emitted and only the tallies change.
     fn check_silence(&self, read: &Read) {
         let (mut late, mut effects) = (read.clone(), Vec::new());
         assert_eq!(late.next_timeout(), None);
@@ -112,7 +112,7 @@ impl Walk<'_> {
     }
 }
 
-/// All needs, and all sets of up to `most_down` replicas that are down.
+/// Explores every quorum size, and every set of up to `most_down` down replicas.
 fn walk_all(n: usize, stand_ins: usize, hedges: usize, most_down: usize) -> u64 {
     let mut steps = 0;
     for need in 1..=n {
@@ -171,7 +171,7 @@ fn a_quorum_in_each_centre_and_two_layouts_are_judged_right() {
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

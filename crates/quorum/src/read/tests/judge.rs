@@ -1,19 +1,19 @@
-//! What every step of a read must have been, judged by its whole history.
+//! Checks each step of a read against its whole history.
 //!
-//! Of a single set it expects the exact effects, since a read asks by preference; where several
-//! places would serve as well, as in overlapping sets, it checks how many there are and that they
-//! serve.
+//! For a single set it expects the exact effects, since replicas are contacted in preference order.
+//! Where several choices are equally good, as with overlapping sets, it checks their number and
+//! that they suffice.
 
 use crate::oracle::{Case, Facts, Step, all, enough, fewest, without};
 use crate::{Effect, Input, Outcome};
 use std::vec::Vec;
 
-/// Why a read was called.
+/// The reason for a call to the read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Call {
-    /// It starts, or has an input.
+    /// The start, or an input.
     Heard(Option<Input>),
-    /// `late` has passed since these were asked.
+    /// `late` has elapsed since these replicas were contacted.
     Late(Vec<usize>),
     /// The deadline has passed.
     Over,
@@ -32,7 +32,7 @@ pub(super) fn stand_ins(effects: &[Effect]) -> Vec<usize> {
     effects.iter().filter_map(asked).collect()
 }
 
-/// The places by preference: those not down, then those that are, each in order.
+/// Sorts slots by preference: first those that are not down, each group in position order.
 fn preferred(case: &Case<'_>, places: &[usize]) -> Vec<usize> {
     let up = without(places, &[case.down]);
     all(&[&up, &without(places, &[&up])])
@@ -43,7 +43,7 @@ pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[E
     let (before, facts) = (Facts::after(case, history, None), Facts::after(case, history, input));
     let context = || std::format!("{case:?}, after {history:?}, at {call:?}: {effects:?}");
     if !facts.done.is_empty() {
-        return assert_eq!(effects, [], "it has ended, {}", context());
+        return assert_eq!(effects, [], "the read has ended, {}", context());
     }
     if *call == Call::Over {
         return assert_eq!(effects, [Effect::Done(Outcome::TimedOut)], "{}", context());
@@ -67,7 +67,7 @@ pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[E
     }
 
     let (covered, sent) = (stand_ins(effects), sends(effects));
-    assert_eq!(covered.len() + sent.len(), effects.len(), "nothing else, {}", context());
+    assert_eq!(covered.len() + sent.len(), effects.len(), "unexpected effects, {}", context());
     let down = without(case.down, &[&facts.answered, &facts.erred]);
     let missing = without(&all(&[&failed, &down]), &[&facts.covered, &has]);
     match call {
@@ -80,7 +80,7 @@ pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[E
         _ => judge_covered(case, &hopeful, &every, &missing, left, &covered),
     }
 
-    // Whom it asks may help, and is down only as a last resort.
+    // Every contacted replica is useful, and a down replica is contacted only as a last resort.
     let hopeful = all(&[&hopeful, &covered]);
     let taken = all(&[&facts.sent, &coming, &covered]);
     let candidates = without(&unsettled, &[&taken]);
@@ -88,14 +88,14 @@ pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[E
         assert!(candidates.contains(&replica), "{}", context());
         assert!(
             may_ask(case, &has, &hopeful, replica),
-            "{replica} was asked for nothing, {}",
+            "{replica} was contacted needlessly, {}",
             context()
         );
     }
     let in_flight = all(&[&coming, &covered, &facts.open()]);
     assert!(
         enough(case.sets, &all(&[&in_flight, &sent])),
-        "it waits for too little, {}",
+        "too few requests are in flight, {}",
         context()
     );
     let lost = matches!(
@@ -126,7 +126,8 @@ pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[E
     }
 }
 
-/// Whether any unmet set counts on the replica, and cannot do without those that are down if it is.
+/// Whether an unmet set contains the replica and, if it is down, cannot be met without down
+/// replicas.
 fn may_ask(case: &Case<'_>, has: &[usize], hopeful: &[usize], replica: usize) -> bool {
     case.sets.iter().any(|set| {
         let alone = [set.clone()].into();
@@ -137,7 +138,7 @@ fn may_ask(case: &Case<'_>, has: &[usize], hopeful: &[usize], replica: usize) ->
     })
 }
 
-/// Stand-ins are asked only when the others are not enough, and then as few as needed.
+/// Fallbacks are requested only when the replicas are not enough, and then as few as possible.
 fn judge_covered(
     case: &Case<'_>,
     hopeful: &[usize],
@@ -164,13 +165,18 @@ fn judge_covered(
             assert!(enough(case.sets, &all(&[every, covered])), "{}", context());
             if let [(members, _)] = &case.sets[..] {
                 let useful = missing.iter().filter(|place| members.contains(place)).count();
-                assert_eq!(covered.len(), left.min(useful), "all that there are, {}", context());
+                assert_eq!(
+                    covered.len(),
+                    left.min(useful),
+                    "all available fallbacks are used, {}",
+                    context()
+                );
             }
         }
     }
 }
 
-/// One more is asked: a replica if there is any, else a stand-in if somebody is late.
+/// A late hedge contacts one more replica, or a fallback if none is left and a replica is late.
 fn judge_late(
     case: &Case<'_>,
     facts: &Facts,

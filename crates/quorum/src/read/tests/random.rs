@@ -1,4 +1,4 @@
-//! Reads over random sets that overlap, with time passing, step by step judged by the oracle.
+//! Checks reads with random overlapping sets and timers against the oracle, step by step.
 
 use super::judge::{Call, judge, sends, stand_ins};
 use super::*;
@@ -62,7 +62,7 @@ proptest! {
         for replica in errors {
             read.handle(START, Input::Error { replica }, &mut effects);
         }
-        // As many hedges as the budget allows: at most one of them is paid for.
+        // The budget allows many hedges, but at most one is charged.
         let (mut budget, mut woken) = (HedgeBudget::new(0, 9), 0);
         while let Some(due) = read.next_timeout() {
             prop_assert!(due <= DEADLINE && woken < 40);

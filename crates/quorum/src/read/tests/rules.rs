@@ -1,4 +1,4 @@
-//! One example of each rule of a read without stand-ins.
+//! An example for each rule of a read without fallbacks.
 
 use super::*;
 
@@ -25,8 +25,7 @@ fn a_quorum_in_each_centre_asks_a_majority_of_each() {
     let (mut read, mut effects) = start_of(each, 6, &[], Some(EACH));
     assert_eq!(effects, sends([0, 2, 1, 3]));
     effects.clear();
-    // The replacement comes from the centre that lost one, and none is needed where all have
-    // answered.
+    // The replacement comes from the same data centre. A data centre that is satisfied needs none.
     read.handle(START, Input::Error { replica: 3 }, &mut effects);
     assert_eq!(effects, sends([5]));
     for replica in [0, 2] {
@@ -35,7 +34,7 @@ fn a_quorum_in_each_centre_asks_a_majority_of_each() {
     assert_eq!(
         read.next_timeout(),
         Some(DEADLINE),
-        "only replica 4 is left and its centre needs nobody"
+        "only replica 4 is left, and its data centre is satisfied"
     );
     for replica in [1, 5] {
         read.handle(START, Input::Answer { replica }, &mut effects);
@@ -89,19 +88,20 @@ fn hedges_come_one_at_a_time_and_are_counted_from_the_last() {
         &mut effects,
     );
     assert_eq!(effects, []);
-    // The caller was late by several hedges: still one, and the next a full wait later.
+    // The caller is several intervals late: only one hedge fires, and the next is a full interval
+    // later.
     let late = START + 5 * HEDGE;
     read.handle_timeout(late, &mut HedgeBudget::default(), &mut effects);
     read.handle_timeout(late, &mut HedgeBudget::default(), &mut effects);
     assert_eq!(effects, sends([1]));
     assert_eq!(read.next_timeout(), Some(late + HEDGE));
-    // A failure asks at once and leaves the timer alone.
+    // A failed replica is replaced immediately, without affecting the timer.
     read.handle(late, Input::Error { replica: 0 }, &mut effects);
     assert_eq!(effects, sends([1, 2]));
     assert_eq!(read.next_timeout(), Some(late + HEDGE));
     read.handle_timeout(late + HEDGE, &mut HedgeBudget::default(), &mut effects);
     assert_eq!(effects, sends([1, 2, 3]));
-    assert_eq!(read.next_timeout(), Some(DEADLINE), "nobody is left to ask");
+    assert_eq!(read.next_timeout(), Some(DEADLINE), "no replica is left to contact");
     read.handle_timeout(late + 2 * HEDGE, &mut HedgeBudget::default(), &mut effects);
     assert_eq!(effects, sends([1, 2, 3]));
 }
@@ -153,8 +153,8 @@ fn a_failure_in_a_set_that_is_met_is_not_replaced() {
 
 #[test]
 fn replicas_known_to_be_down_are_the_last_resort() {
-    // Two of five, the first two down: they are not asked as long as two others may answer, hedges
-    // included.
+    // Two of five, with the first two down. They are not contacted, even by hedges, while two
+    // others can respond.
     let (mut read, mut effects) = start_of(requirement(&of_first(5, 2)), 5, &[0, 1], Some(EACH));
     assert_eq!(effects, sends([2, 3]));
     effects.clear();
@@ -166,7 +166,7 @@ fn replicas_known_to_be_down_are_the_last_resort() {
     // Now only one other is left.
     read.handle(START, Input::Error { replica: 3 }, &mut effects);
     assert_eq!(effects, sends([4, 0]));
-    // And among those that are down, the next hedge may try the other one too.
+    // The next hedge may also try the other down replica.
     read.handle_timeout(START + 2 * HEDGE, &mut HedgeBudget::default(), &mut effects);
     assert_eq!(effects, sends([4, 0, 1]));
     read.handle(START, Input::Answer { replica: 1 }, &mut effects);
@@ -218,7 +218,7 @@ fn an_answer_after_an_error_counts_and_an_error_after_an_answer_does_not() {
     read.handle(START, Input::Error { replica: 0 }, &mut effects);
     read.handle(START, Input::Answer { replica: 0 }, &mut effects);
     assert_eq!((read.answered(), read.failed()), (set(&[0]), ReplicaSet::EMPTY));
-    assert_eq!(effects, sends([2]), "a repeated answer counts once");
+    assert_eq!(effects, sends([2]), "a repeated response counts once");
     read.handle(START, Input::Answer { replica: 1 }, &mut effects);
     assert_eq!(effects[1..], done(Outcome::Reached));
 }

@@ -1,11 +1,11 @@
-//! One example of each rule of stand-ins, and of early and late hedges.
+//! An example for each rule of fallbacks, and of early and late hedges.
 
 use super::*;
 
 const MS: Duration = Duration::from_millis(1);
 const EARLY_THEN_LATE: Hedge = Hedge { early: HEDGE, late: Duration::from_millis(50) };
 
-/// A read of "so many of so many" after its start.
+/// A started read that needs `need` of `n` replicas.
 struct Bench {
     read: Read,
     started: Vec<Effect>,
@@ -33,7 +33,7 @@ impl Bench {
         self.hear(Input::Answer { replica })
     }
 
-    /// Calls it when it wants to be called; when that was, and what it wanted.
+    /// Fires the next timeout, and returns its time and effects.
     fn wake(&mut self) -> (Duration, Vec<Effect>) {
         let (due, mut out) = (self.read.next_timeout().unwrap(), Vec::new());
         self.read.handle_timeout(due, &mut self.budget, &mut out);
@@ -50,8 +50,8 @@ fn stand_ins_wait_until_the_replicas_that_are_up_are_not_enough() {
     let mut bench = Bench::new(2, 4, &[1], 2, None);
     assert_eq!(bench.started, sends([0, 2]));
     assert_eq!(bench.error(0), sends([3]));
-    // Now only one of those that are up is left: the failed place is covered, the one down is not
-    // asked.
+    // Only one live replica is left. The failed slot gets a fallback, and the down replica is not
+    // contacted.
     assert_eq!(bench.error(2), covers([0]));
     assert_eq!(bench.answer(3), []);
     assert_eq!(bench.hear(Input::StoodIn { replica: 0 }), done(Outcome::Reached));
@@ -69,8 +69,7 @@ fn places_that_are_down_from_the_start_are_covered_at_the_start() {
 fn replicas_that_are_down_are_asked_when_the_stand_ins_are_not_enough() {
     let mut bench = Bench::new(3, 4, &[0, 1, 3], 1, None);
     assert_eq!(bench.started, [covers([0]), sends([2, 1])].concat());
-    // The failed stand-in is replaced by the last of those that are down, and then by the replica
-    // itself.
+    // When the fallback fails, the down replica itself is tried, and then the last down replica.
     assert_eq!(bench.hear(Input::NoStandIn { replica: 0 }), sends([0]));
     assert_eq!(bench.error(1), sends([3]));
     assert_eq!(bench.error(0), done(Outcome::Impossible));
@@ -89,8 +88,8 @@ fn a_failed_place_is_covered_before_one_that_is_down_and_can_still_be_asked() {
 
 #[test]
 fn the_last_stand_in_goes_where_nobody_can_be_asked_instead() {
-    // Both sets lose place 0 for good. One has a replica that is down, the other only one that
-    // failed.
+    // Both sets lose slot 0 permanently. One has a down replica to try, the other only a failed
+    // one.
     let sets: Sets = vec![(vec![0, 1, 2], 2), (vec![0, 3, 4], 2)];
     let (mut read, mut all) = start(&Case { sets: &sets, n: 5, down: &[2], stand_ins: 2 }, None);
     for input in [Input::Error { replica: 4 }, Input::Error { replica: 0 }] {
@@ -116,16 +115,15 @@ fn a_silent_replica_is_covered_only_when_it_is_late_and_nobody_else_is_left() {
     let mut bench = Bench::new(1, 3, &[2], 1, Some(EARLY_THEN_LATE));
     assert_eq!(bench.started, sends([0]));
     assert_eq!(bench.wake(), (10 * MS, sends([1])));
-    // The one that is down has been missed by nothing so long, and is covered before the silent
-    // ones.
+    // The down replica gets a fallback before the unresponsive ones do.
     assert_eq!(bench.wake(), (60 * MS, covers([2])));
-    assert_eq!(bench.wake().1, done(Outcome::TimedOut), "no stand-in is left");
+    assert_eq!(bench.wake().1, done(Outcome::TimedOut), "no fallback is left");
 
     let mut bench = Bench::new(1, 2, &[], 2, Some(EARLY_THEN_LATE));
     assert_eq!(bench.wake(), (10 * MS, sends([1])));
     assert_eq!(bench.wake(), (60 * MS, covers([0])));
     assert_eq!(bench.wake(), (110 * MS, covers([1])));
-    assert_eq!(bench.error(0), [], "its stand-in is at it");
+    assert_eq!(bench.error(0), [], "a fallback request is outstanding");
     assert_eq!(bench.hear(Input::NoStandIn { replica: 0 }), []);
     assert_eq!(bench.hear(Input::StoodIn { replica: 1 }), done(Outcome::Reached));
 }
@@ -135,7 +133,7 @@ fn a_replacement_is_given_its_own_time_before_it_is_covered() {
     let mut bench = Bench::new(2, 3, &[], 1, Some(EARLY_THEN_LATE));
     bench.answer(0);
     assert_eq!(bench.error(1), sends([2]));
-    assert_eq!(bench.wake(), (50 * MS, vec![]), "replica 2 was asked after the read began");
+    assert_eq!(bench.wake(), (50 * MS, vec![]), "replica 2 was contacted after the read started");
     assert_eq!(bench.wake(), (100 * MS, covers([1])));
 }
 
@@ -143,7 +141,7 @@ fn a_replacement_is_given_its_own_time_before_it_is_covered() {
 fn an_early_hedge_is_paid_for_and_a_late_one_is_free() {
     let mut bench = Bench::new(1, 4, &[], 0, Some(EARLY_THEN_LATE));
     assert_eq!(bench.wake(), (10 * MS, sends([1])));
-    assert!(!bench.budget.take(), "it was paid for");
+    assert!(!bench.budget.take(), "the hedge was charged");
     assert_eq!(bench.wake(), (60 * MS, sends([2])));
     assert_eq!(bench.wake(), (110 * MS, sends([3])));
     assert_eq!(bench.wake().1, done(Outcome::TimedOut));
@@ -156,7 +154,7 @@ fn an_early_hedge_the_budget_refuses_waits_until_it_is_late() {
     assert!(bench.budget.take());
     assert_eq!(bench.wake(), (10 * MS, vec![]));
     bench.budget = HedgeBudget::default();
-    assert_eq!(bench.wake(), (50 * MS, sends([1])), "it asks the budget once");
+    assert_eq!(bench.wake(), (50 * MS, sends([1])), "the budget is consulted only once");
     assert_eq!(bench.wake(), (100 * MS, sends([2])));
 }
 
@@ -165,7 +163,7 @@ fn a_late_wait_shorter_than_the_early_one_leaves_no_early_hedge() {
     let mut bench = Bench::new(1, 3, &[], 0, Some(Hedge { early: 20 * MS, late: HEDGE }));
     assert_eq!(bench.wake(), (10 * MS, sends([1])));
     assert_eq!(bench.wake(), (20 * MS, sends([2])));
-    assert!(bench.budget.take(), "nothing was paid");
+    assert!(bench.budget.take(), "no hedge was charged");
 }
 
 #[test]
@@ -177,7 +175,7 @@ fn a_caller_that_comes_when_it_is_late_already_pays_nothing() {
     assert_eq!(
         bench.read.next_timeout(),
         Some(START + 100 * MS),
-        "and there is no early hedge after it"
+        "no early hedge follows a late one"
     );
 }
 
@@ -198,7 +196,7 @@ fn a_replica_asked_for_a_failure_is_no_hedge() {
 
 #[test]
 fn a_down_replica_outside_the_operation_is_never_covered() {
-    // The requirement names replica 2, which is none of this operation.
+    // The requirement names replica 2, which is not part of this operation.
     let sets = of_first(3, 1);
     let replicas = ReplicaSet::first(2);
     let config = config(&Case { sets: &sets, n: 3, down: &[2], stand_ins: 9 }, Some(EACH));

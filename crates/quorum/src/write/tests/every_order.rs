@@ -1,17 +1,17 @@
-//! Every order of everything that can happen to a small write, step by step judged by the oracle.
+//! Checks every step of every event order of small writes against the oracle.
 
 use super::judge::{Hour, judge, judge_start};
 use super::*;
 use crate::oracle::{Case, Facts, Step, of_first, subsets};
 use std::vec::Vec;
 
-/// What may be said next, given what is known.
+/// Generates the possible next inputs.
 type Next = fn(&Case<'_>, &Facts) -> Vec<Input>;
 
 pub(super) struct Walk<'a> {
     pub(super) case: Case<'a>,
     pub(super) next: Next,
-    /// Whether `cover_after` passes between any two events too.
+    /// Whether to also let `cover_after` elapse between any two events.
     pub(super) covering: bool,
     pub(super) steps: u64,
 }
@@ -40,7 +40,7 @@ impl Walk<'_> {
             assert_eq!(
                 due == COVER,
                 !effects.is_empty(),
-                "woken for nothing, or not at all: {history:?}"
+                "spurious or missing timeout: {history:?}"
             );
             history.push((None, effects));
             self.step(&after, history, Hour::Covering, left);
@@ -57,7 +57,7 @@ impl Walk<'_> {
         }
     }
 
-    /// What the write says of itself.
+    /// Checks the write's accessors.
     fn check_view(&self, write: &Write, facts: &Facts) {
         let failed =
             oracle::without(&oracle::all(&[self.case.down, &facts.erred]), &[&facts.answered]);
@@ -74,11 +74,12 @@ impl Walk<'_> {
         assert_eq!((write.is_settled(), write.is_unsent()), (settled, unsent));
     }
 
-    /// The clock at this point: nothing too early, the end at the deadline, hints when it settles.
+    /// Checks the timers: no early effects, a timeout at the deadline, and hints when the write
+    /// settles.
     fn check_time(&self, write: &Write, history: &[Step], hour: Hour, facts: &Facts) {
         let (mut late, mut effects) = (write.clone(), Vec::new());
         late.handle_timeout(if hour == Hour::Early { EARLY } else { COVER }, &mut effects);
-        assert_eq!(effects, [], "too early for anything, {history:?}");
+        assert_eq!(effects, [], "no timer is due yet, {history:?}");
         let due = if facts.done.is_empty() { DEADLINE } else { COVER + SETTLE };
         if write.next_timeout().is_some() {
             late.handle_timeout(due, &mut effects);
@@ -91,13 +92,12 @@ impl Walk<'_> {
             late.handle(DEADLINE, Input::Error { replica }, &mut effects);
             late.handle(DEADLINE, Input::Answer { replica }, &mut effects);
         }
-        assert_eq!(effects, [], "a settled write is silent, {history:?}");
+        assert_eq!(effects, [], "a settled write emits no effects, {history:?}");
         assert_eq!(late.answered(), ReplicaSet::first(self.case.n));
     }
 }
 
-/// Each replica answers or fails, and each stand-in does it or fails, at most once. A replica that
-/// was never sent to says nothing.
+/// Each contacted replica and each fallback succeeds or fails at most once.
 fn once(_: &Case<'_>, facts: &Facts) -> Vec<Input> {
     let replicas = facts
         .open()
@@ -107,7 +107,7 @@ fn once(_: &Case<'_>, facts: &Facts) -> Vec<Input> {
     replicas.chain(facts.pending.iter().flat_map(stand_in)).collect()
 }
 
-/// Anything may be said, again and to the contrary.
+/// Any input, including duplicates and contradictions.
 fn anything(case: &Case<'_>, _: &Facts) -> Vec<Input> {
     let each = |replica| {
         let answers = [Input::Answer { replica }, Input::StoodIn { replica }];
@@ -181,7 +181,7 @@ fn a_quorum_in_each_centre_and_two_layouts_are_judged_right() {
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

@@ -1,16 +1,16 @@
-//! What every step of a write must have been, judged by its whole history.
+//! Checks each step of a write against its whole history.
 //!
-//! Where the rules leave no choice it expects the exact effects; where several places would serve
-//! as well, as in overlapping sets, it checks how many there are and that they serve.
+//! Where the rules leave no choice, it expects the exact effects. Where several choices are equally
+//! good, as with overlapping sets, it checks their number and that they suffice.
 
 use crate::oracle::{Case, Facts, Step, all, enough, fewest, without};
 use crate::{Effect, Input, Outcome};
 use std::vec::Vec;
 
-/// What the clock said at the step.
+/// The timer phase at a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Hour {
-    /// Silence is still to be borne.
+    /// Before `cover_after`.
     Early,
     /// `cover_after` has passed.
     Covering,
@@ -36,17 +36,17 @@ fn sends(effects: &[Effect]) -> Vec<usize> {
     )
 }
 
-/// The first step: everything is sent, or nothing.
+/// Checks the first step, which sends all requests or none.
 pub(super) fn judge_start(case: &Case<'_>, effects: &[Effect]) {
     let up = without(&(0..case.n).collect::<Vec<_>>(), &[case.down]);
     let needed = fewest(case.sets, &up, case.down, case.stand_ins);
     let greedy = case.sets.len() > 2;
     if effects == [Effect::Done(Outcome::Impossible)] {
-        assert!(needed.is_none() || greedy, "{case:?} was refused");
+        assert!(needed.is_none() || greedy, "{case:?} was rejected");
         return;
     }
     let covered = stand_ins(effects);
-    let needed = needed.expect("an impossible write is refused");
+    let needed = needed.expect("an impossible write is rejected");
     assert!(
         if greedy { covered.len() >= needed } else { covered.len() == needed },
         "{case:?}: {effects:?}"
@@ -61,7 +61,7 @@ pub(super) fn judge_start(case: &Case<'_>, effects: &[Effect]) {
     assert_eq!(effects, expected.collect::<Vec<_>>(), "{case:?}");
 }
 
-/// Any later step.
+/// Checks any later step.
 pub(super) fn judge(
     case: &Case<'_>,
     history: &[Step],
@@ -88,7 +88,8 @@ pub(super) fn judge(
     let missing = without(&(0..case.n).collect::<Vec<_>>(), &[&has, &facts.hinted]);
     let pending = all(&[&facts.pending, &covered]);
     let given_up = match outcome {
-        // A write that reaches its end at this step settles later; one that had, now.
+        // A write that succeeds in this step settles later; one that succeeded earlier may settle
+        // now.
         None => failed,
         Some(Outcome::Reached) if hour != Hour::Over || ended.is_some() => failed,
         Some(_) => (0..case.n).collect(),
@@ -101,13 +102,14 @@ pub(super) fn judge(
     let mut expected: Vec<Effect> =
         covered.iter().map(|&replica| Effect::StandIn { replica }).collect();
     expected.extend(ended.map(Effect::Done));
-    // A write that was never sent hints nobody.
+    // A write that was never sent requests no hints.
     let unsent = facts.sent.is_empty() && facts.covered.is_empty();
     expected.extend(hinted.filter(|_| !unsent).map(|replica| Effect::Hint { replica }));
     assert_eq!(effects, expected, "{}", context());
 }
 
-/// A write that goes on, or cannot: its outcome, and the places it was right to cover.
+/// Checks the fallbacks of a write that has not yet succeeded. Returns its outcome and the slots
+/// that get fallbacks.
 fn judge_covering(
     case: &Case<'_>,
     facts: &Facts,
@@ -134,11 +136,11 @@ fn judge_covering(
     );
     judge_stand_ins(case, &all(&[&certain, &open]), &candidates, &dead, left);
     if let [(members, need)] = &case.sets[..] {
-        // Those not hinted yet first, and of equals the lowest.
+        // Replicas without a hint come first, then the lowest position.
         let fresh = without(&candidates, &[&facts.hinted]);
         let order = within(&all(&[&fresh, &without(&candidates, &[&fresh])]), members);
         assert!(dead.iter().all(|place| order[..needed].contains(place)), "{dead:?} of {order:?}");
-        // Silent ones fill what is left of the need.
+        // Unresponsive replicas make up the remainder.
         let certain = all(&[&certain, &dead]);
         let lacking =
             need.saturating_sub(members.iter().filter(|place| certain.contains(place)).count());
@@ -164,12 +166,13 @@ fn judge_covering(
     (None, covered)
 }
 
-/// Only these count in a single set.
+/// The slots that are members of a set.
 fn within(places: &[usize], members: &[usize]) -> Vec<usize> {
     places.iter().copied().filter(|place| members.contains(place)).collect()
 }
 
-/// The covered places are candidates, not more than there are stand-ins, and serve.
+/// Checks that the chosen slots are candidates, do not exceed the available fallbacks, and meet the
+/// requirement.
 fn judge_stand_ins(
     case: &Case<'_>,
     has: &[usize],

@@ -1,11 +1,11 @@
-//! Writes over random sets that overlap, with time passing, step by step judged by the oracle.
+//! Checks writes with random overlapping sets and timers against the oracle, step by step.
 
 use super::judge::{Hour, judge, judge_start, stand_ins};
 use super::*;
 use crate::oracle::Step;
 use proptest::prelude::*;
 
-/// What the clock says to this write.
+/// The write's timer phase at `now`.
 fn hour(now: Duration, reached_at: Option<Duration>) -> Hour {
     let over = reached_at.map_or(DEADLINE, |at| (at + SETTLE).min(DEADLINE));
     if now >= over {
@@ -35,13 +35,13 @@ proptest! {
         let (mut now, mut reached_at) = (START, None);
         for (wait, input) in events {
             let next = now + Duration::from_millis(wait);
-            // A punctual caller looks at its timers, the other one only at its mail.
+            // A punctual caller fires timers; the other kind only delivers messages.
             while let Some(due) = write.next_timeout().filter(|&due| punctual && due <= next) {
                 now = now.max(due);
                 let mut effects = Vec::new();
                 write.handle_timeout(now, &mut effects);
                 judge(&case, &history, None, hour(now, reached_at), &effects);
-                prop_assert!(!effects.is_empty(), "woken for nothing at {now:?} after {history:?}");
+                prop_assert!(!effects.is_empty(), "spurious timeout at {now:?} after {history:?}");
                 history.push((None, effects));
             }
             now = next;

@@ -14,7 +14,7 @@ const REACHED: Effect = Effect::Done(Outcome::Reached);
 const IMPOSSIBLE: Effect = Effect::Done(Outcome::Impossible);
 const TIMED_OUT: Effect = Effect::Done(Outcome::TimedOut);
 
-/// A write of "so many of so many" after its start.
+/// A started write that needs `need` of `n` replicas.
 struct Bench {
     write: Write,
     started: Vec<Effect>,
@@ -132,7 +132,8 @@ fn a_write_of_stand_ins_alone_has_been_sent() {
 
 #[test]
 fn a_place_that_serves_two_sets_is_covered_first() {
-    // Places are moving from {0, 1, 3} to {1, 2, 3}; one stand-in for 1 is enough, for 0 it is not.
+    // Replicas are moving from {0, 1, 3} to {1, 2, 3}. One fallback suffices in slot 1, but not in
+    // slot 0.
     let sets: Sets = vec![(vec![0, 1, 3], 2), (vec![1, 2, 3], 2)];
     let (_, effects) = start(&Case { sets: &sets, n: 4, down: &[0, 1, 2], stand_ins: 1 });
     assert_eq!(effects, [sends([3]), vec![Effect::StandIn { replica: 1 }], hints([0, 2])].concat());
@@ -143,7 +144,8 @@ fn a_failure_that_the_write_can_bear_is_hinted_at_once() {
     let mut bench = Bench::new(2, 3, &[], 3);
     assert_eq!(bench.error(0), hints([0]));
     assert_eq!(bench.error(0), [], "and only once");
-    // The next one it cannot bear: the one that is not hinted yet is covered, and not hinted.
+    // A second failure needs a fallback. It goes to the replica without a hint, which then gets
+    // none.
     assert_eq!(bench.error(2), [Effect::StandIn { replica: 2 }]);
     assert_eq!(bench.stood_in(2), []);
     assert_eq!(bench.answer(1), [REACHED]);
@@ -156,7 +158,7 @@ fn a_stand_in_that_fails_is_hinted_for_and_the_next_place_is_covered() {
     let mut bench = Bench::new(2, 3, &[0, 1], 2);
     assert_eq!(bench.started[1..], [Effect::StandIn { replica: 0 }, Effect::Hint { replica: 1 }]);
     assert_eq!(bench.no_stand_in(0), [Effect::StandIn { replica: 1 }, Effect::Hint { replica: 0 }]);
-    // No stand-in is left now.
+    // No fallback is left.
     assert_eq!(bench.no_stand_in(1), [IMPOSSIBLE, Effect::Hint { replica: 2 }]);
     assert!(bench.write.is_settled());
 }
@@ -173,7 +175,7 @@ fn a_replica_and_its_stand_in_count_once() {
     let mut bench = Bench::new(3, 3, &[0], 1);
     assert_eq!([bench.stood_in(0), bench.answer(0), bench.answer(1)].concat(), []);
     assert_eq!(bench.answer(2), [REACHED]);
-    assert!(!bench.write.is_sloppy(), "the true answers alone were enough");
+    assert!(!bench.write.is_sloppy(), "the replicas' own acknowledgements were enough");
 }
 
 #[test]
@@ -201,7 +203,7 @@ fn a_silent_place_whose_stand_in_fails_late_gives_way_to_the_next_silent_one() {
     assert_eq!(
         bench.hear(COVER, Input::NoStandIn { replica: 1 }),
         [],
-        "the replicas themselves may still answer"
+        "the replicas themselves may still respond"
     );
     assert_eq!(bench.hear(COVER, Input::Answer { replica: 1 }), [REACHED]);
 }
@@ -230,7 +232,7 @@ fn a_silent_replica_is_waited_for_after_the_end_and_then_hinted() {
     assert_eq!(bench.timeout(EARLY + SETTLE), hints([3]));
     assert!(bench.write.is_settled() && bench.write.next_timeout().is_none());
     assert_eq!(bench.answer(3), []);
-    assert_eq!(bench.write.answered(), set(&[0, 2, 3]), "the truth arrived late");
+    assert_eq!(bench.write.answered(), set(&[0, 2, 3]), "the late acknowledgement is recorded");
 }
 
 #[test]
@@ -259,12 +261,16 @@ fn a_stand_in_that_is_still_silent_when_the_write_settles_is_hinted_for() {
     let mut bench = Bench::new(2, 4, &[], 2);
     bench.answer(3);
     assert_eq!(bench.timeout(COVER), [Effect::StandIn { replica: 0 }]);
-    assert_eq!(bench.hear(COVER, Input::Error { replica: 0 }), [], "its stand-in is at it");
+    assert_eq!(
+        bench.hear(COVER, Input::Error { replica: 0 }),
+        [],
+        "a fallback request is outstanding"
+    );
     assert_eq!(bench.hear(COVER, Input::Answer { replica: 1 }), [REACHED]);
     assert_eq!(bench.timeout(COVER + SETTLE), hints([0, 2]));
     assert_eq!(bench.hear(COVER + SETTLE, Input::StoodIn { replica: 0 }), []);
     assert_eq!(bench.write.stood_in(), set(&[0]));
-    assert!(!bench.write.is_sloppy(), "it was not when it was reached");
+    assert!(!bench.write.is_sloppy(), "the quorum was strict when it was reached");
 }
 
 #[test]
@@ -285,7 +291,7 @@ fn a_write_that_times_out_after_it_was_sent_hints_everyone_without_it() {
     let mut bench = Bench::new(4, 5, &[0, 4], 1);
     assert_eq!(bench.started[3..], [Effect::StandIn { replica: 0 }, Effect::Hint { replica: 4 }]);
     bench.answer(1);
-    assert_eq!(bench.timeout(COVER), [], "no stand-in is left");
+    assert_eq!(bench.timeout(COVER), [], "no fallback is left");
     assert_eq!(bench.timeout(DEADLINE), [vec![TIMED_OUT], hints([0, 2, 3])].concat());
     assert!(bench.write.is_settled());
 }
@@ -335,16 +341,16 @@ fn waits_of_zero_cover_and_settle_at_once() {
 #[test]
 fn an_answer_that_is_withdrawn_counts_when_it_comes_again() {
     let mut bench = Bench::new(2, 3, &[], 0);
-    assert!(!bench.write.withdraw(0), "it has not answered");
+    assert!(!bench.write.withdraw(0), "the replica has not acknowledged");
     assert_eq!(bench.answer(0), []);
     assert!(bench.write.withdraw(0) && !bench.write.withdraw(0));
     assert!(bench.write.open().contains(0));
     assert_eq!(bench.answer(1), []);
     assert_eq!(bench.answer(0), [REACHED]);
     let before = bench.write.clone();
-    assert!(!bench.write.withdraw(1), "what is done is done");
+    assert!(!bench.write.withdraw(1), "a finished write is unaffected");
     assert_eq!(bench.write, before);
-    // Nobody is left to be waited for.
+    // After the withdrawal, a failure makes the write impossible.
     let mut bench = Bench::new(2, 2, &[], 0);
     bench.answer(0);
     bench.write.withdraw(0);

@@ -1,4 +1,4 @@
-//! The bytes of records, owned and viewed.
+//! Encoding, decoding and zero-copy views of records.
 
 use super::*;
 
@@ -17,7 +17,7 @@ proptest! {
         for end in 0..bytes.len() {
             prop_assert!(
                 Siblings::<u64, &[u8]>::decode(&bytes[..end]).is_err(),
-                "a part of an encoding is not one"
+                "a truncated encoding is rejected"
             );
         }
     }
@@ -40,7 +40,7 @@ proptest! {
         prop_assert_eq!(view.as_bytes(), bytes.as_slice());
     }
 
-    /// Values are bytes of any content, and times of any size.
+    /// Values may be any bytes, and timestamps any size.
     #[test]
     fn extreme_dots_and_values_round_trip(
         actor: u64,

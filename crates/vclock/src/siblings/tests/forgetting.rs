@@ -1,12 +1,11 @@
-//! What is forgotten below a stable time stays forgotten, and nothing that was overwritten or
-//! deleted returns.
+//! Garbage collection below a stable time never resurrects overwritten or deleted values.
 
 use super::histories::steps;
 use super::oracle::{Step, World};
 use super::*;
 
-/// A stable value is overwritten. All replicas hold the value, so it is old knowledge; that it is
-/// gone is new.
+/// A stable value is overwritten. All replicas have the value, but not yet the fact that it is
+/// superseded.
 #[test]
 fn a_discard_stays_until_the_write_that_raised_it_is_stable() {
     let mut other = Siblings::new();
@@ -18,7 +17,7 @@ fn a_discard_stays_until_the_write_that_raised_it_is_stable() {
     assert_eq!(
         record.forget(stable, |_, _| false),
         0,
-        "the discard is at the stable time, its writer is not"
+        "the discard timestamp is stable, but the write that raised it is not"
     );
     other.merge(&record);
     assert_eq!(alive(&other), ["new"]);
@@ -29,13 +28,13 @@ fn a_discard_stays_until_the_write_that_raised_it_is_stable() {
         assert_eq!(
             record.context().iter().collect::<Vec<_>>(),
             [(&"b", t(2))],
-            "contexts get shorter with it"
+            "the context shrinks too"
         );
     }
     assert_eq!(record, other);
 }
 
-/// Why a context has no such method: what it covers may be stable and alive.
+/// Why contexts have no `forget`: a covered version may be both stable and live.
 #[test]
 fn a_context_without_its_stable_entries_would_leave_the_value_standing() {
     let mut record = Siblings::new();
@@ -72,9 +71,8 @@ fn steps_that_forget() -> impl Strategy<Value = Step> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
-    /// Replicas forget at different times, with whatever time is stable by then: each still shows
-    /// exactly the writes it received that no received write had seen, but for tombstones at or
-    /// below the stable time.
+    /// Replicas collect garbage at different times, each with the current stable time. Each still
+    /// shows exactly the maximal writes that it has received, apart from stable tombstones.
     #[test]
     fn what_is_stable_is_forgotten_without_harm(
         steps in prop::collection::vec(steps_that_forget(), 0..80),
@@ -96,7 +94,7 @@ proptest! {
         record in records(),
         stable in 0_u64..12,
     ) {
-        // Even times play the tombstones.
+        // Even times serve as tombstones.
         let absent = |dot: &Dot<u64>| dot.time <= t(stable) && dot.time.to_bits().is_multiple_of(2);
         let mut forgotten = record.clone();
         let count = forgotten.forget(t(stable), |dot, _| dot.time.to_bits().is_multiple_of(2));
@@ -112,8 +110,8 @@ proptest! {
     }
 }
 
-/// The check is able to fail: this is what forgetting did when it looked at the discard's own time
-/// alone.
+/// The oracle can fail: it catches an earlier bug, in which `forget` considered only the discard
+/// timestamp itself.
 #[test]
 fn the_oracle_complains_when_a_discard_is_forgotten_too_early() {
     let history = |too_early: bool| {

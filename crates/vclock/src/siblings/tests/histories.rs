@@ -1,4 +1,4 @@
-//! Random histories, held against the oracle.
+//! Random histories, checked against the oracle.
 
 use super::oracle::{Step, World};
 use super::*;
@@ -28,8 +28,8 @@ fn the_oracle_complains_when_the_prefix_rule_is_broken() {
     assert!(history(false).is_err());
 }
 
-/// What replicas and clients can do without forgetting anything: reads, writes, messages that are
-/// late, lost or doubled, and restarts.
+/// Steps without garbage collection: reads, writes, restarts, and delayed, lost or duplicated
+/// messages.
 pub(super) fn steps() -> impl Strategy<Value = Step> {
     let n = || 0_usize..3;
     let m = || 0_usize..64;
@@ -58,7 +58,7 @@ proptest! {
             world.step(step);
             prop_assert_eq!(world.check_all(), Ok::<(), String>(()));
         }
-        // Everything that was ever sent, merged in any order, is one and the same record.
+        // Merging all states in any order yields the same record.
         let states: Vec<_> = world.replicas.iter().chain(&world.messages).cloned().collect();
         let mut forward = states[0].clone();
         states.iter().for_each(|state| forward.absorb(state));

@@ -1,4 +1,4 @@
-//! The laws of merging and comparing, held against the plainest form of a record.
+//! The laws of merging and comparing, checked against the naive model.
 
 use super::*;
 use crate::Causality;
@@ -52,7 +52,7 @@ proptest! {
         prop_assert_eq!(merged(&a, &b).context(), both, "merging sees what either side has seen");
     }
 
-    /// The law that `compare` is documented by.
+    /// The law stated in the documentation of `compare`.
     #[test]
     fn comparing_is_the_order_of_merging(a in records(), b in records(), c in records()) {
         for (a, b) in
@@ -70,8 +70,8 @@ proptest! {
         }
     }
 
-    /// Whatever the record holds, the new value stands, and of the old ones exactly those that the
-    /// context does not cover.
+    /// After a write, the record has the new value and exactly the old values that the context does
+    /// not cover.
     #[test]
     fn an_update_dominates_its_context(record in records(), seen in records(), actor in 0_u64..6) {
         let context = seen.context();
@@ -89,7 +89,7 @@ proptest! {
             "the context, and the new dot"
         );
         prop_assert_eq!(record.compare(&updated), Causality::Before);
-        // What the context covers stays out, wherever it comes from.
+        // Covered versions cannot be merged back in.
         let mut later = updated.clone();
         later.merge(&seen);
         later.merge(&record);

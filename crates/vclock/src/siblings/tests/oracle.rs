@@ -1,6 +1,6 @@
-//! Owns a small world of replicas and clients that writes down its whole history: every write is an
-//! event with the set of events its writer had seen. What a record should hold then follows from
-//! the definition alone. Does not choose what happens: the tests do.
+//! A model of replicas and clients that records its whole history. Every write is an event with its
+//! causal past, so the expected contents of a record follow from the definition. The tests choose
+//! the steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::format;
@@ -33,15 +33,15 @@ pub(super) struct Client {
     past: BTreeSet<usize>,
 }
 
-/// What can happen. Indices are taken modulo what there is.
+/// An event in the model. Indices wrap around.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
-    /// The client adds what the replica shows to what it has seen.
+    /// The client merges the replica's context into its own.
     Read {
         client: usize,
         replica: usize,
     },
-    /// The client forgets what it has seen, so that its next write is blind.
+    /// The client drops its context, so that its next write is blind.
     Forget {
         client: usize,
     },
@@ -53,22 +53,22 @@ pub(super) enum Step {
         gap: u64,
         tombstone: bool,
     },
-    /// The replica's state leaves as a message.
+    /// The replica sends its state as a message.
     Send {
         replica: usize,
     },
-    /// A message arrives: late, again or never.
+    /// A message arrives, possibly late or repeatedly.
     Deliver {
         message: usize,
         replica: usize,
     },
-    /// The replica falls back to the state in a message and goes on, as a new actor if `fresh`.
+    /// The replica reverts to the state in a message, and continues as a new actor if `fresh`.
     Restart {
         message: usize,
         replica: usize,
         fresh: bool,
     },
-    /// Two replicas send each other all they have.
+    /// Two replicas merge each other's state.
     Exchange {
         one: usize,
         other: usize,
@@ -81,12 +81,11 @@ pub(super) enum Step {
         client: usize,
         keep: usize,
     },
-    /// The stable time goes up as far as what all replicas have received allows, but not past
-    /// `up_to`.
+    /// The stable time advances as far as all replicas have received, but not past `up_to`.
     Settle {
         up_to: u64,
     },
-    /// The replica forgets what is stable.
+    /// The replica collects garbage up to the stable time.
     ForgetStable {
         replica: usize,
     },
@@ -145,7 +144,7 @@ impl World {
                 replica
                     .record
                     .put(&client.context, dot, number)
-                    .expect("an actor's clock passes all its dots");
+                    .expect("an actor's clock is above all its dots");
                 replica.known.extend(&client.past);
                 replica.known.insert(number);
                 self.events.push(Event { dot, tombstone, past: client.past.clone() });
@@ -196,8 +195,8 @@ impl World {
             }
             Step::Restart { message, replica, fresh } => {
                 let count = self.replicas.len();
-                // A copy that was away while the stable time went past it pulls before it serves:
-                // that is another step.
+                // A copy that is missing stable writes must resync before it serves, so skip it
+                // here.
                 if let Some(message) =
                     self.message(message).filter(|message| self.has_all_stable(message))
                 {
@@ -213,9 +212,9 @@ impl World {
         }
     }
 
-    /// Whether the replica holds what its history says: alive are exactly the writes that no other
-    /// known write has seen, but for stable tombstones, and the context covers exactly the known
-    /// writes, but for what is stable.
+    /// Checks a replica against its history. The live values are exactly the maximal known writes,
+    /// apart from stable tombstones. The context covers exactly the known writes, apart from stable
+    /// ones.
     pub(super) fn check(&self, replica: &Replica) -> Result<(), String> {
         let present = |numbers: BTreeSet<usize>| -> BTreeSet<usize> {
             numbers
@@ -225,7 +224,9 @@ impl World {
         };
         let (alive, maximal) = (present(self.alive(replica)?), present(self.maximal(replica)));
         if alive != maximal {
-            return Err(format!("alive are {alive:?}, should be {maximal:?}, in {self:#?}"));
+            return Err(format!(
+                "the live events are {alive:?}, should be {maximal:?}, in {self:#?}"
+            ));
         }
         let context = replica.record.context();
         for (number, event) in self.events.iter().enumerate() {
@@ -238,14 +239,15 @@ impl World {
         Ok(())
     }
 
-    /// What holds even if records and contexts are pruned: at each replica every known write is
-    /// alive that no other known write has seen; nothing is alive that is not known, and no context
-    /// covers what is not known.
+    /// Checks the invariants that survive pruning: on each replica, every maximal known write is
+    /// live, and no unknown write is live or covered by the context.
     pub(super) fn check_nothing_lost(&self) -> Result<(), String> {
         for replica in &self.replicas {
             let (alive, maximal) = (self.alive(replica)?, self.maximal(replica));
             if !maximal.is_subset(&alive) || !alive.is_subset(&replica.known) {
-                return Err(format!("alive are {alive:?}, must be {maximal:?}, in {self:#?}"));
+                return Err(format!(
+                    "the live events are {alive:?}, must be {maximal:?}, in {self:#?}"
+                ));
             }
             let context = replica.record.context();
             let covered =
@@ -260,10 +262,10 @@ impl World {
         Ok(())
     }
 
-    /// The events whose values are alive, each under its own dot.
+    /// The events whose values are live. Checks that each has its own dot.
     fn alive(&self, replica: &Replica) -> Result<BTreeSet<usize>, String> {
         if replica.record.values().any(|(dot, number)| dot != self.events[*number].dot) {
-            return Err(format!("a value stands under another's dot in {self:#?}"));
+            return Err(format!("a value has another event's dot in {self:#?}"));
         }
         Ok(replica.record.values().map(|(_, number)| *number).collect())
     }
@@ -285,8 +287,8 @@ impl World {
             .all(|number| !self.is_stable(number) || message.known.contains(&number))
     }
 
-    /// A record with something alive at or below the stable time is accepted only from a sender
-    /// that had received all of what is stable: another one might bring back what is forgotten.
+    /// A record with a live dot at or below the stable time is accepted only from a sender that has
+    /// all stable writes. Any other sender could resurrect collected values.
     fn is_accepted(&self, message: &Replica) -> bool {
         let is_old = message.record.values().any(|(_, number)| self.is_stable(*number));
         !is_old || self.has_all_stable(message)

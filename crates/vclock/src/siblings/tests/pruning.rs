@@ -1,11 +1,11 @@
-//! What pruning costs: an overwritten version may stand again; no write is ever lost.
+//! The cost of pruning: an overwritten version may return as a sibling, but no write is lost.
 
 use super::histories::steps;
 use super::oracle::{Step, World};
 use super::*;
 
-/// The price, in the smallest story: a replica that forgot what it had overwritten gets it back
-/// from one that was away.
+/// The smallest example: a replica that pruned its discard timestamp gets the overwritten value
+/// back from a lagging replica.
 #[test]
 fn a_pruned_record_shows_an_overwritten_version_again() {
     let mut away = Siblings::new();
@@ -17,7 +17,7 @@ fn a_pruned_record_shows_an_overwritten_version_again() {
     assert_eq!(alive(&merged(&record, &away)), ["old", "new"]);
 }
 
-/// When a context was pruned, the write replaces less than its writer had seen.
+/// A write with a pruned context replaces fewer versions than its writer had seen.
 #[test]
 fn a_pruned_context_leaves_an_overwritten_version_standing() {
     let mut record = Siblings::new();
@@ -29,8 +29,8 @@ fn a_pruned_context_leaves_an_overwritten_version_standing() {
     assert_eq!(alive(&record), ["old", "new"]);
 }
 
-/// A discard that is pruned does not take the later dots of its actor with it, and a context made
-/// of those still covers what was discarded: the record had absorbed it.
+/// Pruning a discard timestamp keeps the actor's later dots, and their context still covers the
+/// superseded versions.
 #[test]
 fn a_discard_below_a_live_dot_of_its_actor_can_be_pruned() {
     let mut away = Siblings::new();
@@ -46,7 +46,7 @@ fn a_discard_below_a_live_dot_of_its_actor_can_be_pruned() {
     assert_eq!(
         alive(&settled),
         ["newest"],
-        "and the next write with a context replaces it for good"
+        "the next write with a context replaces it permanently"
     );
 }
 
@@ -63,9 +63,9 @@ fn steps_that_prune() -> impl Strategy<Value = Step> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
-    /// Whatever was pruned when: each replica shows every write it received that no other received
-    /// write had seen, and nothing else but writes it received. So a write can go nowhere without
-    /// one that saw it.
+    /// After any pruning, each replica shows all maximal writes that it has received, and only
+    /// writes that it has received. A write therefore disappears only when superseded by one that
+    /// saw it.
     #[test]
     fn pruning_loses_no_write(steps in prop::collection::vec(steps_that_prune(), 0..60)) {
         let mut world = World::new(3, 3);
@@ -73,7 +73,7 @@ proptest! {
             world.step(step);
             prop_assert_eq!(world.check_nothing_lost(), Ok::<(), String>(()));
         }
-        // Nor does it when all that was ever sent arrives everywhere.
+        // No write is lost either when all messages reach all replicas.
         let states: Vec<_> = world.replicas.iter().chain(&world.messages).cloned().collect();
         for place in 0..world.replicas.len() {
             states.iter().for_each(|state| world.replicas[place].absorb(state));
@@ -82,7 +82,7 @@ proptest! {
         let records: Vec<_> = world.replicas.iter().map(|replica| &replica.record).collect();
         prop_assert!(
             records.iter().all(|record| *record == records[0]),
-            "replicas that have exchanged all agree"
+            "replicas converge after a full exchange"
         );
     }
 
@@ -105,7 +105,7 @@ proptest! {
     }
 }
 
-/// The check is able to fail: a context that covers more than its writer has seen loses a write.
+/// The oracle can fail: a context that covers more than its writer has seen loses a write.
 #[test]
 fn the_oracle_complains_when_a_context_covers_too_much() {
     let mut world = World::new(2, 2);
@@ -115,11 +115,11 @@ fn the_oracle_complains_when_a_context_covers_too_much() {
     let sender = world.replicas[1].clone();
     world.replicas[0].absorb(&sender);
     let error = world.check_nothing_lost().expect_err("the first write is gone");
-    assert!(error.starts_with("alive are {1}, must be {0, 1}"), "{error}");
+    assert!(error.starts_with("the live events are {1}, must be {0, 1}"), "{error}");
 }
 
-/// Thirty thousand tenures write one key; record and context stay within their bound and the last
-/// write survives.
+/// 30,000 incarnations write one key. The record and the context stay bounded, and the last write
+/// survives.
 #[test]
 fn a_pruned_record_stays_bounded_under_ever_new_actors() {
     let mut record = Siblings::new();
