@@ -65,24 +65,25 @@ fn spread(n: usize, loss: u64, seeds: u64) {
         network.run_rounds(20);
         // Different members make one update each, with the cluster idle in between.
         for step in 0..5_usize {
-            let who = (step * 7919 + seed as usize) % n;
+            let origin = (step * 7919 + seed as usize) % n;
             let value = [step as u8];
-            assert_eq!(network.node_mut(who).set("key", value.to_vec()), Ok(true));
+            assert_eq!(network.node_mut(origin).set("key", value.to_vec()), Ok(true));
             let start = network.now;
             let knows = |network: &Network, node: usize| {
-                network.node(node).member(&id(who)).and_then(|it| it.get("key")) == Some(&value[..])
+                network.node(node).member(&id(origin)).and_then(|it| it.get("key"))
+                    == Some(&value[..])
             };
-            let mut ignorant: Vec<usize> = (0..n).filter(|node| *node != who).collect();
-            while !ignorant.is_empty() {
+            let mut pending: Vec<usize> = (0..n).filter(|node| *node != origin).collect();
+            while !pending.is_empty() {
                 network.run_for(network.config.round_interval / 10);
                 let rounds = (network.now - start).as_secs_f64()
                     / network.config.round_interval.as_secs_f64();
                 assert!(
                     rounds < 500.0,
                     "seed {seed}: {} of {n} members are missing the update",
-                    ignorant.len()
+                    pending.len()
                 );
-                ignorant.retain(|node| {
+                pending.retain(|node| {
                     let knows = knows(&network, *node);
                     samples.extend(knows.then_some(rounds));
                     !knows
@@ -257,17 +258,17 @@ fn split(n: usize, loss: u64, seeds: u64) {
                 })
             })
         };
-        let condemned =
+        let marked_down =
             network.run_until(Duration::from_secs(120), "each half marks the other down", apart);
         network.run_rounds(100);
-        network.mend();
+        network.heal();
         let one = network.run_until(
             Duration::from_secs(120),
             "the halves merge",
             Network::all_see_all_up,
         );
         println!(
-            "| partition into halves | {n} | {loss}% | marked down after {condemned:?} | merged \
+            "| partition into halves | {n} | {loss}% | marked down after {marked_down:?} | merged \
              after {one:?} |"
         );
     }

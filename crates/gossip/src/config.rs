@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_defaults_are_what_their_documentation_says() {
+    fn the_defaults_match_their_documentation() {
         let config = Config::default();
         assert_eq!(config.validate(), Ok(()));
         assert_eq!(config.round_interval, Duration::from_millis(200));
@@ -190,38 +190,38 @@ mod tests {
     #[test]
     fn each_limit_is_checked() {
         let good = Config::default;
-        let refused = |config: Config| config.validate().unwrap_err();
+        let rejected = |config: Config| config.validate().unwrap_err();
         let nothing = Duration::ZERO;
         let too_short = Error::RoundIntervalTooShort(nothing);
-        assert_eq!(refused(Config { round_interval: nothing, ..good() }), too_short);
-        assert_eq!(refused(Config { fan_out: 0, ..good() }), Error::FanOutZero);
+        assert_eq!(rejected(Config { round_interval: nothing, ..good() }), too_short);
+        assert_eq!(rejected(Config { fan_out: 0, ..good() }), Error::FanOutZero);
         let many = Error::TooManyWatchers { watchers: 17, limit: 16 };
-        assert_eq!(refused(Config { watchers: 17, ..good() }), many);
+        assert_eq!(rejected(Config { watchers: 17, ..good() }), many);
         for phi in [0.0, -1.0, f64::NAN, f64::INFINITY] {
-            assert!(matches!(refused(Config { phi, ..good() }), Error::PhiOutOfRange(_)));
+            assert!(matches!(rejected(Config { phi, ..good() }), Error::PhiOutOfRange(_)));
         }
         for (min, max) in [(399, 10_000), (3000, 2999)] {
             let (suspect_after_min, suspect_after_max) =
                 (Duration::from_millis(min), Duration::from_millis(max));
-            let error = refused(Config { suspect_after_min, suspect_after_max, ..good() });
+            let error = rejected(Config { suspect_after_min, suspect_after_max, ..good() });
             assert!(matches!(error, Error::SuspectAfterOutOfRange { .. }), "{error}");
         }
         for witnesses in [0, 3] {
             assert_eq!(
-                refused(Config { witnesses, ..good() }),
+                rejected(Config { witnesses, ..good() }),
                 Error::WitnessesOutOfRange(witnesses)
             );
         }
         let forget_after = Duration::from_millis(9999);
         assert!(matches!(
-            refused(Config { forget_after, ..good() }),
+            rejected(Config { forget_after, ..good() }),
             Error::ForgetAfterTooShort { .. }
         ));
-        assert_eq!(refused(Config { retry_every: 0, ..good() }), Error::Zero);
-        assert_eq!(refused(Config { seed_every: 0, ..good() }), Error::Zero);
-        assert_eq!(refused(Config { retell: 0, ..good() }), Error::Zero);
+        assert_eq!(rejected(Config { retry_every: 0, ..good() }), Error::Zero);
+        assert_eq!(rejected(Config { seed_every: 0, ..good() }), Error::Zero);
+        assert_eq!(rejected(Config { retell: 0, ..good() }), Error::Zero);
         assert!(matches!(
-            refused(Config { message_bytes: 1199, ..good() }),
+            rejected(Config { message_bytes: 1199, ..good() }),
             Error::MessageBytesTooFew { .. }
         ));
     }

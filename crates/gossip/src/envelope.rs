@@ -154,10 +154,10 @@ impl Envelope {
     /// Fails if the message belongs to another cluster, fails authentication, or is malformed.
     pub fn open<I: Codec, A: Codec>(&self, bytes: &[u8]) -> Result<Message<I, A>, OpenError> {
         let Opened { authenticated, tag, body } = head(bytes)?;
-        let is_newcomer = |tag: ClusterTag| tag == ClusterTag::default();
+        let is_joining = |tag: ClusterTag| tag == ClusterTag::default();
         // One joining node cannot admit another.
-        if is_newcomer(tag) && is_newcomer(self.tag)
-            || tag != self.tag && !is_newcomer(tag) && !is_newcomer(self.tag)
+        if is_joining(tag) && is_joining(self.tag)
+            || tag != self.tag && !is_joining(tag) && !is_joining(self.tag)
         {
             return Err(OpenError::OtherCluster(tag));
         }

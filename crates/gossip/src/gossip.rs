@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use core::fmt::Debug;
 use core::time::Duration;
 
-use crate::charges::Charges;
+use crate::accusations::Accusations;
 use crate::codec::{Codec, MAX_ADDRESS_BYTES, MAX_ID_BYTES};
 use crate::config::Config;
 use crate::envelope::ENVELOPE_BYTES;
@@ -24,10 +24,10 @@ use crate::error::{Error, SetError};
 use crate::health::Health;
 use crate::io::{Effect, Input, Setup};
 use crate::member::{Incarnation, Member};
-use crate::news::News;
 use crate::random::Random;
 use crate::record::{Content, Record};
 use crate::roster::Roster;
+use crate::rumours::Rumours;
 use crate::watch::Watch;
 use crate::zombie::ZombieGuard;
 
@@ -59,13 +59,13 @@ pub struct Gossip<I, A> {
     me: I,
     pub(crate) roster: Roster<I, A>,
     watches: BTreeMap<I, Watch>,
-    charges: Charges<I>,
-    news: News<I>,
+    accusations: Accusations<I>,
+    rumours: Rumours<I>,
     /// Members recently cleared of suspicion, with the number of times that their heartbeat is
     /// still to be piggybacked.
-    acquitted: BTreeMap<I, u32>,
+    recently_cleared: BTreeMap<I, u32>,
     /// Members whose state must be re-evaluated in the next judgement.
-    unwell: BTreeSet<I>,
+    to_reevaluate: BTreeSet<I>,
     /// Members that are down or have left.
     gone: BTreeSet<I>,
     /// Members in the `Suspect` state.
@@ -77,10 +77,10 @@ pub struct Gossip<I, A> {
     known: Vec<(I, A)>,
     health: Health,
     /// Mean heartbeat interval of the watched members, in microseconds.
-    pace: u64,
+    mean_interval: u64,
     next_round: u64,
     /// The time up to which timeouts have been extended for this node's own pauses.
-    excused: u64,
+    extended_until: u64,
     /// When this node last heard from any member.
     last_heard: u64,
     /// No member has been heard for so long that this node assumes it is partitioned from all.
@@ -95,11 +95,11 @@ pub struct Gossip<I, A> {
     /// piggyback.
     turn: usize,
     /// An incarnation of this node for which another node holds a death certificate.
-    buried: Option<Incarnation>,
+    certified_dead: Option<Incarnation>,
     /// The incarnation was already raised in this round to refute a death certificate.
     refuted: bool,
     /// An input to the judgement has changed.
-    unsettled: bool,
+    needs_judgement: bool,
 }
 
 impl<I: Id, A: Address> Gossip<I, A> {
@@ -120,17 +120,17 @@ impl<I: Id, A: Address> Gossip<I, A> {
         let now = micros(now);
         let mut roster = Roster::new();
         roster.insert(id.clone(), Arc::new(Record::new(incarnation, address)), 0, now);
-        let mut news = News::new();
-        news.add(&id, 0);
+        let mut rumours = Rumours::new();
+        rumours.add(&id, 0);
         Ok(Self {
             random: Random::new(random_seed),
             me: id,
             roster,
             watches: BTreeMap::new(),
-            charges: Charges::new(),
-            news,
-            acquitted: BTreeMap::new(),
-            unwell: BTreeSet::new(),
+            accusations: Accusations::new(),
+            rumours,
+            recently_cleared: BTreeMap::new(),
+            to_reevaluate: BTreeSet::new(),
             gone: BTreeSet::new(),
             suspects: BTreeSet::new(),
             kept: BTreeSet::new(),
@@ -138,18 +138,18 @@ impl<I: Id, A: Address> Gossip<I, A> {
             seeds,
             known,
             health: Health::default(),
-            pace: micros(config.round_interval),
+            mean_interval: micros(config.round_interval),
             next_round: now,
-            excused: now,
+            extended_until: now,
             last_heard: now,
             isolated: false,
             differs: true,
             ranges: 0,
             cursor: None,
             turn: 0,
-            buried: None,
+            certified_dead: None,
             refuted: false,
-            unsettled: false,
+            needs_judgement: false,
             config,
         })
     }
@@ -203,7 +203,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         let (key, value) = (key.into(), value.into());
         let slot = self.own_record().slot_for(&key, &value)?;
         if let Some(slot) = slot {
-            self.amend(|record| record.put(slot, Content::Meta { key, value }));
+            self.update_own_record(|record| record.put(slot, Content::Meta { key, value }));
         }
         Ok(slot.is_some())
     }
@@ -212,7 +212,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
     pub fn remove(&mut self, key: &str) -> bool {
         let slot = self.own_record().slot_of(key);
         if let Some(slot) = slot {
-            self.amend(|record| record.put(slot, Content::Empty));
+            self.update_own_record(|record| record.put(slot, Content::Empty));
         }
         slot.is_some()
     }
@@ -225,7 +225,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
     pub fn set_address(&mut self, address: A) -> Result<(), Error> {
         check_address(&address)?;
         if self.own_record().address != address {
-            self.amend(|record| {
+            self.update_own_record(|record| {
                 record.version = record.version.saturating_add(1);
                 (record.address, record.address_version) = (address, record.version);
             });
@@ -237,7 +237,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
     /// [`Event::Superseded`](crate::Event::Superseded) for its use.
     pub fn raise(&mut self, incarnation: Incarnation) {
         if incarnation > self.incarnation() {
-            self.begin_life(incarnation);
+            self.start_incarnation(incarnation);
         }
     }
 
@@ -272,9 +272,9 @@ impl<I: Id, A: Address> Gossip<I, A> {
 
     /// Looks up a member, which may be this node.
     pub fn member(&self, id: &I) -> Option<Member<'_, I, A>> {
-        let place = self.roster.place(id)?;
-        let id = self.roster.id(place);
-        Some(Member { id, slot: self.roster.slot(place), is_me: *id == self.me })
+        let index = self.roster.index_of(id)?;
+        let id = self.roster.id(index);
+        Some(Member { id, slot: self.roster.slot(index), is_me: *id == self.me })
     }
 
     /// The members that this node monitors directly: those assigned by the rings, and those that it
@@ -289,14 +289,14 @@ impl<I: Id, A: Address> Gossip<I, A> {
     }
 
     /// Number of times that a rumour is sent: enough for the epidemic to reach all members.
-    pub(crate) fn enough(&self) -> u32 {
+    pub(crate) fn retransmit_limit(&self) -> u32 {
         let members = self.roster.len() as u64 + 1;
         self.config.retell.saturating_mul(u64::BITS - (members - 1).leading_zeros())
     }
 
     /// Disables death certificates, so that tests can show that they are needed.
     #[cfg(test)]
-    pub(crate) fn remember_no_forgotten(&mut self) {
+    pub(crate) fn disable_certificates(&mut self) {
         self.zombies = ZombieGuard::new(0);
     }
 }

@@ -3,9 +3,9 @@
 
 const MAX_SCORE: u32 = 8;
 /// Missing responses raise the score no higher than this, because the peers may really be dead.
-const MAX_BY_SILENCE: u32 = 2;
+const MAX_UNANSWERED_SCORE: u32 = 2;
 /// Minimum number of exchanges in a round for the response rate to be meaningful.
-const ENOUGH: u32 = 4;
+const MIN_EXCHANGES: u32 = 4;
 
 /// How far a node can trust its own observations. All its timeouts are multiplied by
 /// [`Health::factor`].
@@ -37,11 +37,11 @@ impl Health {
 
     /// Starts a round that is `late` whole intervals behind schedule.
     pub(crate) fn round(&mut self, late: u64) {
-        let deaf = self.opened >= ENOUGH && self.answered < self.opened / 4;
+        let deaf = self.opened >= MIN_EXCHANGES && self.answered < self.opened / 4;
         if late > 0 {
             self.score = (self.score + late.min(3) as u32).min(MAX_SCORE);
         } else if deaf {
-            self.score = self.score.max((self.score + 1).min(MAX_BY_SILENCE));
+            self.score = self.score.max((self.score + 1).min(MAX_UNANSWERED_SCORE));
         } else {
             self.score = self.score.saturating_sub(1);
         }
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn late_rounds_and_accusations_cost_trust_and_good_rounds_restore_it() {
+    fn late_rounds_and_accusations_raise_the_score_and_good_rounds_lower_it() {
         let mut health = Health::default();
         assert_eq!(health.factor(), 1);
         health.round(1);
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_silence_of_nearly_all_counts_and_not_for_much() {
+    fn only_a_very_low_response_rate_raises_the_score_up_to_a_cap() {
         let mut health = Health::default();
         let mut round = |opened, answered| {
             (0..opened).for_each(|_| health.opened());

@@ -22,7 +22,7 @@ pub(crate) struct Case<I> {
 }
 
 /// The observer's view of the other members.
-pub(crate) trait Court<I> {
+pub(crate) trait Observer<I> {
     /// Whether this member's suspicions count in the first pass: it is known, has not left, is not
     /// down, and is not suspected by the observer.
     fn is_credible(&self, member: &I) -> bool;
@@ -50,33 +50,33 @@ pub(crate) fn verdict(witnesses: usize, usable: usize, needed: usize) -> State {
 /// Returns the verdicts for `cases`, in order. All other members are up.
 ///
 /// Takes O(suspicions * log(members)).
-pub(crate) fn judge<I: Ord + Clone>(cases: &[Case<I>], court: &impl Court<I>) -> Vec<State> {
-    let mut convicted = BTreeSet::new();
-    let mut credible = court.credible();
-    let first = hear(cases, court, &convicted, credible);
+pub(crate) fn judge<I: Ord + Clone>(cases: &[Case<I>], observer: &impl Observer<I>) -> Vec<State> {
+    let mut not_live = BTreeSet::new();
+    let mut credible = observer.credible();
+    let first = run_pass(cases, observer, &not_live, credible);
     for (case, _) in cases.iter().zip(first).filter(|(_, state)| !state.is_live()) {
-        credible -= usize::from(court.is_credible(&case.target));
-        convicted.insert(case.target.clone());
+        credible -= usize::from(observer.is_credible(&case.target));
+        not_live.insert(case.target.clone());
     }
-    hear(cases, court, &convicted, credible)
+    run_pass(cases, observer, &not_live, credible)
 }
 
 /// Runs one pass, counting all credible members that are not in `except`.
-fn hear<I: Ord>(
+fn run_pass<I: Ord>(
     cases: &[Case<I>],
-    court: &impl Court<I>,
+    observer: &impl Observer<I>,
     except: &BTreeSet<I>,
     credible: usize,
 ) -> Vec<State> {
     let mut asked: BTreeMap<&I, bool> = BTreeMap::new();
     let mut counts =
-        |id| *asked.entry(id).or_insert_with(|| court.is_credible(id) && !except.contains(id));
+        |id| *asked.entry(id).or_insert_with(|| observer.is_credible(id) && !except.contains(id));
     let mut verdicts = Vec::with_capacity(cases.len());
     for case in cases {
         let witnesses =
             case.witnesses.iter().filter(|it| **it != case.target && counts(it)).count();
         let usable = credible - usize::from(counts(&case.target));
-        verdicts.push(verdict(witnesses, usable, court.needed()));
+        verdicts.push(verdict(witnesses, usable, observer.needed()));
     }
     verdicts
 }

@@ -50,7 +50,7 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod charges;
+mod accusations;
 mod codec;
 mod config;
 mod envelope;
@@ -61,10 +61,10 @@ mod io;
 mod judgement;
 mod member;
 mod message;
-mod news;
 mod random;
 mod record;
 mod roster;
+mod rumours;
 mod watch;
 mod zombie;
 

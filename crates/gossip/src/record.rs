@@ -143,10 +143,10 @@ impl<I, A> Record<I, A> {
     /// Writes a slot and increments the version.
     pub(crate) fn put(&mut self, slot: usize, content: Content<I>) {
         self.version = self.version.saturating_add(1);
-        self.place(slot, Slot { version: self.version, content });
+        self.set_slot(slot, Slot { version: self.version, content });
     }
 
-    pub(crate) fn place(&mut self, number: usize, slot: Slot<I>) {
+    pub(crate) fn set_slot(&mut self, number: usize, slot: Slot<I>) {
         while self.slots.len() <= number {
             self.slots.push(Slot { version: 0, content: Content::Empty });
         }
@@ -223,8 +223,12 @@ impl<I: Clone + PartialEq, A: Clone + PartialEq> Record<I, A> {
         // The delta may be the first piece of a record that has changed since the last piece
         // arrived.
         let has_all = || {
-            let told = |number: usize| delta.record.slots.get(number).map(|slot| slot.version);
-            self.slots.iter().enumerate().all(|(number, slot)| told(number) >= Some(slot.version))
+            let delta_version =
+                |number: usize| delta.record.slots.get(number).map(|slot| slot.version);
+            self.slots
+                .iter()
+                .enumerate()
+                .all(|(number, slot)| delta_version(number) >= Some(slot.version))
         };
         if delta.whole
             && has_all()
@@ -242,7 +246,7 @@ impl<I: Clone + PartialEq, A: Clone + PartialEq> Record<I, A> {
             record.address = delta.record.address.clone();
         }
         for (number, slot) in delta.record.between(from, delta.upto) {
-            record.place(number, slot.clone());
+            record.set_slot(number, slot.clone());
         }
         record.version = from.max(delta.upto);
         changes
@@ -262,7 +266,7 @@ impl<I: Clone + PartialEq, A: Clone + PartialEq> Record<I, A> {
         let mut record =
             Self { incarnation, version, left, address, address_version, slots: Vec::new() };
         for (number, slot) in delta.record.between(0, delta.upto) {
-            record.place(number, slot.clone());
+            record.set_slot(number, slot.clone());
         }
         Some(Arc::new(record))
     }

@@ -32,8 +32,8 @@ pub(crate) struct Slot<I, A> {
     pub(crate) since: u64,
     /// The heartbeat at which the member was marked down. It must exceed this by more than `SLACK`
     /// to be up again.
-    pub(crate) fallen_at: u64,
-    pub(crate) has_fallen: bool,
+    pub(crate) down_at_heartbeat: u64,
+    pub(crate) is_down: bool,
     pub(crate) state: State,
     /// This node's own timeout for the member has expired.
     pub(crate) stalled: bool,
@@ -42,7 +42,7 @@ pub(crate) struct Slot<I, A> {
 impl<I, A> Slot<I, A> {
     /// Whether this member is excluded as a witness.
     fn is_absent(&self) -> bool {
-        self.record.left || self.stalled || self.has_fallen
+        self.record.left || self.stalled || self.is_down
     }
 
     /// Whether the member is neither down nor left.
@@ -113,25 +113,25 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         self.len() - self.absent
     }
 
-    pub(crate) fn place(&self, id: &I) -> Option<usize> {
+    pub(crate) fn index_of(&self, id: &I) -> Option<usize> {
         self.ids.binary_search(id).ok()
     }
 
     /// Returns the index of the first id greater than `id`.
-    pub(crate) fn place_after(&self, id: &I) -> usize {
+    pub(crate) fn index_after(&self, id: &I) -> usize {
         self.ids.partition_point(|it| it <= id)
     }
 
-    pub(crate) fn id(&self, place: usize) -> &I {
-        &self.ids[place]
+    pub(crate) fn id(&self, index: usize) -> &I {
+        &self.ids[index]
     }
 
-    pub(crate) fn slot(&self, place: usize) -> &Slot<I, A> {
-        &self.slots[place]
+    pub(crate) fn slot(&self, index: usize) -> &Slot<I, A> {
+        &self.slots[index]
     }
 
     pub(crate) fn get(&self, id: &I) -> Option<&Slot<I, A>> {
-        self.place(id).map(|place| &self.slots[place])
+        self.index_of(id).map(|index| &self.slots[index])
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&I, &Slot<I, A>)> {
@@ -141,28 +141,28 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
     /// Updates a member's slot, and maintains the checksum and the counts.
     pub(crate) fn change<R>(
         &mut self,
-        place: usize,
+        index: usize,
         change: impl FnOnce(&mut Slot<I, A>) -> R,
     ) -> R {
-        self.count(place, false);
-        let slot = &mut self.slots[place];
+        self.count(index, false);
+        let slot = &mut self.slots[index];
         let before = (slot.state, slot.stalled);
         let result = change(slot);
         if before != (slot.state, slot.stalled) {
             (self.lists_stale, self.rings_stale) = (true, true);
         }
-        self.count(place, true);
+        self.count(index, true);
         result
     }
 
     /// Records a heartbeat, which affects neither the checksum nor the counts.
-    pub(crate) fn beat(&mut self, place: usize, heartbeat: u64, now: u64) {
-        let slot = &mut self.slots[place];
+    pub(crate) fn beat(&mut self, index: usize, heartbeat: u64, now: u64) {
+        let slot = &mut self.slots[index];
         (slot.heartbeat, slot.last_rise) = (heartbeat, now);
     }
 
-    fn count(&mut self, place: usize, add: bool) {
-        let slot = &self.slots[place];
+    fn count(&mut self, index: usize, add: bool) {
+        let slot = &self.slots[index];
         let (counted, absent, term) = (slot.is_counted(), slot.is_absent(), slot.term());
         if add {
             self.sum = self.sum.wrapping_add(if counted { term } else { 0 });
@@ -177,7 +177,7 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
 
     /// Inserts an unknown member. Takes O(members), because later members are shifted.
     pub(crate) fn insert(&mut self, id: I, record: Arc<Record<I, A>>, heartbeat: u64, now: u64) {
-        let Err(place) = self.ids.binary_search(&id) else {
+        let Err(index) = self.ids.binary_search(&id) else {
             unreachable!("only unknown members are inserted");
         };
         let mut bytes = Vec::with_capacity(id.encoded_len());
@@ -189,38 +189,38 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
             hash,
             last_rise: now,
             since: now,
-            fallen_at: 0,
-            has_fallen: false,
+            down_at_heartbeat: 0,
+            is_down: false,
             state,
             stalled: false,
         };
         if self.ids.len() == self.ids.capacity() {
             // Grow by an eighth instead of doubling, since members are rarely added.
-            let room = self.ids.len() / 8 + 8;
-            self.ids.reserve_exact(room);
-            self.slots.reserve_exact(room);
+            let additional = self.ids.len() / 8 + 8;
+            self.ids.reserve_exact(additional);
+            self.slots.reserve_exact(additional);
         }
-        self.ids.insert(place, id);
-        self.slots.insert(place, slot);
-        self.count(place, true);
+        self.ids.insert(index, id);
+        self.slots.insert(index, slot);
+        self.count(index, true);
         (self.lists_stale, self.rings_stale) = (true, true);
     }
 
-    pub(crate) fn remove(&mut self, place: usize) -> (I, Slot<I, A>) {
-        self.count(place, false);
+    pub(crate) fn remove(&mut self, index: usize) -> (I, Slot<I, A>) {
+        self.count(index, false);
         (self.lists_stale, self.rings_stale) = (true, true);
-        (self.ids.remove(place), self.slots.remove(place))
+        (self.ids.remove(index), self.slots.remove(index))
     }
 
-    pub(crate) fn digest(&self, place: usize) -> Digest<I> {
-        let (id, slot) = (&self.ids[place], &self.slots[place]);
+    pub(crate) fn digest(&self, index: usize) -> Digest<I> {
+        let (id, slot) = (&self.ids[index], &self.slots[index]);
         let Record { incarnation, version, .. } = *slot.record;
         Digest { id: id.clone(), incarnation, heartbeat: slot.heartbeat, version }
     }
 
     /// Returns the changes to a member's record since version `after`.
-    pub(crate) fn delta(&self, place: usize, after: u64) -> Delta<I, A> {
-        let (id, slot) = (&self.ids[place], &self.slots[place]);
+    pub(crate) fn delta(&self, index: usize, after: u64) -> Delta<I, A> {
+        let (id, slot) = (&self.ids[index], &self.slots[index]);
         let (id, heartbeat, record) = (id.clone(), slot.heartbeat, Arc::clone(&slot.record));
         let upto = record.version;
         Delta { id, heartbeat, after: after.min(upto), upto, record, whole: true }
@@ -240,10 +240,10 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
         let Lists { mut live, mut lost } = core::mem::take(&mut self.lists);
         live.clear();
         lost.clear();
-        for (place, (_, slot)) in self.iter().enumerate().filter(|(_, (id, _))| *id != me) {
+        for (index, (_, slot)) in self.iter().enumerate().filter(|(_, (id, _))| *id != me) {
             match slot.state {
-                State::Up | State::Suspect => live.push(place as u32),
-                State::Unreachable | State::Down => lost.push(place as u32),
+                State::Up | State::Suspect => live.push(index as u32),
+                State::Unreachable | State::Down => lost.push(index as u32),
                 State::Left => {}
             }
         }
@@ -270,23 +270,23 @@ impl<I: Ord + Clone + Codec, A> Roster<I, A> {
             watched.extend(lost);
             return watched;
         }
-        let own = self.place(me).map_or(0, |place| self.slots[place].hash);
-        let is_stalled = |place: &&u32| self.slots[**place as usize].stalled;
+        let own = self.index_of(me).map_or(0, |index| self.slots[index].hash);
+        let is_stalled = |index: &&u32| self.slots[**index as usize].stalled;
         for number in 0..rings as u64 {
             let key = |hash: u64| mix(hash ^ mix(number + 1));
-            let before = |place: &u32| key(own).wrapping_sub(key(self.slots[*place as usize].hash));
+            let before = |index: &u32| key(own).wrapping_sub(key(self.slots[*index as usize].hash));
             let nearest = live
                 .iter()
-                .filter(|place| !is_stalled(place))
-                .map(|place| (before(place), *place))
+                .filter(|index| !is_stalled(index))
+                .map(|index| (before(index), *index))
                 .min();
-            watched.extend(nearest.map(|(_, place)| place));
+            watched.extend(nearest.map(|(_, index)| index));
             let border = nearest.map_or(u64::MAX, |(distance, _)| distance);
             let mut between: BTreeMap<u64, u32> = BTreeMap::new();
-            for place in lost.iter().chain(live.iter().filter(is_stalled)) {
-                let distance = before(place);
+            for index in lost.iter().chain(live.iter().filter(is_stalled)) {
+                let distance = before(index);
                 if distance < border {
-                    between.insert(distance, *place);
+                    between.insert(distance, *index);
                     if between.len() > MAX_LOST {
                         between.pop_last();
                     }

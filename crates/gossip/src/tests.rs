@@ -94,7 +94,7 @@ fn message(kind: MessageKind, deltas: Vec<Delta<u32, u32>>) -> Packet {
 }
 
 /// Delivers `deltas` to a node at time `at`, and returns the events.
-fn told(node: &mut Node, at: u64, deltas: Vec<Delta<u32, u32>>) -> Vec<Event<u32, u32>> {
+fn deliver(node: &mut Node, at: u64, deltas: Vec<Delta<u32, u32>>) -> Vec<Event<u32, u32>> {
     let mut out = Vec::new();
     node.handle(ms(at), Input::Message(message(MessageKind::Ack2, deltas)), &mut out);
     events(&out)

@@ -15,7 +15,7 @@ use crate::member::Incarnation;
 pub(crate) struct ZombieGuard<I> {
     certificates: BTreeMap<I, Certificate>,
     /// The TTL of a certificate, in microseconds.
-    lifetime: u64,
+    ttl: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -29,22 +29,22 @@ struct Certificate {
 }
 
 impl<I: Ord> ZombieGuard<I> {
-    pub(crate) fn new(lifetime: u64) -> Self {
-        Self { certificates: BTreeMap::new(), lifetime }
+    pub(crate) fn new(ttl: u64) -> Self {
+        Self { certificates: BTreeMap::new(), ttl }
     }
 
     /// Issues a certificate that rejects `id` up to this incarnation.
-    pub(crate) fn bury(&mut self, id: I, incarnation: Incarnation, down: bool, now: u64) {
-        let expires = now.saturating_add(self.lifetime);
+    pub(crate) fn issue(&mut self, id: I, incarnation: Incarnation, down: bool, now: u64) {
+        let expires = now.saturating_add(self.ttl);
         self.certificates.insert(id, Certificate { incarnation, down, accused: false, expires });
     }
 
     /// Whether a certificate rejects this record; if so, renews the certificate. A member that is
     /// in fact alive returns with a higher incarnation.
-    pub(crate) fn refuses(&mut self, id: &I, incarnation: Incarnation, now: u64) -> bool {
+    pub(crate) fn rejects(&mut self, id: &I, incarnation: Incarnation, now: u64) -> bool {
         match self.certificates.get_mut(id) {
             Some(certificate) if incarnation <= certificate.incarnation => {
-                certificate.expires = now.saturating_add(self.lifetime);
+                certificate.expires = now.saturating_add(self.ttl);
                 true
             }
             _ => false,
@@ -84,39 +84,39 @@ mod tests {
     const HOUR: u64 = 3_600_000_000;
 
     #[test]
-    fn an_old_record_is_refused_until_nobody_has_repeated_it_for_a_lifetime() {
+    fn a_certificate_is_renewed_while_the_old_record_circulates() {
         let mut guard = ZombieGuard::new(HOUR);
-        guard.bury('x', Incarnation(3), true, HOUR);
+        guard.issue('x', Incarnation(3), true, HOUR);
         guard.expire(HOUR * 2 - 1);
-        assert!(guard.refuses(&'x', Incarnation(3), HOUR * 3 / 2));
+        assert!(guard.rejects(&'x', Incarnation(3), HOUR * 3 / 2));
         guard.expire(HOUR * 2);
-        assert!(guard.refuses(&'x', Incarnation(2), HOUR * 3 / 2), "renewed half an hour ago");
+        assert!(guard.rejects(&'x', Incarnation(2), HOUR * 3 / 2), "renewed half an hour ago");
         guard.expire(HOUR * 5 / 2);
-        assert!(!guard.refuses(&'x', Incarnation(3), HOUR * 5 / 2));
+        assert!(!guard.rejects(&'x', Incarnation(3), HOUR * 5 / 2));
     }
 
     #[test]
-    fn a_new_life_is_not_refused() {
+    fn a_new_incarnation_is_not_rejected() {
         let mut guard = ZombieGuard::new(HOUR);
-        guard.bury('x', Incarnation(3), true, HOUR);
-        assert!(!guard.refuses(&'x', Incarnation(4), HOUR));
-        assert!(!guard.refuses(&'y', Incarnation(0), HOUR));
+        guard.issue('x', Incarnation(3), true, HOUR);
+        assert!(!guard.rejects(&'x', Incarnation(4), HOUR));
+        assert!(!guard.rejects(&'y', Incarnation(0), HOUR));
         assert!(!guard.release(&'x'), "the certificate was not published");
-        assert!(!guard.refuses(&'x', Incarnation(1), HOUR));
+        assert!(!guard.rejects(&'x', Incarnation(1), HOUR));
     }
 
     #[test]
-    fn it_testifies_when_asked_to_and_only_against_those_that_were_down() {
+    fn certificates_are_published_on_demand_and_only_for_down_members() {
         let mut guard = ZombieGuard::new(HOUR);
-        guard.bury('x', Incarnation(3), true, HOUR);
-        guard.bury('y', Incarnation(5), false, HOUR);
+        guard.issue('x', Incarnation(3), true, HOUR);
+        guard.issue('y', Incarnation(5), false, HOUR);
         assert_eq!(guard.accused().count(), 0);
         assert!(
             guard.accuse(&'x') && !guard.accuse(&'x') && !guard.accuse(&'y') && !guard.accuse(&'z')
         );
         assert!(guard.accused().eq([(&'x', Incarnation(3))]));
         assert!(!guard.expire(HOUR) && guard.expire(HOUR * 2));
-        guard.bury('x', Incarnation(3), true, HOUR);
+        guard.issue('x', Incarnation(3), true, HOUR);
         guard.accuse(&'x');
         assert!(guard.release(&'x'));
     }

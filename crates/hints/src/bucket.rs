@@ -21,12 +21,12 @@ impl Bucket {
         Self { bytes_per_second, full_at: Duration::ZERO }
     }
 
-    pub(crate) fn gives(&self, now: Duration) -> bool {
-        self.gives_at() <= now
+    pub(crate) fn allows(&self, now: Duration) -> bool {
+        self.allows_at() <= now
     }
 
     /// The earliest time at which the next send is allowed.
-    pub(crate) fn gives_at(&self) -> Duration {
+    pub(crate) fn allows_at(&self) -> Duration {
         self.full_at.saturating_sub(BURST)
     }
 
@@ -48,7 +48,7 @@ mod tests {
         let mut bucket = Bucket::full(1000);
         let mut taken = 0;
         for now in 0..10_000 {
-            while bucket.gives(MS(now)) {
+            while bucket.allows(MS(now)) {
                 bucket.take(MS(now), 7);
                 taken += 7;
             }
@@ -58,11 +58,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_larger_than_the_bucket_passes_and_is_paid_for() {
+    fn an_oversized_hint_passes_and_delays_the_next() {
         let mut bucket = Bucket::full(1000);
         bucket.take(MS(0), 5000);
-        assert_eq!(bucket.gives_at(), MS(4900));
-        assert!(!bucket.gives(MS(4899)) && bucket.gives(MS(4900)));
+        assert_eq!(bucket.allows_at(), MS(4900));
+        assert!(!bucket.allows(MS(4899)) && bucket.allows(MS(4900)));
     }
 
     #[test]
@@ -70,9 +70,9 @@ mod tests {
         let mut bucket = Bucket::full(1);
         bucket.take(Duration::MAX, u32::MAX);
         bucket.take(Duration::MAX, u32::MAX);
-        assert_eq!(bucket.gives_at(), Duration::MAX - BURST);
+        assert_eq!(bucket.allows_at(), Duration::MAX - BURST);
         let mut bucket = Bucket::full(u64::MAX);
         bucket.take(MS(0), u32::MAX);
-        assert!(bucket.gives(MS(0)));
+        assert!(bucket.allows(MS(0)));
     }
 }

@@ -64,7 +64,7 @@ impl Default for Config {
 
 impl Config {
     /// Returns this configuration with each value raised to its minimum.
-    pub(crate) fn raised(self) -> Self {
+    pub(crate) fn clamped(self) -> Self {
         Self {
             in_flight: self.in_flight.max(1),
             bytes_per_second: self.bytes_per_second.max(1),
@@ -75,7 +75,7 @@ impl Config {
     }
 
     /// Returns the sequence number below which best-effort hints have expired at `unix_ms`.
-    pub(crate) fn too_old_before(&self, unix_ms: u64) -> Seq {
+    pub(crate) fn expired_before(&self, unix_ms: u64) -> Seq {
         let max_age_ms = u64::try_from(self.max_age.as_millis()).unwrap_or(u64::MAX);
         Seq::first_of(unix_ms.saturating_sub(max_age_ms))
     }
@@ -86,18 +86,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_defaults_are_what_their_documentation_says() {
+    fn the_defaults_match_their_documentation() {
         let config = Config::default();
         assert_eq!(config.bytes, 1_073_741_824);
         assert_eq!(config.max_age, Duration::from_secs(10_800));
         assert_eq!((config.in_flight, config.page), (64, 256));
         assert_eq!(config.bytes_per_second, 33_554_432);
         assert_eq!(config.retry_after, Duration::from_millis(500));
-        assert_eq!(config.raised(), config);
+        assert_eq!(config.clamped(), config);
     }
 
     #[test]
-    fn zeroes_are_raised_to_the_least_that_works() {
+    fn zeroes_are_raised_to_the_minimum() {
         let zero = Config {
             bytes: 0,
             max_age: Duration::ZERO,
@@ -113,6 +113,6 @@ mod tests {
             page: 1,
             ..zero
         };
-        assert_eq!(zero.raised(), least);
+        assert_eq!(zero.clamped(), least);
     }
 }

@@ -8,12 +8,12 @@ use core::ops::Bound::{Excluded, Unbounded};
 use core::time::Duration;
 
 use crate::bucket::Bucket;
-use crate::partition::Sums;
-use crate::target::{Act, Target, Wanted};
+use crate::partition::Totals;
+use crate::target::{Act, ReadRequest, Target};
 use crate::{Config, Effect, Input, Kind, Seq, Summary, Taken};
 
 /// Interval between sweeps for expired best-effort hints.
-const SWEEP_EVERY: Duration = Duration::from_secs(60);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The hints that one node stores for others (Dynamo, section 4.6).
 ///
@@ -49,32 +49,32 @@ pub struct Hints<T, P> {
     /// The latest time passed in.
     now: Duration,
     last: Option<Seq>,
-    sums: Sums,
+    totals: Totals,
     targets: BTreeMap<T, Target<P>>,
     dirty: BTreeSet<(T, P)>,
     bucket: Bucket,
     /// The target that was served last, for round-robin scheduling.
-    turn: Option<T>,
+    last_target: Option<T>,
     swept_at: Option<Duration>,
     /// A target that is up has changed, so the next timeout is due immediately.
-    look: bool,
+    poll_now: bool,
 }
 
 impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
     /// Creates an instance with no hints. All targets are initially down.
     pub fn new(config: Config) -> Self {
-        let config = config.raised();
+        let config = config.clamped();
         Self {
             config,
             now: Duration::ZERO,
             last: None,
-            sums: Sums::default(),
+            totals: Totals::default(),
             targets: BTreeMap::new(),
             dirty: BTreeSet::new(),
             bucket: Bucket::full(config.bytes_per_second),
-            turn: None,
+            last_target: None,
             swept_at: None,
-            look: false,
+            poll_now: false,
         }
     }
 
@@ -85,13 +85,13 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
     /// Rejecting a best-effort hint marks (target, partition) dirty. A rejected counted hint must
     /// not count towards W.
     pub fn take(&mut self, unix_ms: u64, target: T, partition: P, bytes: u32, kind: Kind) -> Taken {
-        let fits = self.sums.bytes.saturating_add(u64::from(bytes)) <= self.config.bytes;
+        let fits = self.totals.bytes.saturating_add(u64::from(bytes)) <= self.config.bytes;
         // After the clock has jumped forward and back, sequence numbers are dated in the future, so
         // a best-effort hint would not expire in time.
         let max_age = u64::try_from(self.config.max_age.as_millis()).unwrap_or(u64::MAX);
-        let grows_old = kind == Kind::Owed
+        let will_expire = kind == Kind::Owed
             || self.last.is_none_or(|last| last.unix_ms() <= unix_ms.saturating_add(max_age));
-        let Some(seq) = Seq::next(self.last, unix_ms).filter(|_| fits && grows_old) else {
+        let Some(seq) = Seq::next(self.last, unix_ms).filter(|_| fits && will_expire) else {
             if kind == Kind::Spare {
                 self.dirty.insert((target, partition));
             }
@@ -157,7 +157,7 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
                 self.change(&target, |it| it.failed(now, &config, &partition, seq));
             }
         }
-        self.go_on(unix_ms, out);
+        self.poll(unix_ms, out);
     }
 
     /// Appends the effects that are due by `now`. An early call has no effect.
@@ -168,43 +168,43 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         out: &mut impl Extend<Effect<T, P>>,
     ) {
         self.now = self.now.max(now);
-        self.go_on(unix_ms, out);
+        self.poll(unix_ms, out);
     }
 
     /// Returns when to call [`handle_timeout`](Hints::handle_timeout), possibly immediately, or
     /// `None` if no timer is needed. [`take`](Hints::take) can move it earlier. Costs as much as an
     /// input.
     pub fn next_timeout(&self) -> Option<Duration> {
-        let look = self.look.then_some(self.now);
-        let sweep = (self.sums.spare() > 0).then(|| self.next_sweep().unwrap_or(self.now));
-        let throttled = self.targets.values().any(|it| it.has_turn(self.now, &self.config));
-        let throttled = throttled.then(|| self.bucket.gives_at());
+        let poll_now = self.poll_now.then_some(self.now);
+        let sweep = (self.totals.spare() > 0).then(|| self.next_sweep().unwrap_or(self.now));
+        let throttled = self.targets.values().any(|it| it.has_next(self.now, &self.config));
+        let throttled = throttled.then(|| self.bucket.allows_at());
         let targets = self.targets.values().filter_map(|it| it.wakes_at(self.now)).min();
-        [look, sweep, throttled, targets].into_iter().flatten().min()
+        [poll_now, sweep, throttled, targets].into_iter().flatten().min()
     }
 
     /// Summarises each target that has hints, in target order. Costs O(partitions) per target.
     pub fn summaries(&self) -> impl Iterator<Item = Summary<T>> {
-        let with_any = self.targets.iter().filter(|(_, it)| it.sums().count > 0);
+        let with_any = self.targets.iter().filter(|(_, it)| it.totals().count > 0);
         with_any.map(|(target, it)| {
-            let Sums { count, bytes, owed, .. } = *it.sums();
+            let Totals { count, bytes, owed, .. } = *it.totals();
             Summary { target: target.clone(), count, bytes, owed, oldest: it.oldest() }
         })
     }
 
     /// Total size of all hints.
     pub fn bytes(&self) -> u64 {
-        self.sums.bytes
+        self.totals.bytes
     }
 
     /// Total number of hints.
     pub fn len(&self) -> u64 {
-        self.sums.count
+        self.totals.count
     }
 
     /// Whether there are no hints.
     pub fn is_empty(&self) -> bool {
-        self.sums.count == 0
+        self.totals.count == 0
     }
 
     /// Returns the (target, partition) pairs that became dirty since the last call, sorted and
@@ -214,28 +214,28 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
         core::mem::take(&mut self.dirty).into_iter().collect()
     }
 
-    fn go_on(&mut self, unix_ms: u64, out: &mut impl Extend<Effect<T, P>>) {
-        let (now, config, end) = (self.now, self.config, self.config.too_old_before(unix_ms));
-        self.look = false;
-        if self.sums.spare() > 0 && self.next_sweep().is_none_or(|at| at <= now) {
+    fn poll(&mut self, unix_ms: u64, out: &mut impl Extend<Effect<T, P>>) {
+        let (now, config, end) = (self.now, self.config, self.config.expired_before(unix_ms));
+        self.poll_now = false;
+        if self.totals.spare() > 0 && self.next_sweep().is_none_or(|at| at <= now) {
             self.swept_at = Some(now);
-            self.targets.values_mut().for_each(|it| it.begin_sweep(end));
+            self.targets.values_mut().for_each(|it| it.start_sweep(end));
         }
         for (target, it) in &mut self.targets {
-            let before = *it.sums();
+            let before = *it.totals();
             while let Some((partition, seq)) = it.next_drop() {
                 self.dirty.insert((target.clone(), partition.clone()));
                 out.extend([Effect::Drop { target: target.clone(), partition, seq }]);
             }
             let read = it.next_read(now, &config);
             out.extend(read.map(|read| to_read(target, read)));
-            self.sums.replace(before, *it.sums());
+            self.totals.replace(before, *it.totals());
         }
-        while self.bucket.gives(now) {
-            let Some(target) = self.next_turn() else { break };
+        while self.bucket.allows(now) {
+            let Some(target) = self.next_target() else { break };
             let Some(it) = self.targets.get_mut(&target) else { break };
-            let Some((partition, seq, act)) = it.turn(end) else { break };
-            self.turn = Some(target.clone());
+            let Some((partition, seq, act)) = it.next_hint(end) else { break };
+            self.last_target = Some(target.clone());
             out.extend([match act {
                 Act::Send(bytes) => {
                     self.bucket.take(now, bytes);
@@ -252,21 +252,21 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
     }
 
     /// Returns the next target, in round-robin order, that has a hint to send.
-    fn next_turn(&self) -> Option<T> {
+    fn next_target(&self) -> Option<T> {
         let mut behind =
-            self.turn.as_ref().map(|turn| self.targets.range((Excluded(turn), Unbounded)));
+            self.last_target.as_ref().map(|turn| self.targets.range((Excluded(turn), Unbounded)));
         let behind = behind.iter_mut().flatten();
         let mut circle = behind.chain(&self.targets);
-        circle.find(|(_, it)| it.has_turn(self.now, &self.config)).map(|(target, _)| target.clone())
+        circle.find(|(_, it)| it.has_next(self.now, &self.config)).map(|(target, _)| target.clone())
     }
 
     fn next_sweep(&self) -> Option<Duration> {
-        self.swept_at.map(|at| at.saturating_add(SWEEP_EVERY))
+        self.swept_at.map(|at| at.saturating_add(SWEEP_INTERVAL))
     }
 
     fn forget(&mut self, target: &T) {
         if let Some(it) = self.targets.remove(target) {
-            self.sums.replace(*it.sums(), Sums::default());
+            self.totals.replace(*it.totals(), Totals::default());
         }
         self.dirty.retain(|(dirty, _)| dirty != target);
     }
@@ -280,11 +280,11 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
     /// hints.
     fn change(&mut self, target: &T, change: impl FnOnce(&mut Target<P>)) {
         let Some(it) = self.targets.get_mut(target) else { return };
-        let before = *it.sums();
+        let before = *it.totals();
         change(it);
-        self.sums.replace(before, *it.sums());
-        self.look |= it.is_up();
-        if it.sums().count == 0 && !it.sums().unread() && !it.is_up() {
+        self.totals.replace(before, *it.totals());
+        self.poll_now |= it.is_up();
+        if it.totals().count == 0 && !it.totals().unread() && !it.is_up() {
             self.targets.remove(target);
         }
     }
@@ -294,16 +294,16 @@ impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
 impl<T: Ord + Clone + Debug, P: Ord + Clone + Debug> Hints<T, P> {
     /// Asserts that the totals match their parts and that the memory bounds hold.
     pub(crate) fn assert_consistent(&self) {
-        let mut sums = Sums::default();
+        let mut totals = Totals::default();
         for it in self.targets.values() {
             it.assert_consistent(&self.config);
-            sums.replace(Sums::default(), *it.sums());
+            totals.replace(Totals::default(), *it.totals());
         }
-        assert_eq!(sums, self.sums);
+        assert_eq!(totals, self.totals);
     }
 }
 
-fn to_read<T: Clone, P>(target: &T, wanted: Wanted<P>) -> Effect<T, P> {
-    let Wanted { partition, after, limit } = wanted;
+fn to_read<T: Clone, P>(target: &T, request: ReadRequest<P>) -> Effect<T, P> {
+    let ReadRequest { partition, after, limit } = request;
     Effect::Read { target: target.clone(), partition, after, limit }
 }

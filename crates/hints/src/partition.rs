@@ -8,7 +8,7 @@ use crate::{Kind, Seq};
 /// Totals over a set of hints. All arithmetic saturates, so duplicate or absurd input skews a total
 /// but cannot cause a panic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Sums {
+pub(crate) struct Totals {
     /// Number of hints.
     pub(crate) count: u64,
     /// Total size of the hints.
@@ -21,7 +21,7 @@ pub(crate) struct Sums {
     pub(crate) uncounted: u64,
 }
 
-impl Sums {
+impl Totals {
     pub(crate) fn spare(&self) -> u64 {
         self.count.saturating_sub(self.owed)
     }
@@ -32,7 +32,7 @@ impl Sums {
     }
 
     /// Updates the totals after one of their parts changed from `before` to `after`.
-    pub(crate) fn replace(&mut self, before: Sums, after: Sums) {
+    pub(crate) fn replace(&mut self, before: Totals, after: Totals) {
         let replaced =
             |sum: u64, before: u64, after: u64| sum.saturating_sub(before).saturating_add(after);
         self.count = replaced(self.count, before.count, after.count);
@@ -63,11 +63,11 @@ struct Missing {
 }
 
 /// How long a hint accepted by this process may be invisible to reads before it is considered lost.
-const VISIBLE_WITHIN: Duration = Duration::from_secs(60);
+const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Partition {
-    pub(crate) sums: Sums,
+    pub(crate) totals: Totals,
     /// Every entry up to here has been read for replay, and is in memory or deleted.
     pub(crate) cursor: Option<Seq>,
     /// Every best-effort entry up to here is in memory or deleted.
@@ -85,7 +85,7 @@ impl Partition {
     pub(crate) fn new(first: Seq) -> Self {
         let cursor = first.before();
         Self {
-            sums: Sums::default(),
+            totals: Totals::default(),
             cursor,
             swept: cursor,
             looked: cursor,
@@ -95,7 +95,7 @@ impl Partition {
     }
 
     pub(crate) fn take(&mut self, now: Duration, bytes: u32, kind: Kind) {
-        self.sums.add(bytes, kind);
+        self.totals.add(bytes, kind);
         self.taken = true;
         if let Some(missing) = &mut self.missing {
             missing.since = now;
@@ -103,7 +103,7 @@ impl Partition {
     }
 
     pub(crate) fn recover(&mut self, seq: Seq, bytes: u32, kind: Kind) {
-        self.sums.add(bytes, kind);
+        self.totals.add(bytes, kind);
         self.missing = None;
         self.cursor = self.cursor.min(seq.before());
         self.swept = self.swept.min(seq.before());
@@ -111,29 +111,29 @@ impl Partition {
     }
 
     pub(crate) fn grew(&mut self, before: (u32, Kind), after: (u32, Kind)) {
-        let sums = &mut self.sums;
-        sums.bytes =
-            sums.bytes.saturating_sub(u64::from(before.0)).saturating_add(u64::from(after.0));
+        let totals = &mut self.totals;
+        totals.bytes =
+            totals.bytes.saturating_sub(u64::from(before.0)).saturating_add(u64::from(after.0));
         if before.1 == Kind::Spare && after.1 == Kind::Owed {
-            sums.owed = sums.owed.saturating_add(1).min(sums.count);
+            totals.owed = totals.owed.saturating_add(1).min(totals.count);
         }
     }
 
     /// Marks a hint as held in memory, and adds it to the totals if they did not include it.
     pub(crate) fn hold(&mut self, bytes: u32, kind: Kind) {
-        if self.sums.held == self.sums.count {
-            self.sums.add(bytes, kind);
+        if self.totals.held == self.totals.count {
+            self.totals.add(bytes, kind);
         }
-        self.sums.held += 1;
+        self.totals.held += 1;
     }
 
     /// Removes a hint that was held in memory.
     pub(crate) fn gone(&mut self, bytes: u32, kind: Kind) {
-        let sums = &mut self.sums;
-        sums.held = sums.held.saturating_sub(1);
-        sums.count = sums.count.saturating_sub(1);
-        sums.bytes = sums.bytes.saturating_sub(u64::from(bytes));
-        sums.owed = sums.owed.saturating_sub(u64::from(kind == Kind::Owed)).min(sums.count);
+        let totals = &mut self.totals;
+        totals.held = totals.held.saturating_sub(1);
+        totals.count = totals.count.saturating_sub(1);
+        totals.bytes = totals.bytes.saturating_sub(u64::from(bytes));
+        totals.owed = totals.owed.saturating_sub(u64::from(kind == Kind::Owed)).min(totals.count);
     }
 
     /// Handles the end of the index. Hints that are in the totals but were not found are either not
@@ -143,18 +143,18 @@ impl Partition {
         &mut self,
         now: Duration,
         again_after: Duration,
-        held: impl FnOnce() -> Sums,
+        held: impl FnOnce() -> Totals,
     ) {
-        self.sums.uncounted = 0;
-        if !self.sums.unread() {
+        self.totals.uncounted = 0;
+        if !self.totals.unread() {
             self.missing = None;
             return;
         }
         let since = self.missing.map_or(now, |missing| missing.since);
-        if self.taken && now < since.saturating_add(VISIBLE_WITHIN) {
+        if self.taken && now < since.saturating_add(VISIBILITY_TIMEOUT) {
             self.missing = Some(Missing { since, again_at: now.saturating_add(again_after) });
         } else {
-            self.sums = held();
+            self.totals = held();
             self.missing = None;
         }
     }
@@ -162,6 +162,8 @@ impl Partition {
     /// When to read the partition, if it has unread entries: immediately, unless the last read did
     /// not find them.
     pub(crate) fn readable_at(&self) -> Option<Duration> {
-        self.sums.unread().then(|| self.missing.map_or(Duration::ZERO, |missing| missing.again_at))
+        self.totals
+            .unread()
+            .then(|| self.missing.map_or(Duration::ZERO, |missing| missing.again_at))
     }
 }

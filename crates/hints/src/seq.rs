@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_tells_its_millisecond() {
+    fn a_number_encodes_its_millisecond() {
         let seq = Seq::next(None, 1_700_000_000_123).expect("there are numbers left");
         assert_eq!((seq.unix_ms(), seq.0 & 0xf_ffff), (1_700_000_000_123, 0));
         let next = Seq::next(Some(seq), 1_700_000_000_123).expect("there are numbers left");

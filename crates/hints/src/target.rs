@@ -9,10 +9,10 @@ mod turn;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use core::time::Duration;
 
-use crate::partition::{Partition, Sums};
+use crate::partition::{Partition, Totals};
 use crate::{Config, Kind, Seq};
 
-pub(crate) use read::Wanted;
+pub(crate) use read::ReadRequest;
 pub(crate) use turn::Act;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,14 +44,14 @@ struct Page<P> {
 
 /// An outstanding read.
 #[derive(Clone, Debug)]
-struct Reading<P> {
+struct PendingRead<P> {
     partition: P,
     after: Option<Seq>,
     limit: usize,
     /// Whether the read is for a sweep rather than for replay.
     sweep: bool,
     /// A hint at or before `after` was recovered meanwhile, so the result must be discarded.
-    void: bool,
+    stale: bool,
     /// Hints that a write has merged into since the read started. The read may return their old
     /// state.
     grown: BTreeMap<Seq, (u32, Kind)>,
@@ -60,7 +60,7 @@ struct Reading<P> {
 #[derive(Clone, Debug)]
 pub(crate) struct Target<P> {
     up: bool,
-    sums: Sums,
+    totals: Totals,
     partitions: BTreeMap<P, Partition>,
     open: BTreeMap<(P, Seq), Open>,
     /// Number of hints in `open` that are `Waiting`.
@@ -69,7 +69,7 @@ pub(crate) struct Target<P> {
     /// replay cursor reached them. Reads may still return their entries.
     ahead: BTreeSet<(P, Seq)>,
     page: Option<Page<P>>,
-    reading: Option<Reading<P>>,
+    reading: Option<PendingRead<P>>,
     /// The bound of the current sweep: best-effort hints before it are dropped, even though the
     /// target is unavailable.
     sweep: Option<Seq>,
@@ -86,7 +86,7 @@ impl<P: Ord + Clone> Target<P> {
     pub(crate) fn new() -> Self {
         Self {
             up: false,
-            sums: Sums::default(),
+            totals: Totals::default(),
             partitions: BTreeMap::new(),
             open: BTreeMap::new(),
             waiting: 0,
@@ -104,15 +104,15 @@ impl<P: Ord + Clone> Target<P> {
         self.up
     }
 
-    pub(crate) fn sums(&self) -> &Sums {
-        &self.sums
+    pub(crate) fn totals(&self) -> &Totals {
+        &self.totals
     }
 
     /// The oldest hint's sequence number, or a lower bound for it.
     pub(crate) fn oldest(&self) -> Option<Seq> {
         let open = self.open.keys().map(|(_, seq)| *seq).min();
         let page = self.page.as_ref().and_then(|page| page.rows.front()).map(|row| row.0);
-        let unread = self.partitions.values().filter(|partition| partition.sums.unread());
+        let unread = self.partitions.values().filter(|partition| partition.totals.unread());
         let unread = unread.map(|partition| Seq::after(partition.cursor)).min();
         [open, page, unread].into_iter().flatten().min()
     }
@@ -127,7 +127,7 @@ impl<P: Ord + Clone> Target<P> {
             self.partitions.entry(partition.clone()).or_insert_with(|| Partition::new(seq)).cursor;
         if cursor >= Some(seq) {
             // The hint is behind the cursor, so rewind.
-            self.void_reads(&partition, seq);
+            self.invalidate_reads(&partition, seq);
         }
         self.change(&partition, |it| it.recover(seq, bytes, kind));
     }
@@ -188,7 +188,7 @@ impl<P: Ord + Clone> Target<P> {
     }
 
     pub(crate) fn changed(&mut self, partition: &P, seq: Seq) {
-        match self.land(partition, seq) {
+        match self.on_response(partition, seq) {
             Some((State::Dropping, open)) => open.kind = Kind::Owed,
             Some(_) => self.failures = 0,
             None => {}
@@ -196,9 +196,9 @@ impl<P: Ord + Clone> Target<P> {
     }
 
     pub(crate) fn failed(&mut self, now: Duration, config: &Config, partition: &P, seq: Seq) {
-        match self.land(partition, seq).map(|(state, _)| state) {
+        match self.on_response(partition, seq).map(|(state, _)| state) {
             Some(State::Sent(attempt)) if attempt != self.attempt => {}
-            Some(State::Dropping) => self.own_failure(now, config),
+            Some(State::Dropping) => self.on_store_failure(now, config),
             Some(_) => self.pause(now, config),
             None => {}
         }
@@ -206,7 +206,7 @@ impl<P: Ord + Clone> Target<P> {
 
     /// Moves an in-flight hint to `Waiting` after a response. Returns its previous state, or `None`
     /// if it was not in flight.
-    fn land(&mut self, partition: &P, seq: Seq) -> Option<(State, &mut Open)> {
+    fn on_response(&mut self, partition: &P, seq: Seq) -> Option<(State, &mut Open)> {
         let open = self
             .open
             .get_mut(&(partition.clone(), seq))
@@ -220,40 +220,40 @@ impl<P: Ord + Clone> Target<P> {
     fn drop_page(&mut self) {
         if let Some(page) = self.page.take() {
             let rows = page.rows.len() as u64;
-            self.change(&page.partition, |it| it.sums.held = it.sums.held.saturating_sub(rows));
+            self.change(&page.partition, |it| it.totals.held = it.totals.held.saturating_sub(rows));
         }
     }
 
-    fn void_reads(&mut self, partition: &P, seq: Seq) {
+    fn invalidate_reads(&mut self, partition: &P, seq: Seq) {
         if self.page.as_ref().is_some_and(|page| page.partition == *partition) {
             self.drop_page();
         }
         if let Some(reading) =
             self.reading.as_mut().filter(|reading| reading.partition == *partition)
         {
-            reading.void |= reading.after >= Some(seq);
+            reading.stale |= reading.after >= Some(seq);
         }
     }
 
     /// Updates a partition, if it exists, and the totals. Removes a partition without hints.
     fn change(&mut self, partition: &P, change: impl FnOnce(&mut Partition)) {
         let Some(it) = self.partitions.get_mut(partition) else { return };
-        let before = it.sums;
+        let before = it.totals;
         change(it);
-        let mut after = it.sums;
+        let mut after = it.totals;
         if after.count == 0 && after.uncounted == 0 {
             self.partitions.remove(partition);
             self.ahead.retain(|(of, _)| of != partition);
-            after = Sums::default();
+            after = Totals::default();
         }
-        self.sums.replace(before, after);
+        self.totals.replace(before, after);
     }
 }
 
 #[cfg(test)]
 impl<P: Ord + Clone + core::fmt::Debug> Target<P> {
     pub(crate) fn assert_consistent(&self, config: &Config) {
-        let mut sums = Sums::default();
+        let mut totals = Totals::default();
         for (partition, it) in &self.partitions {
             let open = self.open.keys().filter(|(of, _)| of == partition).count();
             let page = self
@@ -261,14 +261,14 @@ impl<P: Ord + Clone + core::fmt::Debug> Target<P> {
                 .as_ref()
                 .filter(|page| page.partition == *partition)
                 .map_or(0, |page| page.rows.len());
-            assert_eq!(it.sums.held, (open + page) as u64, "{partition:?} of {self:?}");
+            assert_eq!(it.totals.held, (open + page) as u64, "{partition:?} of {self:?}");
             assert!(
-                it.sums.held <= it.sums.count && it.sums.owed <= it.sums.count,
+                it.totals.held <= it.totals.count && it.totals.owed <= it.totals.count,
                 "{partition:?} of {self:?}"
             );
-            sums.replace(Sums::default(), it.sums);
+            totals.replace(Totals::default(), it.totals);
         }
-        assert_eq!(sums, self.sums);
+        assert_eq!(totals, self.totals);
         let waiting = self.open.values().filter(|open| open.state == State::Waiting).count();
         assert_eq!(waiting, self.waiting);
         let page = self.page.as_ref().map_or(0, |page| page.rows.len());

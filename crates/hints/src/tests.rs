@@ -43,7 +43,7 @@ impl Bench {
         (0..count).map(|_| self.take(target, partition, 10, Kind::Owed)).collect()
     }
 
-    fn tell(&mut self, input: Input<char, u8>) -> Effects {
+    fn input(&mut self, input: Input<char, u8>) -> Effects {
         let mut out = Vec::new();
         self.hints.handle(ms(self.now), self.now, input, &mut out);
         self.hints.assert_consistent();
@@ -61,15 +61,15 @@ impl Bench {
     /// Responds to a read with counted hints of 10 bytes each.
     fn rows(&mut self, target: char, partition: u8, seqs: &[Seq], more: bool) -> Effects {
         let rows = seqs.iter().map(|seq| (*seq, 10, Kind::Owed)).collect();
-        self.tell(Input::Page { target, partition, rows, more })
+        self.input(Input::Page { target, partition, rows, more })
     }
 
     fn delivered(&mut self, target: char, partition: u8, seq: Seq) -> Effects {
-        self.tell(Input::Delivered { target, partition, seq })
+        self.input(Input::Delivered { target, partition, seq })
     }
 
     fn failed(&mut self, target: char, partition: u8, seq: Seq) -> Effects {
-        self.tell(Input::Failed { target, partition, seq })
+        self.input(Input::Failed { target, partition, seq })
     }
 
     fn next(&self) -> Option<Duration> {

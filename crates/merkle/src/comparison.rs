@@ -209,13 +209,13 @@ impl<T: Clone> Comparison<T> {
             match answer {
                 Answer::Same => {}
                 Answer::Unknown => self.unknown(open.tree),
-                Answer::Parts(parts) if open.differs => self.go_down(own, &open, finer, *parts),
+                Answer::Parts(parts) if open.differs => self.descend(own, &open, finer, *parts),
                 Answer::Checks(theirs) if !open.differs => {
                     self.is_same = false;
                     match differing(own, open.part, theirs, self.salt) {
                         Some(parts) => {
                             let finer = if theirs.len() == FAN_OUT { 1 } else { STEP };
-                            self.go_down(own, &open, finer, parts);
+                            self.descend(own, &open, finer, parts);
                         }
                         None if own.level() > open.part.level() => {
                             self.open.push_front(Open { differs: true, ..open });
@@ -235,7 +235,7 @@ impl<T: Clone> Comparison<T> {
     }
 
     /// Descends into the subranges that are set in the bitmask `parts`.
-    fn go_down(&mut self, own: &Tree, open: &Open<T>, finer: u8, parts: u16) {
+    fn descend(&mut self, own: &Tree, open: &Open<T>, finer: u8, parts: u16) {
         let below = (0..).zip(open.part.below(finer)).filter(|(at, _)| parts >> at & 1 == 1);
         for (_, part) in below {
             // A leaf bucket cannot be subdivided.

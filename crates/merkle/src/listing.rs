@@ -155,8 +155,8 @@ impl Listing {
     fn entry(&self, item: Item, version: u64) -> Entry {
         // Keys in one bucket share their leading bits, so rehash before truncating.
         let hasher = SipHasher13::new_with_keys(self.salt, 0);
-        let mark = |number: u64| hasher.hash(&number.to_le_bytes());
-        let (key, content) = (mark(item.key.0) >> 32, mark(item.digest) >> 48);
+        let fingerprint = |number: u64| hasher.hash(&number.to_le_bytes());
+        let (key, content) = (fingerprint(item.key.0) >> 32, fingerprint(item.digest) >> 48);
         Entry { key: key as u32, version, content: content as u16 }
     }
 }

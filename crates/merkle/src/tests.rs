@@ -95,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn a_tree_depends_on_what_is_in_it_and_not_on_how_it_came(
+    fn a_tree_depends_only_on_its_contents(
         before: Set, after: Set, level in 0..5u8,
     ) {
         let mut changed = tree(level, &before);
@@ -117,7 +117,7 @@ proptest! {
     }
 
     #[test]
-    fn a_coarser_tree_is_the_tree_that_was_coarse_from_the_start(
+    fn coarsening_equals_building_a_coarse_tree(
         set: Set, levels in (0..6u8, 0..6u8),
     ) {
         let mut coarse = tree(levels.0, &set);
@@ -128,12 +128,12 @@ proptest! {
     /// For any responses, and even if the local tree is resized, each range is queried at most once
     /// and only valid ranges are reported.
     #[test]
-    fn a_comparison_with_a_liar_ends(
+    fn a_comparison_with_a_faulty_peer_terminates(
         mine: Set, levels in prop::collection::vec(0..5u8, 1..9), most in 1..9usize,
-        lies in prop::collection::vec((0..9u8, any::<u16>()), 1..9),
+        forged in prop::collection::vec((0..9u8, any::<u16>()), 1..9),
     ) {
         let trees: Vec<Tree> = levels.iter().map(|level| tree(*level, &mine)).collect();
-        let mut lies = lies.iter().cycle().map(|(kind, parts)| match kind {
+        let mut forged = forged.iter().cycle().map(|(kind, parts)| match kind {
             0 => Answer::Same,
             1 => Answer::Differs,
             2 => Answer::Unknown,
@@ -153,7 +153,7 @@ proptest! {
                     };
                     prop_assert!(questions.iter().all(|question| asked.insert(about(question))));
                     own.next();
-                    let answers: Vec<Answer> = lies.by_ref().take(most + 1).collect();
+                    let answers: Vec<Answer> = forged.by_ref().take(most + 1).collect();
                     comparison.answered(&answers, |()| own.clone().next());
                 }
                 Step::Pull((), part) => {
@@ -166,12 +166,12 @@ proptest! {
     }
 
     #[test]
-    fn a_listing_tells_who_has_what(mine: Set, theirs: Set, salt: u64) {
+    fn a_listing_classifies_each_key(mine: Set, theirs: Set, salt: u64) {
         let mut listing = Listing::new(salt);
         mine.iter().for_each(|(key, version)| listing.add(item(*key, *version), (*version).into()));
         let (salt, bytes) = listing.clone().sorted().to_bytes();
         prop_assert_eq!(bytes.len(), 14 * mine.len());
-        let told = Listing::from_bytes(salt, &bytes).unwrap();
+        let decoded = Listing::from_bytes(salt, &bytes).unwrap();
         for (key, version) in &theirs {
             let expected = match mine.get(key) {
                 None => Held::Nothing,
@@ -179,12 +179,12 @@ proptest! {
                 Some(here) if here > version => Held::Newer,
                 Some(_) => Held::Same,
             };
-            prop_assert_eq!(told.look(item(*key, *version), (*version).into()), expected);
+            prop_assert_eq!(decoded.look(item(*key, *version), (*version).into()), expected);
         }
     }
 
     #[test]
-    fn any_bytes_are_a_listing_or_refused(bytes: Vec<u8>, salt: u64, key: u16) {
+    fn any_bytes_are_a_listing_or_rejected(bytes: Vec<u8>, salt: u64, key: u16) {
         match Listing::from_bytes(salt, &bytes) {
             Ok(listing) => {
                 prop_assert_eq!(listing.len() * 14, bytes.len());
@@ -201,7 +201,7 @@ proptest! {
 
 /// Push, pull and push-pull each update the right sides.
 #[test]
-fn each_direction_brings_what_it_says() {
+fn each_direction_repairs_the_right_sides() {
     let mine: Set = (0..300).map(|key| (key, 1)).collect();
     let theirs: Set = (10..310).map(|key| (key, if key % 50 == 0 { 2 } else { 1 })).collect();
     for (direction, mine_grows, theirs_grow) in [
@@ -243,7 +243,7 @@ fn send(from: &Set, to: &mut Set, part: Part) {
 }
 
 #[test]
-fn what_the_other_side_does_not_know_is_said_and_never_taken_for_the_same() {
+fn a_missing_tree_is_reported_as_unknown() {
     let mine = tree(2, &[(1, 1)].into());
     let mut comparison = Comparison::new(Direction::Pull, [(1, Part::WHOLE), (2, Part::WHOLE)]);
     let trees = |name: &i32| (*name == 1).then_some(&mine);
@@ -259,7 +259,7 @@ fn what_the_other_side_does_not_know_is_said_and_never_taken_for_the_same() {
 }
 
 #[test]
-fn equal_content_under_one_version_is_told_apart_and_so_are_sums_of_other_secrets() {
+fn different_contents_and_secrets_give_different_hashes() {
     let key = secret().key(b"k");
     let (one, other) = (secret().item(key, b"a"), secret().item(key, b"b"));
     let mut listing = Listing::new(5);
@@ -303,7 +303,7 @@ fn the_finest_trees_are_compared_with_each_other_and_with_the_coarsest() {
 
 /// This bounds a comparison's queue by the message size rather than the tree size.
 #[test]
-fn a_difference_is_told_before_all_the_rest_was_asked_about() {
+fn differences_are_reported_depth_first() {
     let (mine, theirs) = (tree(5, &(0..9_999).map(|key| (key, 1)).collect()), Tree::new(5));
     let mut comparison = Comparison::new(Direction::Pull, [((), Part::WHOLE)]);
     for _ in 0..3 {
@@ -315,7 +315,7 @@ fn a_difference_is_told_before_all_the_rest_was_asked_about() {
 
 /// This must also hold for small, non-random salts.
 #[test]
-fn a_listing_tells_keys_of_one_bucket_apart() {
+fn a_listing_distinguishes_keys_of_one_bucket() {
     let item = |n| Item { key: KeyHash(n), digest: n };
     for salt in 0..4 {
         let mut listing = Listing::new(salt);
@@ -327,7 +327,7 @@ fn a_listing_tells_keys_of_one_bucket_apart() {
 }
 
 #[test]
-fn no_key_hides_what_it_is_written_to() {
+fn no_key_collapses_its_digest() {
     let secret = secret();
     for name in ["version", "versions"] {
         let key = secret.key(name.as_bytes());

@@ -19,7 +19,7 @@ pub struct Proposer<N, B, V> {
     ballot: B,
     phase: Phase<B, V>,
     /// The acceptors that have responded positively in this phase.
-    in_favour: BTreeSet<N>,
+    acks: BTreeSet<N>,
     has_proposed: bool,
 }
 
@@ -62,7 +62,7 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
             needed,
             ballot,
             phase: Phase::Preparing { newest: None },
-            in_favour: BTreeSet::new(),
+            acks: BTreeSet::new(),
             has_proposed: false,
         }
     }
@@ -86,7 +86,7 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
 
     /// The acceptors that have not yet responded positively in this phase.
     pub fn unanswered(&self) -> impl Iterator<Item = &N> {
-        self.voters.difference(&self.in_favour)
+        self.voters.difference(&self.acks)
     }
 
     /// Whether a value has been proposed. From then on it may be chosen, regardless of the
@@ -100,7 +100,7 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
     pub fn propose(&mut self, value: V) {
         if matches!(self.phase, Phase::Free) {
             self.phase = Phase::Accepting(value);
-            self.in_favour.clear();
+            self.acks.clear();
             self.has_proposed = true;
         }
     }
@@ -117,8 +117,8 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
                 if accepted.as_ref().map(|(at, _)| at) > newest.as_ref().map(|(at, _)| at) {
                     *newest = accepted;
                 }
-                self.in_favour.insert(from.clone());
-                if self.in_favour.len() < self.needed {
+                self.acks.insert(from.clone());
+                if self.acks.len() < self.needed {
                     return Step::Wait;
                 }
                 let newest = newest.take().map(|(_, value)| value);
@@ -126,8 +126,8 @@ impl<N: Ord + Clone, B: Ord + Clone, V: Clone> Proposer<N, B, V> {
                 Step::Propose(newest)
             }
             (Answer::Accepted(ballot), Phase::Accepting(value)) if ballot == self.ballot => {
-                self.in_favour.insert(from.clone());
-                if self.in_favour.len() < self.needed {
+                self.acks.insert(from.clone());
+                if self.acks.len() < self.needed {
                     return Step::Wait;
                 }
                 let value = value.clone();

@@ -105,14 +105,14 @@ fn explore(forgetful: Forgetful, needed: usize) -> (bool, BTreeSet<Value>) {
 }
 
 #[test]
-fn whatever_happens_one_value_is_chosen() {
+fn at_most_one_value_is_chosen() {
     let (is_split, chosen) = explore(Forgetful::Never, majority(VOTERS));
     assert!(!is_split);
     assert_eq!(chosen, [0, 1].into(), "either may win");
 }
 
 #[test]
-fn a_voter_without_memory_must_keep_silent() {
+fn an_acceptor_that_lost_its_state_must_not_vote() {
     assert!(!explore(Forgetful::Silent, majority(VOTERS)).0);
     assert!(
         explore(Forgetful::Votes, majority(VOTERS)).0,
@@ -121,13 +121,13 @@ fn a_voter_without_memory_must_keep_silent() {
 }
 
 #[test]
-fn groups_must_overlap() {
+fn quorums_must_intersect() {
     assert!(explore(Forgetful::Never, 1).0, "one voter of three is not enough");
     assert!(!explore(Forgetful::Votes, VOTERS).0, "unanimous quorums tolerate one state loss");
 }
 
 #[test]
-fn a_seat_votes_on_what_follows_all_that_it_knows() {
+fn a_seat_votes_only_in_the_next_instance() {
     let prepare = |round| Request::<Rank, Value>::Prepare(Ballot { round, by: 0 });
     let mut seat = Seat::new(5);
     assert!(matches!(seat.hear(&5, &prepare(3)), Heard::Vote(Answer::Promised { .. })));
@@ -141,7 +141,7 @@ fn a_seat_votes_on_what_follows_all_that_it_knows() {
 }
 
 #[test]
-fn what_was_proposed_may_be_chosen_although_a_higher_ballot_is_heard_of() {
+fn a_preempted_proposal_may_still_be_chosen() {
     let (ballot, higher) = (Ballot { round: 1, by: 1 }, Ballot { round: 2, by: 2 });
     let mut proposer: Proposer<Voter, Rank, Value> = Proposer::new([0, 1, 2], 2, ballot);
     for voter in [0, 1] {

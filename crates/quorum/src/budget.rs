@@ -24,9 +24,9 @@
 pub struct HedgeBudget {
     percent: u8,
     /// Capacity, in hundredths of a hedge.
-    most: u16,
+    capacity: u16,
     /// Current balance, in hundredths of a hedge.
-    saved: u16,
+    balance: u16,
 }
 
 /// One hedge in the unit of the budget.
@@ -36,20 +36,20 @@ impl HedgeBudget {
     /// Creates a budget of `percent` hedges per 100 reads, with a capacity of `burst` hedges. With
     /// a `burst` of 0, no read is hedged early.
     pub fn new(percent: u8, burst: u8) -> HedgeBudget {
-        let most = u16::from(burst) * HEDGE;
-        HedgeBudget { percent, most, saved: most }
+        let capacity = u16::from(burst) * HEDGE;
+        HedgeBudget { percent, capacity, balance: capacity }
     }
 
     /// Credits the budget for one started read.
     pub fn earn(&mut self) {
-        self.saved = (self.saved + u16::from(self.percent)).min(self.most);
+        self.balance = (self.balance + u16::from(self.percent)).min(self.capacity);
     }
 
     /// Spends one hedge, and returns whether one was available.
     pub fn take(&mut self) -> bool {
-        let enough = self.saved >= HEDGE;
+        let enough = self.balance >= HEDGE;
         if enough {
-            self.saved -= HEDGE;
+            self.balance -= HEDGE;
         }
         enough
     }
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_lets_16_go_at_once_and_then_one_read_in_20() {
+    fn the_default_allows_a_burst_of_16_and_then_one_read_in_20() {
         let mut budget = HedgeBudget::default();
         assert_eq!(taken(&mut budget), 16);
         let mut made = 0;
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn no_more_is_saved_up_than_the_burst() {
+    fn the_balance_is_capped_at_the_burst() {
         for (percent, burst) in [(5, 16), (100, 1), (255, 255), (0, 3), (5, 0)] {
             let mut budget = HedgeBudget::new(percent, burst);
             for _ in 0..10_000 {
@@ -96,7 +96,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn of_any_reads_in_a_row_no_more_than_the_share_and_the_burst_are_hedged(
+        fn hedges_never_exceed_the_share_plus_the_burst(
             (percent, burst) in (0u8..=100, 0u8..=20),
             wants in proptest::collection::vec(any::<bool>(), 1..300),
             from in any::<proptest::sample::Index>(),
@@ -106,9 +106,9 @@ mod tests {
                 budget.earn();
                 wants && budget.take()
             }).collect();
-            let row = &hedged[from.index(hedged.len())..];
-            let made = row.iter().filter(|&&hedged| hedged).count();
-            prop_assert!(made * 100 <= usize::from(burst) * 100 + row.len() * usize::from(percent));
+            let window = &hedged[from.index(hedged.len())..];
+            let made = window.iter().filter(|&&hedged| hedged).count();
+            prop_assert!(made * 100 <= usize::from(burst) * 100 + window.len() * usize::from(percent));
         }
     }
 }

@@ -98,7 +98,7 @@ mod tests {
     use std::string::ToString;
 
     #[test]
-    fn every_name_is_read_and_shown_alike() {
+    fn every_name_round_trips() {
         for (name, level) in NAMES {
             assert_eq!(name.parse(), Ok(level));
             assert_eq!(level.to_string(), name);
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn every_number_from_1_to_64_is_read_and_shown_alike() {
+    fn every_number_from_1_to_64_round_trips() {
         for number in 1..=64 {
             let level = Level::Number(NonZeroU8::new(number).unwrap());
             assert_eq!(number.to_string().parse(), Ok(level));
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_refused() {
+    fn invalid_levels_are_rejected() {
         for text in [
             "",
             "0",

@@ -22,6 +22,7 @@ extern crate std;
 mod budget;
 mod effect;
 mod error;
+mod fallbacks;
 mod latency;
 mod level;
 #[cfg(test)]
@@ -30,7 +31,6 @@ mod read;
 mod repair;
 mod replicas;
 mod requirement;
-mod stand_ins;
 mod tally;
 mod write;
 

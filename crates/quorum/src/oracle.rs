@@ -154,7 +154,7 @@ pub(crate) fn without(list: &[usize], others: &[&[usize]]) -> Vec<usize> {
     let mut left: Vec<usize> = list
         .iter()
         .copied()
-        .filter(|place| !others.iter().any(|other| other.contains(place)))
+        .filter(|slot| !others.iter().any(|other| other.contains(slot)))
         .collect();
     left.sort_unstable();
     left.dedup();
@@ -162,9 +162,9 @@ pub(crate) fn without(list: &[usize], others: &[&[usize]]) -> Vec<usize> {
 }
 
 /// Whether these slots satisfy every set. Duplicates count once.
-pub(crate) fn enough(sets: &Sets, places: &[usize]) -> bool {
+pub(crate) fn enough(sets: &Sets, slots: &[usize]) -> bool {
     sets.iter().all(|(members, need)| {
-        members.iter().filter(|member| places.contains(member)).count() >= *need
+        members.iter().filter(|member| slots.contains(member)).count() >= *need
     })
 }
 

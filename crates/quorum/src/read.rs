@@ -6,7 +6,7 @@
 
 use core::time::Duration;
 
-use crate::stand_ins::StandIns;
+use crate::fallbacks::Fallbacks;
 use crate::tally::Tally;
 use crate::{Effect, HedgeBudget, Input, Outcome, QuorumSet, ReplicaSet, Requirement};
 
@@ -66,7 +66,7 @@ pub use config::{Hedge, ReadConfig};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Read {
     tally: Tally,
-    stand_ins: StandIns,
+    fallbacks: Fallbacks,
     asked: ReplicaSet,
     down: ReplicaSet,
     hedged: ReplicaSet,
@@ -91,7 +91,7 @@ impl Read {
         let ReadConfig { requirement, replicas, down, stand_ins, deadline, hedge } = config;
         let mut read = Read {
             tally: Tally::new(requirement, replicas, ReplicaSet::EMPTY, deadline),
-            stand_ins: StandIns::new(stand_ins),
+            fallbacks: Fallbacks::new(stand_ins),
             asked: ReplicaSet::EMPTY,
             down: down.intersection(replicas),
             hedged: ReplicaSet::EMPTY,
@@ -116,7 +116,7 @@ impl Read {
         self.tally.expire(now, out);
         let (before, waiting) = (self.taken(), self.open());
         self.tally.note(input);
-        self.stand_ins.note(input);
+        self.fallbacks.note(input);
         self.decide(out);
         if let Input::Error { replica } = input
             && waiting.contains(replica)
@@ -144,8 +144,8 @@ impl Read {
         if self.late.is_some_and(|(at, _)| at <= now) {
             if let Some(replica) = next {
                 self.hedge(now, replica, out);
-            } else if let Some(place) = self.next_covered(self.awaited) {
-                self.stand_ins.ask(ReplicaSet::single(place), out);
+            } else if let Some(slot) = self.next_covered(self.awaited) {
+                self.fallbacks.ask(ReplicaSet::single(slot), out);
                 self.restart_hedging(now);
             } else if self.next_covered(self.asked).is_some() {
                 // The outstanding requests were sent after the timer started, so give them a full
@@ -167,11 +167,11 @@ impl Read {
         if self.tally.is_done() {
             return None;
         }
-        let somebody = self.next_hedge().is_some();
-        let early = self.early_at.filter(|_| somebody);
+        let has_candidate = self.next_hedge().is_some();
+        let early = self.early_at.filter(|_| has_candidate);
         let late = self
             .late
-            .filter(|_| somebody || self.next_covered(self.asked).is_some())
+            .filter(|_| has_candidate || self.next_covered(self.asked).is_some())
             .map(|(at, _)| at);
         [early, late].into_iter().flatten().chain([self.tally.deadline]).min()
     }
@@ -205,7 +205,7 @@ impl Read {
 
     /// The slots in which a fallback succeeded, including after the end.
     pub fn stood_in(&self) -> ReplicaSet {
-        self.stand_ins.done
+        self.fallbacks.done
     }
 
     /// Whether the read succeeded with a sloppy quorum: at that moment, the replicas' own responses
@@ -229,30 +229,30 @@ impl Read {
         if self.tally.is_done() {
             return;
         }
-        if self.tally.is_met(self.has()) {
+        if self.tally.is_met(self.succeeded()) {
             self.sloppy = !self.tally.is_met(self.tally.answered);
             return self.tally.end(Outcome::Reached, out);
         }
-        let hopeful = self.hopeful();
-        if self.tally.is_met(hopeful) {
+        let viable = self.viable();
+        if self.tally.is_met(viable) {
             return;
         }
         // Prefer fallbacks for failed replicas, since a down replica can still be tried.
         let (failed, down) = (self.tally.failed, self.down.intersection(self.tally.unsettled()));
-        let (requirement, left) = (&self.tally.requirement, self.stand_ins.left);
-        let mut places = self.stand_ins.choose(requirement, hopeful, failed, down, left);
-        if !self.tally.is_met(hopeful.union(places)) {
+        let (requirement, left) = (&self.tally.requirement, self.fallbacks.left);
+        let mut slots = self.fallbacks.choose(requirement, viable, failed, down, left);
+        if !self.tally.is_met(viable.union(slots)) {
             // The down replicas are needed too. Only a fallback can replace a failed replica, so
             // assign those first.
-            let all = hopeful.union(down);
-            places = self.stand_ins.choose(requirement, all, failed, ReplicaSet::EMPTY, left);
-            if !self.tally.is_met(all.union(places)) {
+            let all = viable.union(down);
+            slots = self.fallbacks.choose(requirement, all, failed, ReplicaSet::EMPTY, left);
+            if !self.tally.is_met(all.union(slots)) {
                 return self.tally.end(Outcome::Impossible, out);
             }
-            let (covered, rest) = (hopeful.union(places), left - places.len());
-            places = places.union(self.stand_ins.choose(requirement, covered, failed, down, rest));
+            let (covered, rest) = (viable.union(slots), left - slots.len());
+            slots = slots.union(self.fallbacks.choose(requirement, covered, failed, down, rest));
         }
-        self.stand_ins.ask(places, out);
+        self.fallbacks.ask(slots, out);
     }
 
     /// Contacts replicas until the responses and outstanding requests would satisfy every set.
@@ -262,7 +262,7 @@ impl Read {
         }
         for index in 0..self.tally.requirement.sets().len() {
             let set = self.tally.requirement.sets()[index];
-            while !set.is_met(self.coming().union(self.open())) {
+            while !set.is_met(self.expected().union(self.open())) {
                 let next = self.preferred(self.candidates(&set));
                 let replica = next.expect(
                     "while the requirement is possible, every short set has a replica to contact",
@@ -282,8 +282,8 @@ impl Read {
         for index in 0..self.tally.requirement.sets().len() {
             let set = self.tally.requirement.sets()[index];
             let replaced =
-                set.count(self.taken().difference(before)) > 0 || self.coming().contains(failed);
-            if !set.members.contains(failed) || set.is_met(self.has()) || replaced {
+                set.count(self.taken().difference(before)) > 0 || self.expected().contains(failed);
+            if !set.members.contains(failed) || set.is_met(self.succeeded()) || replaced {
                 continue;
             }
             if let Some(replica) = self.preferred(self.candidates(&set)) {
@@ -302,20 +302,20 @@ impl Read {
     /// The slot that gets a fallback when no replica is left to contact and the outstanding ones
     /// among `awaited` are late.
     fn next_covered(&self, awaited: ReplicaSet) -> Option<usize> {
-        if self.stand_ins.left == 0 {
+        if self.fallbacks.left == 0 {
             return None;
         }
         let late = awaited.intersection(self.open());
         let waiting = self.unmet().filter(|set| set.count(late) > 0);
         let members = waiting.fold(ReplicaSet::EMPTY, |all, set| all.union(set.members));
-        let free = members.difference(self.has()).difference(self.stand_ins.asked);
+        let free = members.difference(self.succeeded()).difference(self.fallbacks.asked);
         let missing = self.tally.failed.union(self.down.difference(self.asked));
         free.intersection(missing).lowest().or(free.intersection(late).lowest())
     }
 
     /// The sets that need more responses.
     fn unmet(&self) -> impl Iterator<Item = &QuorumSet> {
-        self.tally.requirement.sets().iter().filter(|set| !set.is_met(self.has()))
+        self.tally.requirement.sets().iter().filter(|set| !set.is_met(self.succeeded()))
     }
 
     /// The replicas that this set may contact now: not yet contacted, and without a fallback. Down
@@ -325,8 +325,8 @@ impl Read {
             .members
             .intersection(self.tally.unsettled())
             .difference(self.asked)
-            .difference(self.coming());
-        if set.is_met(self.hopeful()) { unasked.difference(self.down) } else { unasked }
+            .difference(self.expected());
+        if set.is_met(self.viable()) { unasked.difference(self.down) } else { unasked }
     }
 
     /// The lowest position, preferring replicas that are not known to be down.
@@ -335,23 +335,23 @@ impl Read {
     }
 
     /// The slots in which the replica or a fallback has succeeded.
-    fn has(&self) -> ReplicaSet {
-        self.tally.answered.union(self.stand_ins.done)
+    fn succeeded(&self) -> ReplicaSet {
+        self.tally.answered.union(self.fallbacks.done)
     }
 
     /// The slots that have succeeded or have an outstanding fallback request.
-    fn coming(&self) -> ReplicaSet {
-        self.has().union(self.stand_ins.pending())
+    fn expected(&self) -> ReplicaSet {
+        self.succeeded().union(self.fallbacks.pending())
     }
 
     /// The slots that have succeeded or still can, without contacting a down replica.
-    fn hopeful(&self) -> ReplicaSet {
-        self.coming().union(self.tally.unsettled().difference(self.down))
+    fn viable(&self) -> ReplicaSet {
+        self.expected().union(self.tally.unsettled().difference(self.down))
     }
 
     /// The slots for which a replica or a fallback has been contacted.
     fn taken(&self) -> ReplicaSet {
-        self.asked.union(self.stand_ins.asked)
+        self.asked.union(self.fallbacks.asked)
     }
 
     fn hedge(&mut self, now: Duration, replica: usize, out: &mut impl Extend<Effect>) {

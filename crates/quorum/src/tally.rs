@@ -76,8 +76,8 @@ impl Tally {
         self.replicas.difference(self.answered).difference(self.failed)
     }
 
-    pub(crate) fn is_met(&self, places: ReplicaSet) -> bool {
-        self.requirement.is_met(places)
+    pub(crate) fn is_met(&self, slots: ReplicaSet) -> bool {
+        self.requirement.is_met(slots)
     }
 
     pub(crate) fn is_done(&self) -> bool {

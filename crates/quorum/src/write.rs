@@ -6,7 +6,7 @@
 
 use core::time::Duration;
 
-use crate::stand_ins::StandIns;
+use crate::fallbacks::Fallbacks;
 use crate::tally::Tally;
 use crate::{Effect, Input, Outcome, ReplicaSet, Requirement};
 
@@ -84,7 +84,7 @@ pub struct WriteConfig {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Write {
     tally: Tally,
-    stand_ins: StandIns,
+    fallbacks: Fallbacks,
     asked: ReplicaSet,
     hinted: ReplicaSet,
     /// When unresponsive replicas become eligible for fallbacks.
@@ -119,7 +119,7 @@ impl Write {
         } = config;
         let mut write = Write {
             tally: Tally::new(requirement, replicas, down, deadline),
-            stand_ins: StandIns::new(stand_ins),
+            fallbacks: Fallbacks::new(stand_ins),
             asked: ReplicaSet::EMPTY,
             hinted: ReplicaSet::EMPTY,
             cover_at: now.saturating_add(cover_after),
@@ -131,10 +131,10 @@ impl Write {
         if !write.tally.is_done() {
             let up = write.tally.unsettled();
             match write.cover_failed(up) {
-                Some(places) => {
+                Some(slots) => {
                     write.asked = up;
                     out.extend(up.iter().map(|replica| Effect::Send { replica }));
-                    write.stand_ins.ask(places, out);
+                    write.fallbacks.ask(slots, out);
                     write.hint(now, out);
                 }
                 None => write.tally.end(Outcome::Impossible, out),
@@ -152,7 +152,7 @@ impl Write {
     pub fn handle(&mut self, now: Duration, input: Input, out: &mut impl Extend<Effect>) {
         self.tally.expire(now, out);
         self.tally.note(input);
-        self.stand_ins.note(input);
+        self.fallbacks.note(input);
         self.decide(now, out);
         self.hint(now, out);
     }
@@ -180,8 +180,8 @@ impl Write {
         } else if self.tally.is_done() {
             Some(self.settle_at)
         } else {
-            let somebody_to_cover = !self.choose_silent().is_empty();
-            Some(if somebody_to_cover {
+            let needs_fallback = !self.choose_unresponsive().is_empty();
+            Some(if needs_fallback {
                 self.cover_at.min(self.tally.deadline)
             } else {
                 self.tally.deadline
@@ -198,7 +198,7 @@ impl Write {
     /// Whether the write was never sent to a replica or a fallback, and never will be. If so, it
     /// was definitely not applied.
     pub fn is_unsent(&self) -> bool {
-        self.asked.is_empty() && self.stand_ins.asked.is_empty()
+        self.asked.is_empty() && self.fallbacks.asked.is_empty()
     }
 
     /// The replicas that have acknowledged the write themselves, including after the end.
@@ -219,7 +219,7 @@ impl Write {
 
     /// The slots in which a fallback succeeded, including after the end.
     pub fn stood_in(&self) -> ReplicaSet {
-        self.stand_ins.done
+        self.fallbacks.done
     }
 
     /// The replicas for which a hint was requested.
@@ -254,36 +254,36 @@ impl Write {
         if self.tally.is_done() {
             return;
         }
-        if self.tally.is_met(self.has()) {
+        if self.tally.is_met(self.succeeded()) {
             self.sloppy = !self.tally.is_met(self.tally.answered);
             self.settle_at = now.saturating_add(self.settle_after).min(self.tally.deadline);
             return self.tally.end(Outcome::Reached, out);
         }
-        let Some(places) = self.cover_failed(self.open()) else {
+        let Some(slots) = self.cover_failed(self.open()) else {
             return self.tally.end(Outcome::Impossible, out);
         };
-        self.stand_ins.ask(places, out);
+        self.fallbacks.ask(slots, out);
         if now >= self.cover_at {
-            self.stand_ins.ask(self.choose_silent(), out);
+            self.fallbacks.ask(self.choose_unresponsive(), out);
         }
     }
 
     /// The failed slots that need fallbacks for the write to remain possible with the `open`
     /// replicas, or `None` if no choice suffices.
     fn cover_failed(&self, open: ReplicaSet) -> Option<ReplicaSet> {
-        let coming = self.has().union(self.stand_ins.pending()).union(open);
+        let expected = self.succeeded().union(self.fallbacks.pending()).union(open);
         // Prefer replicas that have no hint yet.
         let better = self.tally.failed.difference(self.hinted);
-        let (requirement, most) = (&self.tally.requirement, self.stand_ins.left);
-        let places = self.stand_ins.choose(requirement, coming, better, self.tally.failed, most);
-        self.tally.is_met(coming.union(places)).then_some(places)
+        let (requirement, most) = (&self.tally.requirement, self.fallbacks.left);
+        let slots = self.fallbacks.choose(requirement, expected, better, self.tally.failed, most);
+        self.tally.is_met(expected.union(slots)).then_some(slots)
     }
 
     /// The unresponsive slots that need fallbacks after `cover_after`.
-    fn choose_silent(&self) -> ReplicaSet {
-        let certain = self.has().union(self.stand_ins.pending());
-        let (requirement, most) = (&self.tally.requirement, self.stand_ins.left);
-        self.stand_ins.choose(requirement, certain, self.open(), ReplicaSet::EMPTY, most)
+    fn choose_unresponsive(&self) -> ReplicaSet {
+        let certain = self.succeeded().union(self.fallbacks.pending());
+        let (requirement, most) = (&self.tally.requirement, self.fallbacks.left);
+        self.fallbacks.choose(requirement, certain, self.open(), ReplicaSet::EMPTY, most)
     }
 
     /// Requests a hint for every replica that the write no longer waits for. A slot with an
@@ -298,19 +298,19 @@ impl Write {
             Some(Outcome::Impossible | Outcome::TimedOut) => false,
         };
         let missing = self.missing();
-        let given_up = self.tally.failed.difference(self.stand_ins.pending());
+        let given_up = self.tally.failed.difference(self.fallbacks.pending());
         let hints = if waits { missing.intersection(given_up) } else { missing };
         self.hinted = self.hinted.union(hints);
         out.extend(hints.iter().map(|replica| Effect::Hint { replica }));
     }
 
     /// The slots in which the replica or a fallback has succeeded.
-    fn has(&self) -> ReplicaSet {
-        self.tally.answered.union(self.stand_ins.done)
+    fn succeeded(&self) -> ReplicaSet {
+        self.tally.answered.union(self.fallbacks.done)
     }
 
     /// The slots that have neither an acknowledgement nor a hint.
     fn missing(&self) -> ReplicaSet {
-        self.tally.replicas.difference(self.has()).difference(self.hinted)
+        self.tally.replicas.difference(self.succeeded()).difference(self.hinted)
     }
 }

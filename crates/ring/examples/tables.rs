@@ -17,7 +17,7 @@ use kvorum_ring::{
     Replication, Token, balance,
 };
 
-type Rows = Vec<Vec<u64>>;
+type ReplicaSets = Vec<Vec<u64>>;
 
 const COPIES: usize = 3;
 
@@ -69,18 +69,18 @@ fn growth(nodes: u64, partitions: Partitions, weights: &[u32], racks: u64) -> Re
     // The minimum is the sum of all nodes' gains.
     let gain =
         |member: &Member<u64>| held(&after, member.id).saturating_sub(held(&before, member.id));
-    let must: usize = members.iter().map(gain).sum();
+    let minimum: usize = members.iter().map(gain).sum();
     let weights = if weights.len() == 1 { "equal" } else { "1:2:4" };
     println!(
-        "| {nodes} + 1 | {weights} | {racks} | {} | {off:.1} | {moved} | {must} | {:.1} ms |",
+        "| {nodes} + 1 | {weights} | {racks} | {} | {off:.1} | {moved} | {minimum} | {:.1} ms |",
         partitions.count(),
         time.as_secs_f64() * 1000.0
     );
     Ok(())
 }
 
-fn held(rows: &Rows, node: u64) -> usize {
-    rows.iter().filter(|row| row.contains(&node)).count()
+fn held(replica_sets: &ReplicaSets, node: u64) -> usize {
+    replica_sets.iter().filter(|row| row.contains(&node)).count()
 }
 
 fn keys() -> impl Iterator<Item = Vec<u8>> {

@@ -5,7 +5,7 @@ use core::cmp::Reverse;
 use core::fmt::Debug;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::member::holders;
+use crate::member::weighted_members;
 use crate::{Error, Member, NodeKey, PartitionTable, Partitions, Replication};
 
 mod quota;
@@ -48,28 +48,28 @@ pub fn balance<I: NodeKey + Ord + Clone + Debug>(
     planned: &[Vec<I>],
 ) -> Result<Vec<Vec<I>>, Error> {
     replication.check()?;
-    let holders = holders(members)?;
-    let begun;
+    let weighted_members = weighted_members(members)?;
+    let initial;
     let held = if held.is_empty() {
         let table = PartitionTable::compute(partitions, replication, members)?;
-        begun = table.rows().map(|(_, row)| row.to_vec()).collect::<Vec<_>>();
-        &begun
+        initial = table.rows().map(|(_, replica_set)| replica_set.to_vec()).collect::<Vec<_>>();
+        &initial
     } else {
         held
     };
     let mut centres: BTreeMap<&str, Vec<&Member<I>>> = BTreeMap::new();
-    for member in holders {
+    for member in weighted_members {
         centres.entry(&member.dc).or_default().push(member);
     }
     let mut chosen = vec![BTreeSet::new(); partitions.count() as usize];
     for (dc, members) in centres {
         let copies = usize::from(replication.factor(dc)).min(members.len());
-        let mut centre = Centre::new(&members, copies, chosen.len());
+        let mut centre = DataCentre::new(&members, copies, chosen.len());
         centre.take_over(held, planned);
         centre.fill();
         centre.even_out();
-        for (row, chosen) in centre.rows.iter().zip(&mut chosen) {
-            chosen.extend(row.iter().map(|node| members[*node].id.clone()));
+        for (replica_set, chosen) in centre.replica_sets.iter().zip(&mut chosen) {
+            chosen.extend(replica_set.iter().map(|node| members[*node].id.clone()));
         }
     }
     let none = Vec::new();
@@ -82,15 +82,15 @@ pub fn balance<I: NodeKey + Ord + Clone + Debug>(
 fn in_order<I: Ord + Clone>(before: &[I], mut after: BTreeSet<I>) -> Vec<I> {
     let stays: Vec<Option<I>> = before.iter().map(|node| after.take(node)).collect();
     let mut new = after.into_iter();
-    let mut row: Vec<I> =
+    let mut replica_set: Vec<I> =
         stays.into_iter().filter_map(|node| node.or_else(|| new.next())).collect();
-    row.extend(new);
-    row
+    replica_set.extend(new);
+    replica_set
 }
 
 /// The placement within one data centre. Nodes are identified by index.
 #[derive(Debug)]
-struct Centre<'a, I> {
+struct DataCentre<'a, I> {
     members: &'a [&'a Member<I>],
     /// The rack of each node, and the number of racks.
     racks: Vec<usize>,
@@ -98,7 +98,7 @@ struct Centre<'a, I> {
     /// Number of replicas per partition in this data centre.
     copies: usize,
     /// The replica set of each partition, as computed so far.
-    rows: Vec<Vec<usize>>,
+    replica_sets: Vec<Vec<usize>>,
     /// The current replica sets, and those of the earlier plan.
     held: Vec<Vec<usize>>,
     planned: Vec<Vec<usize>>,
@@ -107,43 +107,47 @@ struct Centre<'a, I> {
     quotas: Vec<usize>,
 }
 
-impl<'a, I: Ord> Centre<'a, I> {
+impl<'a, I: Ord> DataCentre<'a, I> {
     fn new(members: &'a [&'a Member<I>], copies: usize, partitions: usize) -> Self {
         let names: BTreeSet<&str> = members.iter().map(|member| member.rack.as_str()).collect();
         let names: Vec<&str> = names.into_iter().collect();
         let rack = |member: &&Member<I>| names.partition_point(|name| *name < member.rack.as_str());
         let (loads, quotas) = (vec![0; members.len()], Vec::new());
         let none = vec![Vec::new(); partitions];
-        let (rows, held, planned) = (none.clone(), none.clone(), none);
+        let (replica_sets, held, planned) = (none.clone(), none.clone(), none);
         let racks = members.iter().map(rack).collect();
         let rack_count = names.len();
-        Self { members, racks, rack_count, copies, rows, held, planned, loads, quotas }
+        Self { members, racks, rack_count, copies, replica_sets, held, planned, loads, quotas }
     }
 
     /// Starts from the current replicas in this data centre, as far as membership and rack
     /// constraints allow.
     fn take_over(&mut self, held: &[Vec<I>], planned: &[Vec<I>]) {
-        let here = |row: &Vec<I>| -> Vec<usize> {
+        let here = |replica_set: &Vec<I>| -> Vec<usize> {
             let index = |id| self.members.binary_search_by(|member| member.id.cmp(id)).ok();
-            row.iter().filter_map(index).collect()
+            replica_set.iter().filter_map(index).collect()
         };
         let (held, planned): (Vec<_>, Vec<_>) =
             (held.iter().map(here).collect(), planned.iter().map(here).collect());
-        self.held.iter_mut().zip(held).for_each(|(row, held)| *row = held);
-        self.planned.iter_mut().zip(planned).for_each(|(row, planned)| *row = planned);
-        for partition in 0..self.rows.len() {
+        self.held.iter_mut().zip(held).for_each(|(replica_set, held)| *replica_set = held);
+        self.planned
+            .iter_mut()
+            .zip(planned)
+            .for_each(|(replica_set, planned)| *replica_set = planned);
+        for partition in 0..self.replica_sets.len() {
             // Prefer the replicas that the earlier plan also keeps.
             let mut held = self.held[partition].clone();
             held.sort_by_key(|node| !self.planned[partition].contains(node));
             for node in held {
-                if self.has_room(partition, node) {
-                    self.rows[partition].push(node);
+                if self.can_add(partition, node) {
+                    self.replica_sets[partition].push(node);
                     self.loads[node] += 1;
                 }
             }
         }
         let weights: Vec<u32> = self.members.iter().map(|member| member.weight).collect();
-        self.quotas = quotas(&weights, &self.racks, self.copies, self.rows.len(), &self.loads);
+        self.quotas =
+            quotas(&weights, &self.racks, self.copies, self.replica_sets.len(), &self.loads);
     }
 
     /// Number of replicas that may share a rack with another replica.
@@ -152,40 +156,40 @@ impl<'a, I: Ord> Centre<'a, I> {
     }
 
     /// Whether these nodes, a full or partial replica set, satisfy the rack constraint.
-    fn is_spread(&self, row: impl Iterator<Item = usize> + Clone) -> bool {
-        let repeats = row.clone().enumerate().filter(|(place, node)| {
-            row.clone().take(*place).any(|other| self.racks[other] == self.racks[*node])
+    fn is_spread(&self, replica_set: impl Iterator<Item = usize> + Clone) -> bool {
+        let repeats = replica_set.clone().enumerate().filter(|(position, node)| {
+            replica_set.clone().take(*position).any(|other| self.racks[other] == self.racks[*node])
         });
         repeats.count() <= self.repeats()
     }
 
-    fn has_room(&self, partition: usize, node: usize) -> bool {
-        let row = &self.rows[partition];
-        row.len() < self.copies
-            && !row.contains(&node)
-            && self.is_spread(row.iter().copied().chain([node]))
+    fn can_add(&self, partition: usize, node: usize) -> bool {
+        let replica_set = &self.replica_sets[partition];
+        replica_set.len() < self.copies
+            && !replica_set.contains(&node)
+            && self.is_spread(replica_set.iter().copied().chain([node]))
     }
 
     /// Whether `new` may replace `old` as a replica of the partition.
     fn may_replace(&self, partition: usize, old: usize, new: usize) -> bool {
-        let row = &self.rows[partition];
-        let others = row.iter().copied().filter(|node| *node != old);
-        !row.contains(&new) && self.is_spread(others.chain([new]))
+        let replica_set = &self.replica_sets[partition];
+        let others = replica_set.iter().copied().filter(|node| *node != old);
+        !replica_set.contains(&new) && self.is_spread(others.chain([new]))
     }
 
     /// Assigns each missing replica to the eligible node that is furthest below its quota.
     fn fill(&mut self) {
-        for partition in 0..self.rows.len() {
-            while self.rows[partition].len() < self.copies {
-                let nodes = (0..self.loads.len()).filter(|node| self.has_room(partition, *node));
-                let worth = |node: &usize| {
-                    let lacks = self.quotas[*node] as isize - self.loads[*node] as isize;
+        for partition in 0..self.replica_sets.len() {
+            while self.replica_sets[partition].len() < self.copies {
+                let nodes = (0..self.loads.len()).filter(|node| self.can_add(partition, *node));
+                let rank = |node: &usize| {
+                    let deficit = self.quotas[*node] as isize - self.loads[*node] as isize;
                     let is_known = self.held[partition].contains(node)
                         || self.planned[partition].contains(node);
-                    (lacks > 0 && is_known, lacks, mixed(partition, *node))
+                    (deficit > 0 && is_known, deficit, tie_breaker(partition, *node))
                 };
-                let Some(node) = nodes.max_by_key(worth) else { break };
-                self.rows[partition].push(node);
+                let Some(node) = nodes.max_by_key(rank) else { break };
+                self.replica_sets[partition].push(node);
                 self.loads[node] += 1;
             }
         }
@@ -195,14 +199,14 @@ impl<'a, I: Ord> Centre<'a, I> {
     /// necessary.
     fn even_out(&mut self) {
         let mut parts: Vec<BTreeSet<usize>> = vec![BTreeSet::new(); self.loads.len()];
-        for (partition, row) in self.rows.iter().enumerate() {
-            for node in row {
+        for (partition, replica_set) in self.replica_sets.iter().enumerate() {
+            for node in replica_set {
                 parts[*node].insert(partition);
             }
         }
         let mut ranks = Ranks::new();
         // Each path reduces the imbalance by one.
-        for _ in 0..self.copies * self.rows.len() {
+        for _ in 0..self.copies * self.replica_sets.len() {
             let Some(path) = self.shortest_path(&parts, &mut ranks) else { return };
             if path.len() > 1 {
                 ranks.clear(); // Intermediate nodes have gained partitions.
@@ -211,8 +215,10 @@ impl<'a, I: Ord> Centre<'a, I> {
                 if !self.may_replace(partition, old, new) {
                     return debug_assert!(false, "every move on a shortest path is valid");
                 }
-                let place = self.rows[partition].iter().position(|node| *node == old);
-                place.into_iter().for_each(|place| self.rows[partition][place] = new);
+                let position = self.replica_sets[partition].iter().position(|node| *node == old);
+                position
+                    .into_iter()
+                    .for_each(|position| self.replica_sets[partition][position] = new);
                 (self.loads[old], self.loads[new]) = (self.loads[old] - 1, self.loads[new] + 1);
                 parts[old].remove(&partition);
                 parts[new].insert(partition);
@@ -237,7 +243,7 @@ impl<'a, I: Ord> Centre<'a, I> {
         // Usually one move is enough.
         for old in &over {
             for new in &under {
-                if let Some(partition) = self.best_to_hand_on(&parts[*old], *old, *new, ranks) {
+                if let Some(partition) = self.best_move(&parts[*old], *old, *new, ranks) {
                     return Some(vec![(partition, *old, *new)]);
                 }
             }
@@ -272,7 +278,7 @@ impl<'a, I: Ord> Centre<'a, I> {
     /// Chooses the partition to move from `old` to `new`, preferring one that `old` does not store
     /// yet, or that `new` already stores or was planned to get. The ranking is cached, because many
     /// partitions move between the same two nodes.
-    fn best_to_hand_on(
+    fn best_move(
         &self,
         parts: &BTreeSet<usize>,
         old: usize,
@@ -294,7 +300,7 @@ impl<'a, I: Ord> Centre<'a, I> {
             let costs_nothing = !self.held[*partition].contains(&old);
             let is_known = self.held[*partition].contains(&new);
             let was_planned = self.planned[*partition].contains(&new);
-            (costs_nothing, is_known, was_planned, mixed(*partition, new))
+            (costs_nothing, is_known, was_planned, tie_breaker(*partition, new))
         });
         let best = ranked.pop();
         ranks.insert((old, new), ranked);
@@ -306,11 +312,11 @@ impl<'a, I: Ord> Centre<'a, I> {
 type Ranks = BTreeMap<(usize, usize), Vec<usize>>;
 
 /// A pseudo-random tie-breaker, so that no two nodes share all their partitions.
-fn mixed(partition: usize, node: usize) -> u64 {
-    let mixed = (partition as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+fn tie_breaker(partition: usize, node: usize) -> u64 {
+    let tie_breaker = (partition as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)
         ^ (node as u64 + 1).wrapping_mul(0xc2b2_ae3d_27d4_eb4f);
-    let mixed = (mixed ^ (mixed >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed ^ (mixed >> 32)
+    let tie_breaker = (tie_breaker ^ (tie_breaker >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    tie_breaker ^ (tie_breaker >> 32)
 }
 
 #[cfg(test)]

@@ -61,7 +61,7 @@ impl NodeKey for String {
 
 /// Validates the members and returns those with a non-zero weight, sorted by id so that the input
 /// order does not matter.
-pub(crate) fn holders<I: NodeKey + Ord + Debug>(
+pub(crate) fn weighted_members<I: NodeKey + Ord + Debug>(
     members: &[Member<I>],
 ) -> Result<Vec<&Member<I>>, Error> {
     let mut sorted: Vec<&Member<I>> = members.iter().collect();
@@ -91,26 +91,30 @@ mod tests {
     }
 
     #[test]
-    fn holders_are_sorted_and_have_weight() {
+    fn weighted_members_are_sorted_and_exclude_weight_zero() {
         let members = [member(3u64, 1), member(1, 0), member(2, MAX_WEIGHT)];
-        let ids: Vec<u64> = holders(&members).unwrap().iter().map(|member| member.id).collect();
+        let ids: Vec<u64> =
+            weighted_members(&members).unwrap().iter().map(|member| member.id).collect();
         assert_eq!(ids, [2, 3]);
     }
 
     #[test]
-    fn a_weight_above_the_largest_is_refused() {
+    fn a_weight_above_the_largest_is_rejected() {
         let members = [member("a", 1), member("b", 1001)];
-        assert_eq!(holders(&members), Err(Error::Weight { id: "\"b\"".into(), weight: 1001 }));
+        assert_eq!(
+            weighted_members(&members),
+            Err(Error::Weight { id: "\"b\"".into(), weight: 1001 })
+        );
     }
 
     #[test]
-    fn a_member_listed_twice_is_refused_even_without_weight() {
+    fn a_member_listed_twice_is_rejected_even_without_weight() {
         let members = [member(7u64, 1), member(8, 1), member(7, 0)];
-        assert_eq!(holders(&members), Err(Error::DuplicateMember { id: "7".into() }));
+        assert_eq!(weighted_members(&members), Err(Error::DuplicateMember { id: "7".into() }));
     }
 
     #[test]
-    fn different_ids_with_one_node_key_are_refused() {
+    fn different_ids_with_one_node_key_are_rejected() {
         #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
         struct Careless(u8);
         impl NodeKey for Careless {
@@ -119,17 +123,20 @@ mod tests {
             }
         }
         let members = [member(Careless(1), 1), member(Careless(2), 1)];
-        assert_eq!(holders(&members), Err(Error::DuplicateMember { id: "Careless(2)".into() }));
+        assert_eq!(
+            weighted_members(&members),
+            Err(Error::DuplicateMember { id: "Careless(2)".into() })
+        );
     }
 
     #[test]
-    fn nobody_with_weight_is_an_error() {
-        assert_eq!(holders::<u64>(&[]), Err(Error::NoHolder));
-        assert_eq!(holders(&[member(1u64, 0)]), Err(Error::NoHolder));
+    fn at_least_one_member_needs_a_weight() {
+        assert_eq!(weighted_members::<u64>(&[]), Err(Error::NoHolder));
+        assert_eq!(weighted_members(&[member(1u64, 0)]), Err(Error::NoHolder));
     }
 
     #[test]
-    fn texts_have_one_key_whoever_owns_them() {
+    fn str_and_string_have_the_same_key() {
         assert_eq!("n1".node_key(), String::from("n1").node_key());
         assert_eq!(258u64.node_key(), [0, 0, 0, 0, 0, 0, 1, 2]);
     }

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_slices_are_equal_and_cover_the_circle_without_gap_or_overlap() {
+    fn partitions_are_equal_and_cover_the_ring_without_gap_or_overlap() {
         for partitions in divisions() {
             let count = u64::from(partitions.count());
             assert_eq!(partitions.iter().count() as u64, count);
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "partition id is out of range")]
-    fn the_start_of_a_foreign_partition_is_a_bug() {
+    fn the_start_of_an_unknown_partition_panics() {
         let _ = Partitions::new(4).unwrap().start(PartitionId(4));
     }
 }

@@ -30,7 +30,7 @@ pub trait Partitioner: Sized {
 pub struct ConsistentHash {
     partitions: Partitions,
     nodes: u64,
-    rows: Vec<Vec<u64>>,
+    replica_sets: Vec<Vec<u64>>,
 }
 
 impl ConsistentHash {
@@ -45,19 +45,19 @@ impl ConsistentHash {
     fn after(partitions: Partitions, nodes: u64, held: &[Vec<u64>]) -> Result<Self, Error> {
         let member = |id| Member { id, weight: 1, dc: String::new(), rack: String::new() };
         let members: Vec<Member<u64>> = (0..nodes).map(member).collect();
-        let rows = balance(partitions, &Replication::PerCentre(1), &members, held, &[])?;
-        Ok(Self { partitions, nodes, rows })
+        let replica_sets = balance(partitions, &Replication::PerCentre(1), &members, held, &[])?;
+        Ok(Self { partitions, nodes, replica_sets })
     }
 }
 
 impl Partitioner for ConsistentHash {
     fn node_of(&self, key: &[u8]) -> usize {
         let partition = self.partitions.of(Token::of(key));
-        self.rows[usize::from(partition.0)][0] as usize
+        self.replica_sets[usize::from(partition.0)][0] as usize
     }
 
     fn grown(&self) -> Result<Self, Error> {
-        Self::after(self.partitions, self.nodes + 1, &self.rows)
+        Self::after(self.partitions, self.nodes + 1, &self.replica_sets)
     }
 }
 
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_newcomer_moves_its_share_almost_everything_or_half_of_one_node() {
+    fn each_partitioner_moves_the_expected_share_on_a_join() {
         let (moved, skew) = grow(&ConsistentHash::new(Partitions::default(), 9).unwrap(), 9);
         assert!((9..=11).contains(&moved) && skew < 15, "{moved} {skew}");
         let (moved, skew) = grow(&Modulo::new(9).unwrap(), 9);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn every_key_has_a_node_and_what_nobody_has_is_refused() {
+    fn every_key_has_a_node_and_zero_nodes_are_rejected() {
         let ranges = KeyRanges::new([b"m".to_vec()], 1).unwrap().grown().unwrap();
         assert_eq!((ranges.node_of(b""), ranges.node_of(b"z")), (0, 1));
         let nothing = KeyRanges::new([], 2).unwrap().grown().unwrap();

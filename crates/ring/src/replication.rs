@@ -43,11 +43,11 @@ impl Replication {
 
     /// Rejects a setting whose factors are all 0.
     pub(crate) fn check(&self) -> Result<(), Error> {
-        let stores_something = match self {
+        let has_replicas = match self {
             Replication::PerCentre(factor) => *factor > 0,
             Replication::Centres(factors) => factors.values().any(|&factor| factor > 0),
         };
-        if stores_something { Ok(()) } else { Err(Error::NoReplica) }
+        if has_replicas { Ok(()) } else { Err(Error::NoReplica) }
     }
 }
 
@@ -130,13 +130,13 @@ mod tests {
     }
 
     #[test]
-    fn one_number_counts_for_every_centre() {
+    fn one_number_counts_for_every_data_centre() {
         assert_eq!(parse("3"), Ok(Replication::PerCentre(3)));
         assert_eq!(parse(" 255 "), Ok(Replication::PerCentre(255)));
     }
 
     #[test]
-    fn a_list_counts_for_the_centres_named() {
+    fn a_list_counts_for_the_data_centres_named() {
         let expected = BTreeMap::from([("dc1".into(), 3), ("dc2".into(), 0)]);
         assert_eq!(parse("dc1=3,dc2=0"), Ok(Replication::Centres(expected.clone())));
         assert_eq!(parse(" dc2 = 0 , dc1 = 3 "), Ok(Replication::Centres(expected)));
@@ -162,12 +162,12 @@ mod tests {
     }
 
     #[test]
-    fn a_centre_named_twice_is_refused() {
+    fn a_data_centre_named_twice_is_rejected() {
         assert_eq!(parse("dc1=3, dc1=3"), Err(Error::DuplicateCentre { name: "dc1".into() }));
     }
 
     #[test]
-    fn a_replication_without_a_copy_is_refused() {
+    fn all_zero_factors_are_rejected() {
         assert_eq!(parse("0"), Err(Error::NoReplica));
         assert_eq!(parse("dc1=0,dc2=0"), Err(Error::NoReplica));
         assert_eq!(Replication::Centres(BTreeMap::new()).check(), Err(Error::NoReplica));
@@ -175,7 +175,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_shown_parses_to_the_same(
+        fn display_round_trips(
             factors in prop::collection::btree_map(
                 "[^=,\\s]([^=,]{0,6}[^=,\\s])?",
                 0..=255u8,
@@ -190,7 +190,7 @@ mod tests {
         }
 
         #[test]
-        fn any_text_is_parsed_or_refused(text in "[a-c0-9=, +-]{0,12}|.{0,12}") {
+        fn any_text_is_parsed_or_rejected(text in "[a-c0-9=, +-]{0,12}|.{0,12}") {
             if let Ok(replication) = parse(&text) {
                 prop_assert_eq!(parse(&replication.to_string()), Ok(replication));
             }

@@ -4,7 +4,7 @@
 use core::fmt::Debug;
 use std::collections::BTreeSet;
 
-use crate::member::holders;
+use crate::member::weighted_members;
 use crate::topology::Topology;
 use crate::{Error, Member, NodeKey, PartitionId, Partitions, Replication, VirtualNodeRing};
 
@@ -55,12 +55,12 @@ impl<I: NodeKey + Ord + Clone + Debug> PartitionTable<I> {
         members: &[Member<I>],
     ) -> Result<Self, Error> {
         replication.check()?;
-        let holders = holders(members)?;
-        let ring = VirtualNodeRing::of_holders(&holders);
-        let topology = Topology::new(&holders, replication);
+        let weighted_members = weighted_members(members)?;
+        let ring = VirtualNodeRing::from_validated(&weighted_members);
+        let topology = Topology::new(&weighted_members, replication);
 
         let ids = |chosen: Vec<usize>| {
-            chosen.into_iter().map(|member| holders[member].id.clone()).collect()
+            chosen.into_iter().map(|member| weighted_members[member].id.clone()).collect()
         };
         let (rows, fallbacks) = partitions
             .iter()
@@ -140,7 +140,7 @@ impl<I> PartitionTable<I> {
     where
         I: PartialEq,
     {
-        self.rows.iter().filter(|row| row.contains(id)).count()
+        self.rows.iter().filter(|replica_set| replica_set.contains(id)).count()
     }
 }
 

@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hash_tag_follows_redis_cluster_in_every_corner() {
+    fn hash_tags_match_redis_cluster_in_edge_cases() {
         let cases: [(&str, Option<&str>); 14] = [
             ("", None),
             ("plain", None),

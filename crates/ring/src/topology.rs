@@ -19,7 +19,7 @@ pub const MAX_FALLBACKS: usize = 8;
 #[derive(Debug)]
 pub(crate) struct Topology {
     /// The location of each member.
-    homes: Vec<Home>,
+    locations: Vec<Location>,
     /// Per data centre.
     quotas: Vec<Quota>,
     /// Total number of racks in all data centres.
@@ -27,7 +27,7 @@ pub(crate) struct Topology {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Home {
+struct Location {
     /// Index of the data centre.
     centre: usize,
     /// Index of the rack among those of all data centres.
@@ -66,29 +66,29 @@ pub(crate) struct Placed {
 
 impl Topology {
     /// Builds the topology of these members, all of which must have a non-zero weight.
-    pub(crate) fn new<I>(holders: &[&Member<I>], replication: &Replication) -> Self {
+    pub(crate) fn new<I>(weighted_members: &[&Member<I>], replication: &Replication) -> Self {
         let mut centres: BTreeMap<&str, (usize, BTreeSet<&str>)> = BTreeMap::new();
-        for member in holders {
+        for member in weighted_members {
             let (members, racks) = centres.entry(&member.dc).or_default();
             *members += 1;
             racks.insert(&member.rack);
         }
 
         let mut quotas = Vec::with_capacity(centres.len());
-        let mut places = BTreeMap::new();
+        let mut by_rack = BTreeMap::new();
         for (centre, (dc, (members, racks))) in centres.into_iter().enumerate() {
             let copies = usize::from(replication.factor(dc)).min(members);
             quotas.push(Quota { copies, rack_repeats: copies.saturating_sub(racks.len()) });
             for rack in racks {
-                let rack_index = places.len();
-                places.insert((dc, rack), Home { centre, rack: rack_index });
+                let rack_index = by_rack.len();
+                by_rack.insert((dc, rack), Location { centre, rack: rack_index });
             }
         }
-        let homes = holders
+        let locations = weighted_members
             .iter()
-            .map(|member| places[&(member.dc.as_str(), member.rack.as_str())])
+            .map(|member| by_rack[&(member.dc.as_str(), member.rack.as_str())])
             .collect();
-        Topology { homes, quotas, racks: places.len() }
+        Topology { locations, quotas, racks: by_rack.len() }
     }
 
     /// Selects replicas and fallbacks from a walk that yields every member once. Stops as soon as
@@ -99,7 +99,7 @@ impl Topology {
         let mut missing: usize = quotas.iter().map(|quota| quota.copies).sum();
         let mut placed = Placed { replicas: Vec::with_capacity(missing), fallbacks: Vec::new() };
         for member in walk {
-            let Home { centre, rack } = self.homes[member];
+            let Location { centre, rack } = self.locations[member];
             if quotas[centre].take(&mut touched[rack]) {
                 placed.replicas.push(member);
                 missing -= 1;

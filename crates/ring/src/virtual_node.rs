@@ -6,7 +6,7 @@ use core::mem;
 
 use hashring::HashRing;
 
-use crate::member::holders;
+use crate::member::weighted_members;
 use crate::{Error, Member, NodeKey, Token};
 
 /// Number of virtual nodes per unit of weight.
@@ -78,13 +78,14 @@ impl<I: NodeKey + Ord + Clone + Debug> VirtualNodeRing<I> {
     /// # Errors
     /// [`Error::Weight`], [`Error::DuplicateMember`], or [`Error::NoHolder`] if every weight is 0.
     pub fn new(members: &[Member<I>]) -> Result<Self, Error> {
-        Ok(Self::of_holders(&holders(members)?))
+        Ok(Self::from_validated(&weighted_members(members)?))
     }
 
     /// Builds the ring of members that are already validated and sorted.
-    pub(crate) fn of_holders(holders: &[&Member<I>]) -> Self {
-        let keys: Vec<Vec<u8>> = holders.iter().map(|member| member.id.node_key()).collect();
-        let weights = holders.iter().map(|member| member.weight);
+    pub(crate) fn from_validated(weighted_members: &[&Member<I>]) -> Self {
+        let keys: Vec<Vec<u8>> =
+            weighted_members.iter().map(|member| member.id.node_key()).collect();
+        let weights = weighted_members.iter().map(|member| member.weight);
 
         // `hashring` does not expose positions, so they are hashed again. With a custom hasher, it
         // lists nodes only starting from a key. Use an arbitrary key, then rotate the list to start
@@ -106,7 +107,7 @@ impl<I: NodeKey + Ord + Clone + Debug> VirtualNodeRing<I> {
             "the hash ring orders virtual nodes by their positions"
         );
         VirtualNodeRing {
-            members: holders.iter().map(|member| member.id.clone()).collect(),
+            members: weighted_members.iter().map(|member| member.id.clone()).collect(),
             points,
         }
     }

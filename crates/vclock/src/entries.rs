@@ -126,8 +126,8 @@ impl<A: Ord, T: Copy + Ord + Default> Entries<A, T> {
 impl<A: Clone, T: Clone> Clone for Entries<A, T> {
     /// Reserves capacity for one more actor, since a cloned clock is usually incremented next.
     fn clone(&self) -> Self {
-        let room = if self.0.is_empty() { 0 } else { self.0.len() + 1 };
-        let mut entries = Vec::with_capacity(room);
+        let capacity = if self.0.is_empty() { 0 } else { self.0.len() + 1 };
+        let mut entries = Vec::with_capacity(capacity);
         entries.extend_from_slice(&self.0);
         Self(entries)
     }

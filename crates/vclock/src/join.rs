@@ -5,33 +5,33 @@ use core::cmp::Ordering;
 
 use crate::Causality;
 
-/// Merges `news` into `items`. Both must be strictly ascending. `order` compares an item with a new
-/// element, `meet` combines equal ones, and `admit` converts a new element that has no equal.
-/// O(items + news), in place, and allocates only for admitted elements.
+/// Merges `incoming` into `items`. Both must be strictly ascending. `order` compares an item with a
+/// new element, `meet` combines equal ones, and `admit` converts a new element that has no equal.
+/// O(items + incoming), in place, and allocates only for admitted elements.
 pub(crate) fn merge_into<T, N>(
     items: &mut Vec<T>,
-    news: impl IntoIterator<Item = N>,
+    incoming: impl IntoIterator<Item = N>,
     order: impl Fn(&T, &N) -> Ordering,
     mut meet: impl FnMut(&mut T, N),
     mut admit: impl FnMut(N) -> T,
     sorted: impl Fn(&T, &T) -> Ordering,
 ) {
     let known = items.len();
-    let mut place = 0;
-    for new in news {
+    let mut index = 0;
+    for new in incoming {
         // Admitted elements are appended, and form a second sorted run.
         let found = loop {
-            if place == known {
+            if index == known {
                 break false;
             }
-            match order(&items[place], &new) {
-                Ordering::Less => place += 1,
+            match order(&items[index], &new) {
+                Ordering::Less => index += 1,
                 Ordering::Equal => break true,
                 Ordering::Greater => break false,
             }
         };
         if found {
-            meet(&mut items[place], new);
+            meet(&mut items[index], new);
         } else {
             items.push(admit(new));
         }

@@ -122,8 +122,8 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
     #[must_use]
     pub fn get(&self, dot: &Dot<A>) -> Option<&V> {
         let live = &self.entries[self.position(&dot.actor).ok()?].live;
-        let place = live.binary_search_by(|(time, _)| time.cmp(&dot.time)).ok()?;
-        Some(&live[place].1)
+        let index = live.binary_search_by(|(time, _)| time.cmp(&dot.time)).ok()?;
+        Some(&live[index].1)
     }
 
     /// Whether this record has seen the dot, which is then live or superseded. O(log actors).
@@ -160,11 +160,11 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
             return Err(Error::DotCovered { time: dot.time, covered });
         }
         self.discard(context);
-        let place = self.position(&dot.actor).unwrap_or_else(|free| {
+        let index = self.position(&dot.actor).unwrap_or_else(|free| {
             self.entries.insert(free, Entry::vacant(dot.actor));
             free
         });
-        self.entries[place].live.push((dot.time, value));
+        self.entries[index].live.push((dot.time, value));
         debug_assert!(self.is_canonical(), "a new dot is its actor's newest");
         Ok(())
     }

@@ -133,8 +133,8 @@ impl<A: fmt::Display> fmt::Display for VClock<A> {
     /// As in figure 3 of the Dynamo paper, ascending by actor: `([Sx,2],[Sy,1])`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(")?;
-        for (place, (actor, counter)) in self.iter().enumerate() {
-            let comma = if place == 0 { "" } else { "," };
+        for (index, (actor, counter)) in self.iter().enumerate() {
+            let comma = if index == 0 { "" } else { "," };
             write!(f, "{comma}[{actor},{counter}]")?;
         }
         f.write_str(")")

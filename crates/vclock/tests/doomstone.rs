@@ -33,7 +33,7 @@ impl Dots for Hlc {
 
 /// Writes, deletes, garbage-collects and writes again on `a`, while another replica is down with
 /// one of the intermediate states. Returns the values after that replica has returned and merged.
-fn story(mut dots: impl Dots, away_with: usize) -> Vec<&'static str> {
+fn scenario(mut dots: impl Dots, lagging_state: usize) -> Vec<&'static str> {
     let mut replica = Record::new();
     let mut states = vec![];
     let value = dots.next(&replica);
@@ -55,10 +55,10 @@ fn story(mut dots: impl Dots, away_with: usize) -> Vec<&'static str> {
         .put(&context, Dot { actor: "a", time: again }, Some("second"))
         .expect("never used before");
 
-    let mut away = states.swap_remove(away_with);
-    away.merge(&replica);
-    replica.merge(&away);
-    assert_eq!(replica, away);
+    let mut lagging = states.swap_remove(lagging_state);
+    lagging.merge(&replica);
+    replica.merge(&lagging);
+    assert_eq!(replica, lagging);
     shown(&replica)
 }
 
@@ -70,26 +70,26 @@ fn clock() -> Hlc {
 }
 
 #[test]
-fn a_lagging_tombstone_does_not_take_the_recreated_value_along() {
-    assert_eq!(story(clock(), TOMBSTONE), ["second"]);
+fn a_lagging_tombstone_does_not_delete_the_recreated_value() {
+    assert_eq!(scenario(clock(), TOMBSTONE), ["second"]);
 }
 
 #[test]
-fn dots_that_are_counted_anew_lose_the_recreated_value_to_a_lagging_tombstone() {
-    assert_eq!(story(CountedPerKey, TOMBSTONE), [] as [&str; 0], "this is the doomstone");
+fn reused_dots_lose_the_recreated_value_to_a_lagging_tombstone() {
+    assert_eq!(scenario(CountedPerKey, TOMBSTONE), [] as [&str; 0], "this is the doomstone");
 }
 
 /// Collecting a tombstone before it is causally stable resurrects the deleted value, but still
 /// loses no write.
 #[test]
 fn a_lagging_value_returns_if_its_tombstone_was_forgotten_too_early_and_harms_no_other() {
-    assert_eq!(story(clock(), VALUE), ["first", "second"]);
+    assert_eq!(scenario(clock(), VALUE), ["first", "second"]);
 }
 
 /// Alternates deletes and writes, with a replica that misses every possible subset of them. The
 /// last write always survives.
 #[test]
-fn no_delete_and_recreate_loses_a_later_write_whatever_a_replica_has_missed() {
+fn the_last_write_survives_any_missed_deletes_and_writes() {
     const ROUNDS: usize = 6;
     for missed in 0_u32..1 << (2 * ROUNDS) {
         let mut clock = clock();

@@ -11,7 +11,7 @@ fn written_by(server: &'static str, past: &VClock<&'static str>) -> VClock<&'sta
 }
 
 #[test]
-fn vector_clocks_tell_ancestors_from_conflicts_and_print_as_in_the_figure() {
+fn vector_clocks_detect_conflicts_and_print_as_in_the_paper() {
     let d1 = written_by("Sx", &VClock::new());
     let d2 = written_by("Sx", &d1);
     let d3 = written_by("Sy", &d2);

@@ -267,7 +267,7 @@ fn get_delta<I: Codec, A: Codec>(reader: &mut Reader<'_>) -> Result<Delta<I, A>,
     let mut record =
         Record { incarnation, version: upto, left, address, address_version, slots: Vec::new() };
     // This allocates slots up to the highest slot number, which `MAX_SLOTS` keeps small.
-    slots.into_iter().for_each(|(number, slot)| record.place(number, slot));
+    slots.into_iter().for_each(|(number, slot)| record.set_slot(number, slot));
     Ok(Delta { id, heartbeat, after, upto, record: Arc::new(record), whole: after == 0 })
 }
 

@@ -18,7 +18,7 @@ fn back<T: Codec>(bytes: &[u8]) -> Result<T, DecodeError> {
 }
 
 #[test]
-fn the_bytes_are_these() {
+fn the_value_encodings_are_stable() {
     assert_eq!(bytes(&0_u64), [0]);
     assert_eq!(bytes(&127_u32), [127]);
     assert_eq!(bytes(&300_u16), [0xac, 2]);
@@ -31,7 +31,7 @@ fn the_bytes_are_these() {
 }
 
 #[test]
-fn what_is_no_value_is_refused() {
+fn malformed_values_are_rejected() {
     assert_eq!(back::<u64>(&[0x80]), Err(DecodeError::Truncated));
     assert_eq!(
         back::<u64>(&[255, 255, 255, 255, 255, 255, 255, 255, 255, 2]),
@@ -53,7 +53,7 @@ fn what_is_no_value_is_refused() {
 
 proptest! {
     #[test]
-    fn values_come_back(
+    fn values_round_trip(
         number in any::<u64>(),
         shift in 0..64_u32,
         text in ".{0,30}",

@@ -30,7 +30,7 @@ fn tag(name: &str) -> ClusterTag {
 }
 
 #[test]
-fn the_bytes_of_an_envelope_are_these() {
+fn the_envelope_format_is_stable() {
     let body = [&[0, 1, 2, 3, 4, 5, 1][..], &[0; 8], &[0; 4]].concat();
     let plain = Envelope::new(tag("ab")).seal(&message());
     assert_eq!(plain, [&[1, 0, 2, b'a', b'b'][..], &body].concat());
@@ -41,7 +41,7 @@ fn the_bytes_of_an_envelope_are_these() {
 }
 
 #[test]
-fn each_reason_to_refuse_has_its_name() {
+fn each_rejection_has_its_own_error() {
     let ours = Envelope::new(tag("ours"));
     let keyed = ours.clone().with_key([1; 32]);
     let open = |envelope: &Envelope, bytes: &[u8]| envelope.open::<u32, u32>(bytes);
@@ -68,22 +68,22 @@ fn each_reason_to_refuse_has_its_name() {
 }
 
 #[test]
-fn a_newcomer_is_let_in_and_learns_where_it_is_but_not_by_another_newcomer() {
-    let (newcomer, member) = (Envelope::new(ClusterTag::default()), Envelope::new(7.into()));
-    let bytes = newcomer.seal(&message());
+fn a_joining_node_is_admitted_only_by_members_and_learns_the_tag() {
+    let (joining, member) = (Envelope::new(ClusterTag::default()), Envelope::new(7.into()));
+    let bytes = joining.seal(&message());
     assert_eq!(member.open(&bytes), Ok(message()));
     assert_eq!(
-        newcomer.open::<u32, u32>(&bytes),
+        joining.open::<u32, u32>(&bytes),
         Err(OpenError::OtherCluster(ClusterTag::default()))
     );
     let answer = member.seal(&message());
-    assert_eq!(newcomer.open(&answer), Ok(message()));
+    assert_eq!(joining.open(&answer), Ok(message()));
     assert_eq!(Envelope::tag_of(&answer), Some(7.into()));
     assert_eq!(Envelope::tag_of(b"no message"), None);
 }
 
 #[test]
-fn tags_and_envelopes_show_what_may_be_seen() {
+fn formatting_shows_tags_and_redacts_keys() {
     assert_eq!(tag("prod-1").to_string(), "prod-1");
     assert_eq!(ClusterTag::from(255).to_string(), "000000000000000000000000000000ff");
     assert_eq!(ClusterTag::default().to_string(), "(none yet)");
@@ -103,7 +103,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_opened_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn any_bytes_are_opened_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let opened = Envelope::new(tag("ours"))
             .open::<u32, u32>(&[&[1, 0, 4][..], b"ours", &bytes].concat());
         prop_assert!(opened.is_ok() || matches!(opened, Err(OpenError::Malformed(_))));

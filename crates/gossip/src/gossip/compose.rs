@@ -10,16 +10,16 @@ use crate::message::{Digest, Message, MessageKind, Range};
 
 /// Number of other members' heartbeats piggybacked on each exchange with a random peer. A small
 /// cluster sends all heartbeats in every exchange instead.
-const COUNTERS: usize = 16;
-const SMALL: usize = 24;
+const HEARTBEAT_SAMPLE: usize = 16;
+const SMALL_CLUSTER: usize = 24;
 /// Maximum number of current or recent suspects piggybacked on a message.
-const SUSPECTS: usize = 16;
+const MAX_PIGGYBACKED_SUSPECTS: usize = 16;
 /// Bytes reserved for the list counts, which grow beyond their size for empty lists.
-const COUNTS: usize = 8;
+const COUNT_BYTES: usize = 8;
 /// Stop filling a message once fewer than this many bytes are left.
-const SCRAP: usize = 24;
+const MIN_USEFUL_BYTES: usize = 24;
 /// Stop filling a message after this many records did not fit.
-const MISSES: usize = 8;
+const MAX_MISSES: usize = 8;
 /// Maximum number of requested records to queue for a response. No message can hold more.
 pub(super) const MAX_ANSWERS: usize = 256;
 
@@ -69,7 +69,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         detail: Detail,
         exchange: &Exchange<I>,
     ) -> Message<I, A> {
-        let own = self.own_place();
+        let own = self.own_index();
         let mut message = Message {
             kind,
             sender: self.roster.digest(own),
@@ -81,16 +81,18 @@ impl<I: Id, A: Address> Gossip<I, A> {
             range: None,
             wanted: Vec::new(),
         };
-        let mut space = self.body_bytes() - message.encoded_len() - COUNTS;
-        self.want(&mut message, exchange, &mut space);
+        let mut space = self.body_bytes() - message.encoded_len() - COUNT_BYTES;
+        self.add_requests(&mut message, exchange, &mut space);
         if detail != Detail::Answer {
-            self.mention_suspects(&mut message, &mut space);
+            self.add_suspects(&mut message, &mut space);
         }
-        self.tell(&mut message, exchange, &mut space);
+        self.add_deltas(&mut message, exchange, &mut space);
         if detail == Detail::Full && exchange.compare {
             self.compare(&mut message, &mut space);
-        } else if detail == Detail::Full || detail == Detail::Brief && self.roster.len() <= SMALL {
-            self.mention_others(&mut message, &mut space);
+        } else if detail == Detail::Full
+            || detail == Detail::Brief && self.roster.len() <= SMALL_CLUSTER
+        {
+            self.add_heartbeats(&mut message, &mut space);
         }
         debug_assert!(
             message.encoded_len() <= self.body_bytes(),
@@ -99,14 +101,14 @@ impl<I: Id, A: Address> Gossip<I, A> {
         message
     }
 
-    fn want(&self, message: &mut Message<I, A>, exchange: &Exchange<I>, space: &mut usize) {
+    fn add_requests(&self, message: &mut Message<I, A>, exchange: &Exchange<I>, space: &mut usize) {
         let mut budget = *space / 2;
         for id in &exchange.wanted {
             let held = self
                 .roster
-                .place(id)
+                .index_of(id)
                 .filter(|_| *id != self.me)
-                .map(|place| self.roster.digest(place));
+                .map(|index| self.roster.digest(index));
             // Request the whole record of an unknown member, or of a node that claims this node's
             // id.
             let unknown =
@@ -124,30 +126,34 @@ impl<I: Id, A: Address> Gossip<I, A> {
 
     /// Adds the heartbeats of suspects, so that their witnesses learn within a few rounds if they
     /// are alive.
-    fn mention_suspects(&mut self, message: &mut Message<I, A>, space: &mut usize) {
+    fn add_suspects(&mut self, message: &mut Message<I, A>, space: &mut usize) {
         self.turn = self.turn.wrapping_add(1);
         let skip = self.turn.checked_rem(self.suspects.len()).unwrap_or(0);
-        let suspects =
-            self.suspects.iter().cycle().skip(skip).take(self.suspects.len().min(SUSPECTS));
-        let rest = SUSPECTS - self.suspects.len().min(SUSPECTS);
-        let acquitted: Vec<I> = self.acquitted.keys().take(rest).cloned().collect();
-        for id in suspects.chain(&acquitted) {
-            if let Some(place) = self.roster.place(id) {
-                self.mention(place, &mut message.digests, space);
+        let suspects = self
+            .suspects
+            .iter()
+            .cycle()
+            .skip(skip)
+            .take(self.suspects.len().min(MAX_PIGGYBACKED_SUSPECTS));
+        let rest = MAX_PIGGYBACKED_SUSPECTS - self.suspects.len().min(MAX_PIGGYBACKED_SUSPECTS);
+        let recently_cleared: Vec<I> = self.recently_cleared.keys().take(rest).cloned().collect();
+        for id in suspects.chain(&recently_cleared) {
+            if let Some(index) = self.roster.index_of(id) {
+                self.add_digest(index, &mut message.digests, space);
             }
         }
-        for id in acquitted {
-            if let Some(left) = self.acquitted.get_mut(&id) {
+        for id in recently_cleared {
+            if let Some(left) = self.recently_cleared.get_mut(&id) {
                 *left -= 1;
                 if *left == 0 {
-                    self.acquitted.remove(&id);
+                    self.recently_cleared.remove(&id);
                 }
             }
         }
     }
 
-    fn mention(&self, place: usize, digests: &mut Vec<Digest<I>>, space: &mut usize) -> bool {
-        let digest = self.roster.digest(place);
+    fn add_digest(&self, index: usize, digests: &mut Vec<Digest<I>>, space: &mut usize) -> bool {
+        let digest = self.roster.digest(index);
         let Some(less) = space.checked_sub(digest_len(&digest)) else { return false };
         *space = less;
         digests.push(digest);
@@ -155,42 +161,47 @@ impl<I: Id, A: Address> Gossip<I, A> {
     }
 
     /// Adds the deltas that the peer is missing, then rumours, least transmitted first.
-    fn tell(&mut self, message: &mut Message<I, A>, exchange: &Exchange<I>, space: &mut usize) {
-        let enough = self.enough();
-        let mut told = Vec::new();
+    fn add_deltas(
+        &mut self,
+        message: &mut Message<I, A>,
+        exchange: &Exchange<I>,
+        space: &mut usize,
+    ) {
+        let retransmit_limit = self.retransmit_limit();
+        let mut sent = Vec::new();
         let mut misses = 0;
         let answers = exchange.answers.iter().map(|(id, after)| (id, *after, false));
-        let news = self.news.iter().map(|(id, after)| (id, after, true));
-        for (id, after, is_news) in answers.chain(news) {
-            if *space < SCRAP || misses >= MISSES {
+        let rumours = self.rumours.iter().map(|(id, after)| (id, after, true));
+        for (id, after, is_rumour) in answers.chain(rumours) {
+            if *space < MIN_USEFUL_BYTES || misses >= MAX_MISSES {
                 break;
             }
-            if is_news && exchange.answers.contains_key(id) {
+            if is_rumour && exchange.answers.contains_key(id) {
                 continue;
             }
-            let Some(place) = self.roster.place(id) else { continue };
-            let mut delta = self.roster.delta(place, after);
+            let Some(index) = self.roster.index_of(id) else { continue };
+            let mut delta = self.roster.delta(index, after);
             match fit(&mut delta, *space) {
                 Some(len) => {
                     *space -= len;
                     message.deltas.push(delta);
-                    if is_news {
-                        told.push(id.clone());
+                    if is_rumour {
+                        sent.push(id.clone());
                     }
                 }
                 None => misses += 1,
             }
         }
-        told.iter().for_each(|id| self.news.told(id, enough));
+        sent.iter().for_each(|id| self.rumours.on_sent(id, retransmit_limit));
     }
 
     /// Adds the heartbeats of a random sample of live members.
-    fn mention_others(&mut self, message: &mut Message<I, A>, space: &mut usize) {
+    fn add_heartbeats(&mut self, message: &mut Message<I, A>, space: &mut usize) {
         self.roster.renew_lists(&self.me);
         let live = &self.roster.lists().live;
-        let count = if live.len() <= SMALL { live.len() } else { COUNTERS };
-        for place in self.random.sample(live, count) {
-            if !self.mention(place as usize, &mut message.digests, space) {
+        let count = if live.len() <= SMALL_CLUSTER { live.len() } else { HEARTBEAT_SAMPLE };
+        for index in self.random.sample(live, count) {
+            if !self.add_digest(index as usize, &mut message.digests, space) {
                 break;
             }
         }
@@ -203,13 +214,13 @@ impl<I: Id, A: Address> Gossip<I, A> {
         let Some(less) = space.checked_sub(head) else { return };
         *space = less;
         let after = self.cursor.take();
-        let first = after.as_ref().map_or(0, |id| self.roster.place_after(id));
+        let first = after.as_ref().map_or(0, |id| self.roster.index_after(id));
         let mut digests = Vec::new();
         let mut end = first;
         // Skip members that are down or have left, so that a peer that has forgotten them does not
         // learn of them again.
         while end < self.roster.len()
-            && (!self.roster.slot(end).is_counted() || self.mention(end, &mut digests, space))
+            && (!self.roster.slot(end).is_counted() || self.add_digest(end, &mut digests, space))
         {
             end += 1;
         }
@@ -228,19 +239,19 @@ impl<I: Id, A: Address> Gossip<I, A> {
         is_new: bool,
         exchange: &mut Exchange<I>,
     ) {
-        let first = range.after.as_ref().map_or(0, |id| self.roster.place_after(id));
-        let last = range.digests.last().map_or(first, |digest| self.roster.place_after(&digest.id));
+        let first = range.after.as_ref().map_or(0, |id| self.roster.index_after(id));
+        let last = range.digests.last().map_or(first, |digest| self.roster.index_after(&digest.id));
         let end = if range.to_end { self.roster.len() } else { last };
         if first >= end || !range.digests.is_sorted_by(|a, b| a.id < b.id) {
             return;
         }
         let len = end - first;
         let start = self.random.below(len as u64) as usize;
-        for place in (0..len).map(|step| first + (start + step) % len) {
-            let (id, slot) = (self.roster.id(place), self.roster.slot(place));
+        for index in (0..len).map(|step| first + (start + step) % len) {
+            let (id, slot) = (self.roster.id(index), self.roster.slot(index));
             let is_listed = range.digests.binary_search_by(|digest| digest.id.cmp(id)).is_ok();
-            let is_old_news = slot.state == State::Left || slot.state == State::Down && !is_new;
-            if is_listed || id == sender || is_old_news {
+            let is_stale = slot.state == State::Left || slot.state == State::Down && !is_new;
+            if is_listed || id == sender || is_stale {
                 continue;
             }
             exchange.answer(id.clone(), 0);

@@ -33,16 +33,16 @@ impl<I: Id, A: Address> Gossip<I, A> {
         if kind == MessageKind::Ack {
             self.health.answered();
         }
-        let is_refused = self.hear(now, &sender, true, &mut exchange, out);
+        let is_rejected = self.on_digest(now, &sender, true, &mut exchange, out);
         for delta in deltas {
             self.merge(now, delta, &mut exchange, out);
         }
         for digest in digests.iter().chain(&wanted) {
-            self.hear(now, digest, false, &mut exchange, out);
+            self.on_digest(now, digest, false, &mut exchange, out);
         }
         if let Some(range) = &range {
             for digest in &range.digests {
-                self.hear(now, digest, false, &mut exchange, out);
+                self.on_digest(now, digest, false, &mut exchange, out);
             }
             self.answer_range(range, &sender.id, self.is_far_from(members), &mut exchange);
         }
@@ -52,15 +52,15 @@ impl<I: Id, A: Address> Gossip<I, A> {
         if sender.id != self.me && held >= Some((sender.incarnation, sender.version)) {
             exchange.wanted.remove(&sender.id);
         }
-        self.settle(now, out);
-        if is_refused {
+        self.reevaluate(now, out);
+        if is_rejected {
             // The sender must learn that it is considered dead.
             exchange.answer(self.me.clone(), 0);
         }
         let is_full = range.is_some() || !digests.is_empty();
         let differs = list != self.roster.sum();
         if kind == MessageKind::Syn {
-            self.news.compared(!differs);
+            self.rumours.compared(!differs);
         }
         if is_full {
             self.differs = differs && self.may_compare(members);
@@ -90,7 +90,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
     /// Whether to compare lists with a peer that knows `members` members. While rumours are
     /// spreading, lists are expected to differ, so comparisons are rate-limited.
     fn may_compare(&self, members: u32) -> bool {
-        self.news.is_empty() || self.ranges > 0 || self.is_far_from(members)
+        self.rumours.is_empty() || self.ranges > 0 || self.is_far_from(members)
     }
 
     fn is_far_from(&self, members: u32) -> bool {
@@ -100,7 +100,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
 
     /// Applies a digest's heartbeat, and records which deltas to request or send. Returns true if a
     /// death certificate rejected the digest.
-    fn hear(
+    fn on_digest(
         &mut self,
         now: u64,
         digest: &Digest<I>,
@@ -109,13 +109,13 @@ impl<I: Id, A: Address> Gossip<I, A> {
         out: &mut impl Extend<Effect<I, A>>,
     ) -> bool {
         let Digest { ref id, incarnation, heartbeat, version } = *digest;
-        if *id == self.me && self.hear_own_name(now, digest, out) {
+        if *id == self.me && self.on_own_digest(now, digest, out) {
             exchange.wanted.insert(id.clone());
             return false;
         }
-        let Some(place) = self.roster.place(id) else {
-            if self.zombies.refuses(id, incarnation, now) {
-                self.testify_against_zombie(id, incarnation, first_hand);
+        let Some(index) = self.roster.index_of(id) else {
+            if self.zombies.rejects(id, incarnation, now) {
+                self.publish_certificate(id, incarnation, first_hand);
                 return true;
             }
             if version > 0 && self.roster.len() < MAX_MEMBERS {
@@ -123,10 +123,10 @@ impl<I: Id, A: Address> Gossip<I, A> {
             }
             return false;
         };
-        let held = &self.roster.slot(place).record;
+        let held = &self.roster.slot(index).record;
         let (held_incarnation, held_version) = (held.incarnation, held.version);
         if incarnation == held_incarnation && *id != self.me {
-            self.sign_of_life(place, heartbeat, first_hand, now);
+            self.on_heartbeat(index, heartbeat, first_hand, now);
         }
         if (incarnation, version) > (held_incarnation, held_version) && *id != self.me {
             exchange.wanted.insert(id.clone());

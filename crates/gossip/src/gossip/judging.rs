@@ -5,19 +5,19 @@ use alloc::vec::Vec;
 
 use super::{Address, Gossip, Id};
 use crate::io::{Effect, Event};
-use crate::judgement::{Case, Court, judge};
+use crate::judgement::{Case, Observer, judge};
 use crate::member::{Incarnation, State};
 use crate::record::{Content, MAX_SUSPICIONS, Suspicion};
 use crate::watch::SLACK;
 
 /// With more suspected members than this, the judgement runs once per round instead of after every
 /// message. A partition through the middle of a cluster creates thousands of suspicions.
-const CROWD: usize = 64;
+const MAX_EAGER_SUSPECTS: usize = 64;
 
-impl<I: Id, A: Address> Court<I> for Gossip<I, A> {
+impl<I: Id, A: Address> Observer<I> for Gossip<I, A> {
     fn is_credible(&self, member: &I) -> bool {
         let slot = self.roster.get(member);
-        slot.is_some_and(|slot| !slot.record.left && !slot.stalled && !slot.has_fallen)
+        slot.is_some_and(|slot| !slot.record.left && !slot.stalled && !slot.is_down)
     }
 
     fn credible(&self) -> usize {
@@ -32,16 +32,16 @@ impl<I: Id, A: Address> Court<I> for Gossip<I, A> {
 impl<I: Id, A: Address> Gossip<I, A> {
     /// If an input to the judgement has changed, updates this node's published suspicions and the
     /// member states. Then refutes any suspicion of this node.
-    pub(super) fn settle(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
-        if self.charges.targets().len() <= CROWD {
-            self.settle_all(now, out);
+    pub(super) fn reevaluate(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
+        if self.accusations.targets().len() <= MAX_EAGER_SUSPECTS {
+            self.reevaluate_all(now, out);
         }
-        self.answer_accusations(now, out);
+        self.refute_accusations(now, out);
     }
 
-    pub(super) fn settle_all(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
-        if core::mem::take(&mut self.unsettled) {
-            self.testify();
+    pub(super) fn reevaluate_all(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
+        if core::mem::take(&mut self.needs_judgement) {
+            self.publish_suspicions();
             self.judge(now, out);
         }
     }
@@ -51,7 +51,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
     ///
     /// An isolated node publishes no direct suspicions, since they would be wrong once it
     /// reconnects.
-    fn testify(&mut self) {
+    fn publish_suspicions(&mut self) {
         let mut wanted: BTreeMap<I, (Incarnation, u64)> = BTreeMap::new();
         for (id, watch) in self.watches.iter().filter(|_| !self.isolated) {
             let slot = self.roster.get(id).filter(|slot| slot.stalled);
@@ -62,32 +62,32 @@ impl<I: Id, A: Address> Gossip<I, A> {
         wanted.extend(
             self.zombies.accused().map(|(id, incarnation)| (id.clone(), (incarnation, u64::MAX))),
         );
-        let mut taken_back = Vec::new();
+        let mut withdrawn = Vec::new();
         for (slot, content) in self.own_record().slots.iter().map(|slot| &slot.content).enumerate()
         {
-            let Content::Suspicion(said) = content else { continue };
-            match wanted.remove(&said.target) {
+            let Content::Suspicion(published) = content else { continue };
+            match wanted.remove(&published.target) {
                 // Unchanged, apart from a small heartbeat increase.
                 Some((incarnation, heartbeat))
-                    if incarnation == said.incarnation
-                        && (heartbeat == u64::MAX) == (said.heartbeat == u64::MAX)
-                        && heartbeat <= said.heartbeat.saturating_add(SLACK) => {}
+                    if incarnation == published.incarnation
+                        && (heartbeat == u64::MAX) == (published.heartbeat == u64::MAX)
+                        && heartbeat <= published.heartbeat.saturating_add(SLACK) => {}
                 Some(changed) => {
-                    wanted.insert(said.target.clone(), changed);
-                    taken_back.push(slot);
+                    wanted.insert(published.target.clone(), changed);
+                    withdrawn.push(slot);
                 }
-                None => taken_back.push(slot),
+                None => withdrawn.push(slot),
             }
         }
-        if taken_back.is_empty() && wanted.is_empty() {
+        if withdrawn.is_empty() && wanted.is_empty() {
             return;
         }
         let before = self.own_record().clone();
-        self.amend(|record| {
-            taken_back.into_iter().for_each(|slot| record.put(slot, Content::Empty));
+        self.update_own_record(|record| {
+            withdrawn.into_iter().for_each(|slot| record.put(slot, Content::Empty));
             for (target, (incarnation, heartbeat)) in wanted {
-                let room = record.suspicions().count() < MAX_SUSPICIONS;
-                if let Some(slot) = record.free_slot().filter(|_| room) {
+                let has_capacity = record.suspicions().count() < MAX_SUSPICIONS;
+                if let Some(slot) = record.free_slot().filter(|_| has_capacity) {
                     record.put(
                         slot,
                         Content::Suspicion(Suspicion { target, incarnation, heartbeat }),
@@ -96,7 +96,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             }
         });
         let after = self.own_record().clone();
-        self.charges.replace(&self.me, before.suspicions(), after.suspicions());
+        self.accusations.replace(&self.me, before.suspicions(), after.suspicions());
     }
 
     fn judge(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
@@ -104,23 +104,24 @@ impl<I: Id, A: Address> Gossip<I, A> {
         let verdicts = judge(&cases, self);
         let verdicts: BTreeMap<I, State> =
             cases.into_iter().map(|case| case.target).zip(verdicts).collect();
-        let mut doubtful: BTreeSet<I> = verdicts.keys().chain(&self.unwell).cloned().collect();
+        let mut candidates: BTreeSet<I> =
+            verdicts.keys().chain(&self.to_reevaluate).cloned().collect();
         if self.isolated {
-            doubtful.extend(self.roster.iter().map(|(id, _)| id.clone()));
+            candidates.extend(self.roster.iter().map(|(id, _)| id.clone()));
         }
-        for id in doubtful {
-            let Some(place) = self.roster.place(&id) else { continue };
-            let (slot, is_me) = (self.roster.slot(place), id == self.me);
+        for id in candidates {
+            let Some(index) = self.roster.index_of(&id) else { continue };
+            let (slot, is_me) = (self.roster.slot(index), id == self.me);
             let to = match verdicts.get(&id) {
                 _ if slot.record.left => State::Left,
                 // A node never suspects itself.
                 _ if is_me => State::Up,
-                _ if slot.has_fallen => State::Down,
+                _ if slot.is_down => State::Down,
                 _ if self.isolated => State::Unreachable,
                 Some(verdict) => *verdict,
                 None => State::Up,
             };
-            self.believe(place, to, now, out);
+            self.set_state(index, to, now, out);
         }
     }
 
@@ -128,18 +129,21 @@ impl<I: Id, A: Address> Gossip<I, A> {
     /// are already down stay down and are skipped.
     fn cases(&self) -> Vec<Case<I>> {
         let mut cases: BTreeMap<&I, Vec<I>> = BTreeMap::new();
-        for (target, charges) in self.charges.targets().filter(|(target, _)| **target != self.me) {
-            let Some(slot) = self.roster.get(target).filter(|slot| !slot.has_fallen) else {
+        for (target, accusations) in
+            self.accusations.targets().filter(|(target, _)| **target != self.me)
+        {
+            let Some(slot) = self.roster.get(target).filter(|slot| !slot.is_down) else {
                 continue;
             };
             let holding =
-                charges.iter().filter(|it| it.holds(slot.record.incarnation, slot.heartbeat));
-            let others =
-                holding.map(|charge| &charge.witness).filter(|witness| **witness != self.me);
+                accusations.iter().filter(|it| it.holds(slot.record.incarnation, slot.heartbeat));
+            let others = holding
+                .map(|accusation| &accusation.witness)
+                .filter(|witness| **witness != self.me);
             cases.insert(target, others.cloned().collect());
         }
         let is_stalled =
-            |id: &&I| self.roster.get(id).is_some_and(|slot| slot.stalled && !slot.has_fallen);
+            |id: &&I| self.roster.get(id).is_some_and(|slot| slot.stalled && !slot.is_down);
         for id in self.watches.keys().filter(is_stalled) {
             cases.entry(id).or_default().push(self.me.clone());
         }
@@ -147,43 +151,54 @@ impl<I: Id, A: Address> Gossip<I, A> {
         suspected.map(|(target, witnesses)| Case { target: target.clone(), witnesses }).collect()
     }
 
-    fn believe(&mut self, place: usize, to: State, now: u64, out: &mut impl Extend<Effect<I, A>>) {
-        let id = self.roster.id(place).clone();
-        let slot = self.roster.slot(place);
+    fn set_state(
+        &mut self,
+        index: usize,
+        to: State,
+        now: u64,
+        out: &mut impl Extend<Effect<I, A>>,
+    ) {
+        let id = self.roster.id(index).clone();
+        let slot = self.roster.slot(index);
         let from = slot.state;
-        let (is_unwell, is_gone) = match to {
+        let (needs_reevaluation, is_gone) = match to {
             State::Up => (false, false),
             State::Suspect | State::Unreachable => (true, false),
             State::Down | State::Left => (false, true),
         };
-        for (set, belongs) in [(&mut self.unwell, is_unwell), (&mut self.gone, is_gone)] {
+        for (set, belongs) in
+            [(&mut self.to_reevaluate, needs_reevaluation), (&mut self.gone, is_gone)]
+        {
             if belongs {
                 set.insert(id.clone());
             } else {
                 set.remove(&id);
             }
         }
-        if to == State::Down && !slot.has_fallen {
+        if to == State::Down && !slot.is_down {
             // This also applies to a member that was already down, if newer suspicions outweigh its
             // heartbeat.
             let last = self
-                .charges
+                .accusations
                 .against(&id)
                 .iter()
                 .filter(|it| it.holds(slot.record.incarnation, slot.heartbeat));
-            let fallen_at = last.map(|charge| charge.heartbeat).fold(slot.heartbeat, u64::max);
-            self.roster.change(place, |slot| (slot.has_fallen, slot.fallen_at) = (true, fallen_at));
+            let down_at_heartbeat =
+                last.map(|accusation| accusation.heartbeat).fold(slot.heartbeat, u64::max);
+            self.roster.change(index, |slot| {
+                (slot.is_down, slot.down_at_heartbeat) = (true, down_at_heartbeat)
+            });
         }
         if from == to {
             return;
         }
-        self.roster.change(place, |slot| (slot.state, slot.since) = (to, now));
+        self.roster.change(index, |slot| (slot.state, slot.since) = (to, now));
         match to {
             State::Suspect => drop(self.suspects.insert(id.clone())),
             _ => drop(self.suspects.remove(&id)),
         }
         if to == State::Up && matches!(from, State::Suspect | State::Down) {
-            self.acquitted.insert(id.clone(), self.enough());
+            self.recently_cleared.insert(id.clone(), self.retransmit_limit());
         }
         if to == State::Left {
             self.known.retain(|(known, _)| *known != id);

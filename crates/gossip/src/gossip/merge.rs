@@ -27,47 +27,42 @@ impl<I: Id, A: Address> Gossip<I, A> {
     ) {
         let incarnation = delta.record.incarnation;
         if delta.id == self.me {
-            return self.hear_own_record(now, &delta, out);
+            return self.on_own_delta(now, &delta, out);
         }
-        let Some(place) = self.roster.place(&delta.id) else {
-            return self.meet(now, &delta, exchange, out);
+        let Some(index) = self.roster.index_of(&delta.id) else {
+            return self.on_unknown_member(now, &delta, exchange, out);
         };
-        let held = &self.roster.slot(place).record;
+        let held = &self.roster.slot(index).record;
         if incarnation < held.incarnation {
             return;
         }
         if incarnation > held.incarnation {
             match Record::begin(&delta) {
-                Some(record) => self.restarted(place, record, delta.heartbeat, now, out),
+                Some(record) => self.restarted(index, record, delta.heartbeat, now, out),
                 None => drop(exchange.wanted.insert(delta.id)),
             }
             return;
         }
-        self.sign_of_life(place, delta.heartbeat, false, now);
-        let held = &self.roster.slot(place).record;
+        self.on_heartbeat(index, delta.heartbeat, false, now);
+        let held = &self.roster.slot(index).record;
         if delta.after > held.version {
             exchange.wanted.insert(delta.id);
             return;
         }
-        self.take_in(place, &delta, out);
+        self.apply_delta(index, &delta, out);
     }
 
-    fn hear_own_record(
-        &mut self,
-        now: u64,
-        delta: &Delta<I, A>,
-        out: &mut impl Extend<Effect<I, A>>,
-    ) {
+    fn on_own_delta(&mut self, now: u64, delta: &Delta<I, A>, out: &mut impl Extend<Effect<I, A>>) {
         let Record { incarnation, left, .. } = *delta.record;
         if self.is_foreign(incarnation, delta.heartbeat, delta.upto, left) {
             let (id, heartbeat, version) = (self.me.clone(), delta.heartbeat, delta.upto);
             let digest = Digest { id, incarnation, heartbeat, version };
-            self.outrank(now, &digest, Some(Arc::clone(&delta.record)), out);
+            self.supersede(now, &digest, Some(Arc::clone(&delta.record)), out);
         }
     }
 
     /// Handles a delta about an unknown member.
-    fn meet(
+    fn on_unknown_member(
         &mut self,
         now: u64,
         delta: &Delta<I, A>,
@@ -75,17 +70,17 @@ impl<I: Id, A: Address> Gossip<I, A> {
         out: &mut impl Extend<Effect<I, A>>,
     ) {
         let (id, incarnation) = (&delta.id, delta.record.incarnation);
-        if self.zombies.refuses(id, incarnation, now) {
+        if self.zombies.rejects(id, incarnation, now) {
             // A zombie's death certificate for this node still counts: after a long partition, each
             // half may have forgotten the other.
             let own = self.incarnation();
-            let mut said = delta.record.suspicions();
-            if said
+            let mut published = delta.record.suspicions();
+            if published
                 .any(|it| it.target == self.me && it.incarnation == own && it.heartbeat == u64::MAX)
             {
-                self.buried = Some(own);
+                self.certified_dead = Some(own);
             }
-            return self.testify_against_zombie(id, incarnation, false);
+            return self.publish_certificate(id, incarnation, false);
         }
         if self.roster.len() >= MAX_MEMBERS {
             return;
@@ -94,29 +89,31 @@ impl<I: Id, A: Address> Gossip<I, A> {
             exchange.wanted.insert(id.clone());
             return;
         };
-        self.unsettled |= self.zombies.release(id);
-        self.unsettled |= self.charges.replace(id, [].iter(), record.suspicions()) || record.left;
-        self.unsettled |= !self.charges.against(id).is_empty();
-        self.unwell.extend(record.left.then(|| id.clone()));
+        self.needs_judgement |= self.zombies.release(id);
+        self.needs_judgement |=
+            self.accusations.replace(id, [].iter(), record.suspicions()) || record.left;
+        self.needs_judgement |= !self.accusations.against(id).is_empty();
+        self.to_reevaluate.extend(record.left.then(|| id.clone()));
         self.roster.insert(id.clone(), record, delta.heartbeat, now);
-        self.news.add(id, 0);
+        self.rumours.add(id, 0);
         out.extend([Effect::Event(Event::Joined { id: id.clone() })]);
     }
 
     /// Handles gossip about a forgotten member by publishing its death certificate. If the member
     /// sent the gossip itself, it must learn why it is ignored. Otherwise, two witnesses are enough
     /// to convince the sender.
-    pub(super) fn testify_against_zombie(
+    pub(super) fn publish_certificate(
         &mut self,
         id: &I,
         incarnation: Incarnation,
         first_hand: bool,
     ) {
-        let charges = self.charges.against(id).iter();
-        let witnesses =
-            charges.filter(|it| it.heartbeat == u64::MAX && it.incarnation >= incarnation).count();
+        let accusations = self.accusations.against(id).iter();
+        let witnesses = accusations
+            .filter(|it| it.heartbeat == u64::MAX && it.incarnation >= incarnation)
+            .count();
         if first_hand || witnesses < 2 {
-            self.unsettled |= self.zombies.accuse(id);
+            self.needs_judgement |= self.zombies.accuse(id);
         }
     }
 
@@ -124,51 +121,57 @@ impl<I: Id, A: Address> Gossip<I, A> {
     /// previous one.
     fn restarted(
         &mut self,
-        place: usize,
+        index: usize,
         record: Arc<Record<I, A>>,
         heartbeat: u64,
         now: u64,
         out: &mut impl Extend<Effect<I, A>>,
     ) {
-        let id = self.roster.id(place).clone();
-        let before = Arc::clone(&self.roster.slot(place).record);
-        self.charges.replace(&id, before.suspicions(), record.suspicions());
-        self.roster.change(place, |slot| {
-            (slot.record, slot.stalled, slot.has_fallen) = (record, false, false);
+        let id = self.roster.id(index).clone();
+        let before = Arc::clone(&self.roster.slot(index).record);
+        self.accusations.replace(&id, before.suspicions(), record.suspicions());
+        self.roster.change(index, |slot| {
+            (slot.record, slot.stalled, slot.is_down) = (record, false, false);
         });
-        self.roster.beat(place, heartbeat, now);
+        self.roster.beat(index, heartbeat, now);
         if let Some(watch) = self.watches.get_mut(&id) {
-            watch.reborn(heartbeat, now);
+            watch.on_new_incarnation(heartbeat, now);
         }
-        self.unwell.insert(id.clone());
-        self.unsettled = true;
-        self.news.add(&id, 0);
+        self.to_reevaluate.insert(id.clone());
+        self.needs_judgement = true;
+        self.rumours.add(&id, 0);
         out.extend([Effect::Event(Event::Restarted { id })]);
     }
 
     /// Applies a newer delta of the current incarnation.
-    fn take_in(&mut self, place: usize, delta: &Delta<I, A>, out: &mut impl Extend<Effect<I, A>>) {
-        let held = &self.roster.slot(place).record;
+    fn apply_delta(
+        &mut self,
+        index: usize,
+        delta: &Delta<I, A>,
+        out: &mut impl Extend<Effect<I, A>>,
+    ) {
+        let held = &self.roster.slot(index).record;
         let is_new = delta.upto > held.version
             || delta.record.left && !held.left
             || delta.record.address_version > held.address_version;
         if !is_new {
             return;
         }
-        let id = self.roster.id(place).clone();
+        let id = self.roster.id(index).clone();
         let before = Arc::clone(held);
-        let changes = self.roster.change(place, |slot| {
+        let changes = self.roster.change(index, |slot| {
             let changes = slot.record.join(delta);
             slot.stalled &= !slot.record.left;
             changes
         });
-        let after = Arc::clone(&self.roster.slot(place).record);
-        self.unsettled |= self.charges.replace(&id, before.suspicions(), after.suspicions());
+        let after = Arc::clone(&self.roster.slot(index).record);
+        self.needs_judgement |=
+            self.accusations.replace(&id, before.suspicions(), after.suspicions());
         if changes.left {
-            self.unwell.insert(id.clone());
-            self.unsettled = true;
+            self.to_reevaluate.insert(id.clone());
+            self.needs_judgement = true;
         }
-        self.news.add(&id, before.version);
+        self.rumours.add(&id, before.version);
         if changes.address {
             out.extend([Effect::Event(Event::AddressChanged { id: id.clone() })]);
         }

@@ -10,15 +10,15 @@ use crate::record::Record;
 use crate::watch::SLACK;
 
 impl<I: Id, A: Address> Gossip<I, A> {
-    pub(super) fn own_place(&self) -> usize {
-        let Some(place) = self.roster.place(&self.me) else {
+    pub(super) fn own_index(&self) -> usize {
+        let Some(index) = self.roster.index_of(&self.me) else {
             unreachable!("a node is a member of its own list");
         };
-        place
+        index
     }
 
     pub(super) fn own_record(&self) -> &Arc<Record<I, A>> {
-        &self.roster.slot(self.own_place()).record
+        &self.roster.slot(self.own_index()).record
     }
 
     pub(super) fn has_left(&self) -> bool {
@@ -26,72 +26,72 @@ impl<I: Id, A: Address> Gossip<I, A> {
     }
 
     /// Updates this node's record and starts a rumour about the update.
-    pub(super) fn amend(&mut self, change: impl FnOnce(&mut Record<I, A>)) {
+    pub(super) fn update_own_record(&mut self, change: impl FnOnce(&mut Record<I, A>)) {
         let after = self.own_record().version;
-        self.roster.change(self.own_place(), |slot| change(Arc::make_mut(&mut slot.record)));
-        self.news.add(&self.me, after);
+        self.roster.change(self.own_index(), |slot| change(Arc::make_mut(&mut slot.record)));
+        self.rumours.add(&self.me, after);
     }
 
     /// Increases this node's heartbeat by `by`.
     pub(super) fn beat(&mut self, by: u64, now: u64) {
-        let place = self.own_place();
-        let heartbeat = self.roster.slot(place).heartbeat.saturating_add(by);
-        self.roster.beat(place, heartbeat, now);
+        let index = self.own_index();
+        let heartbeat = self.roster.slot(index).heartbeat.saturating_add(by);
+        self.roster.beat(index, heartbeat, now);
     }
 
     /// Advances the heartbeat far enough to refute every current suspicion of this node.
-    pub(super) fn leap(&mut self, now: u64) {
+    pub(super) fn jump_heartbeat(&mut self, now: u64) {
         if !self.has_left() {
             self.beat(SLACK + 1, now);
         }
     }
 
     /// Switches to a higher incarnation, and gossips the whole record again.
-    pub(super) fn begin_life(&mut self, incarnation: Incarnation) {
-        self.amend(|record| {
+    pub(super) fn start_incarnation(&mut self, incarnation: Incarnation) {
+        self.update_own_record(|record| {
             record.incarnation = incarnation;
             record.version = record.version.saturating_add(1);
         });
-        self.news.add(&self.me, 0);
+        self.rumours.add(&self.me, 0);
     }
 
     /// Refutes accusations against this node. A heartbeat jump refutes a suspicion. A death
     /// certificate needs a new incarnation (SWIM, section 4.2), which happens at most once per
     /// round, so that two nodes that disagree do not escalate at network speed.
-    pub(super) fn answer_accusations(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
+    pub(super) fn refute_accusations(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
         let (incarnation, heartbeat) =
-            (self.incarnation(), self.roster.slot(self.own_place()).heartbeat);
-        let charges = self
-            .charges
+            (self.incarnation(), self.roster.slot(self.own_index()).heartbeat);
+        let accusations = self
+            .accusations
             .against(&self.me)
             .iter()
-            .filter(|charge| charge.holds(incarnation, heartbeat));
-        let (mut suspected, mut buried) = (false, self.buried == Some(incarnation));
-        for charge in charges {
+            .filter(|accusation| accusation.holds(incarnation, heartbeat));
+        let (mut suspected, mut certified_dead) = (false, self.certified_dead == Some(incarnation));
+        for accusation in accusations {
             // A heartbeat that this node never reached can only come from a death certificate.
-            buried |= charge.heartbeat > heartbeat;
+            certified_dead |= accusation.heartbeat > heartbeat;
             suspected = true;
         }
-        if self.has_left() || !suspected && !buried {
+        if self.has_left() || !suspected && !certified_dead {
             return;
         }
         if suspected {
-            self.leap(now);
+            self.jump_heartbeat(now);
             self.health.accused();
         }
-        if buried
+        if certified_dead
             && !self.refuted
             && let Some(higher) = incarnation.0.checked_add(1)
         {
             self.refuted = true;
-            self.begin_life(Incarnation(higher));
+            self.start_incarnation(Incarnation(higher));
             out.extend([Effect::Event(Event::Refuted { incarnation: Incarnation(higher) })]);
         }
     }
 
     /// Handles a digest with this node's id. Returns true if the conflicting record should be
     /// requested.
-    pub(super) fn hear_own_name(
+    pub(super) fn on_own_digest(
         &mut self,
         now: u64,
         digest: &Digest<I>,
@@ -100,7 +100,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         let Digest { incarnation, heartbeat, version, .. } = *digest;
         let is_foreign = self.is_foreign(incarnation, heartbeat, version, false);
         if is_foreign && version == 0 {
-            self.outrank(now, digest, None, out);
+            self.supersede(now, digest, None, out);
         }
         is_foreign && version > 0
     }
@@ -114,7 +114,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         version: u64,
         left: bool,
     ) -> bool {
-        let own = self.roster.slot(self.own_place());
+        let own = self.roster.slot(self.own_index());
         let unheard_of = heartbeat > own.heartbeat || version > own.record.version || left;
         !own.record.left
             && (incarnation > own.record.incarnation
@@ -123,7 +123,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
 
     /// Supersedes a conflicting record with this node's id. Only this node is authoritative for its
     /// record.
-    pub(super) fn outrank(
+    pub(super) fn supersede(
         &mut self,
         now: u64,
         foreign: &Digest<I>,
@@ -131,13 +131,13 @@ impl<I: Id, A: Address> Gossip<I, A> {
         out: &mut impl Extend<Effect<I, A>>,
     ) {
         let incarnation = foreign.incarnation;
-        self.begin_life(Incarnation(incarnation.0.saturating_add(1)));
+        self.start_incarnation(Incarnation(incarnation.0.saturating_add(1)));
         // The maximum incarnation cannot be exceeded, but a higher version and heartbeat still show
         // liveness.
         if incarnation.0 == u64::MAX {
             let version = foreign.version;
-            self.amend(|own| own.version = own.version.max(version).saturating_add(1));
-            let own = self.roster.slot(self.own_place()).heartbeat;
+            self.update_own_record(|own| own.version = own.version.max(version).saturating_add(1));
+            let own = self.roster.slot(self.own_index()).heartbeat;
             self.beat(foreign.heartbeat.saturating_sub(own), now);
         }
         out.extend([Effect::Event(Event::Superseded { incarnation, record })]);

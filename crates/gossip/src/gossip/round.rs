@@ -19,7 +19,7 @@ const LOST_PER_ROUND: usize = 16;
 const RANGES_PER_ROUND: u32 = 2;
 /// In each round in which a member stays suspect, a node volunteers to probe it with the initial
 /// probability divided by this.
-const SECOND_LOOK: u64 = 8;
+const REPROBE_ODDS: u64 = 8;
 
 impl<I: Id, A: Address> Gossip<I, A> {
     pub(super) fn on_round(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
@@ -34,10 +34,10 @@ impl<I: Id, A: Address> Gossip<I, A> {
         self.renew_watches(now);
         self.notice_stalls(now);
         let suspects: Vec<I> = self.suspects.iter().cloned().collect();
-        suspects.iter().for_each(|id| self.check_suspicion(id, SECOND_LOOK, now));
+        suspects.iter().for_each(|id| self.check_suspicion(id, REPROBE_ODDS, now));
         self.forget(now, out);
-        self.settle_all(now, out);
-        self.answer_accusations(now, out);
+        self.reevaluate_all(now, out);
+        self.refute_accusations(now, out);
         self.open_exchanges(now, out);
     }
 
@@ -48,24 +48,24 @@ impl<I: Id, A: Address> Gossip<I, A> {
             return;
         }
         self.beat(1, now);
-        self.amend(|record| {
+        self.update_own_record(|record| {
             record.left = true;
             record.version = record.version.saturating_add(1);
         });
-        self.unwell.insert(self.me.clone());
-        self.unsettled = true;
-        self.settle_all(now, out);
+        self.to_reevaluate.insert(self.me.clone());
+        self.needs_judgement = true;
+        self.reevaluate_all(now, out);
         self.roster.renew_lists(&self.me);
         let live = &self.roster.lists().live;
         let burst = self.config.fan_out.saturating_mul(BURST);
-        for place in self.random.sample(live, burst) {
-            let to = self.roster.slot(place as usize).record.address.clone();
+        for index in self.random.sample(live, burst) {
+            let to = self.roster.slot(index as usize).record.address.clone();
             if to == self.own_record().address {
                 continue;
             }
-            let mut farewell = Exchange::new();
-            farewell.answer(self.me.clone(), 0);
-            let message = self.compose(MessageKind::Ack2, Detail::Answer, &farewell);
+            let mut announcement = Exchange::new();
+            announcement.answer(self.me.clone(), 0);
+            let message = self.compose(MessageKind::Ack2, Detail::Answer, &announcement);
             out.extend([Effect::Send { to, message }]);
         }
     }
@@ -84,7 +84,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         if exchange.compare {
             self.ranges = self.ranges.saturating_sub(1);
             // While rumours are spreading, ranges are rate-limited.
-            self.differs = self.news.is_empty() || self.ranges > 0;
+            self.differs = self.rumours.is_empty() || self.ranges > 0;
         }
         self.compose(MessageKind::Syn, detail, &exchange)
     }
@@ -97,7 +97,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
     }
 
     fn forget(&mut self, now: u64, out: &mut impl Extend<Effect<I, A>>) {
-        self.unsettled |= self.zombies.expire(now);
+        self.needs_judgement |= self.zombies.expire(now);
         let forget_after = micros(self.config.forget_after);
         let gone = self.gone.iter().filter(|id| **id != self.me && !self.kept.contains(id));
         let gone = gone.filter(|id| {
@@ -108,16 +108,16 @@ impl<I: Id, A: Address> Gossip<I, A> {
             })
         });
         for id in gone.cloned().collect::<Vec<_>>() {
-            let Some(place) = self.roster.place(&id) else { continue };
-            let (_, slot) = self.roster.remove(place);
+            let Some(index) = self.roster.index_of(&id) else { continue };
+            let (_, slot) = self.roster.remove(index);
             let (down, incarnation) = (slot.state == State::Down, slot.record.incarnation);
-            self.charges.replace(&id, slot.record.suspicions(), [].iter());
+            self.accusations.replace(&id, slot.record.suspicions(), [].iter());
             self.watches.remove(&id);
-            self.news.remove(&id);
+            self.rumours.remove(&id);
             self.gone.remove(&id);
-            self.unwell.remove(&id);
-            self.zombies.bury(id.clone(), incarnation, down, now);
-            self.unsettled = true;
+            self.to_reevaluate.remove(&id);
+            self.zombies.issue(id.clone(), incarnation, down, now);
+            self.needs_judgement = true;
             out.extend([Effect::Event(Event::Forgotten { id })]);
         }
     }
@@ -135,17 +135,17 @@ impl<I: Id, A: Address> Gossip<I, A> {
         let is_alone = lists.live.is_empty();
         // Keyed by roster index. True means `Detail::Full`.
         let mut members: BTreeMap<u32, bool> = BTreeMap::new();
-        for place in random.sample(&lists.live, config.fan_out) {
-            members.insert(place, true);
+        for index in random.sample(&lists.live, config.fan_out) {
+            members.insert(index, true);
         }
         if !is_alone && random.one_in(config.retry_every) {
-            members.extend(random.sample(&lists.lost, 1).into_iter().map(|place| (place, true)));
+            members.extend(random.sample(&lists.lost, 1).into_iter().map(|index| (index, true)));
         }
         let mut contacts: Vec<&A> =
             seeds.iter().chain(known.iter().map(|(_, address)| address)).collect();
         if is_alone {
             contacts.extend(
-                lists.lost.iter().map(|place| &roster.slot(*place as usize).record.address),
+                lists.lost.iter().map(|index| &roster.slot(*index as usize).record.address),
             );
             contacts.sort_unstable();
             contacts.dedup();
@@ -159,8 +159,8 @@ impl<I: Id, A: Address> Gossip<I, A> {
         if !self.has_left() {
             self.add_watched(now, &mut members);
         }
-        for (place, full) in members {
-            let slot = self.roster.slot(place as usize);
+        for (index, full) in members {
+            let slot = self.roster.slot(index as usize);
             let to = slot.record.address.clone();
             if to == own || contacts.contains(&to) {
                 continue;
@@ -180,18 +180,18 @@ impl<I: Id, A: Address> Gossip<I, A> {
     fn add_watched(&mut self, now: u64, members: &mut BTreeMap<u32, bool>) {
         let mut lost = Vec::new();
         for (id, watch) in &self.watches {
-            let Some(place) = self.roster.place(id) else { continue };
-            let slot = self.roster.slot(place);
+            let Some(index) = self.roster.index_of(id) else { continue };
+            let slot = self.roster.slot(index);
             if slot.state.is_live() && !slot.stalled {
-                members.entry(place as u32).or_insert(false);
+                members.entry(index as u32).or_insert(false);
             } else if watch.ring || watch.until > now {
-                lost.push(place as u32);
+                lost.push(index as u32);
             }
         }
         self.turn = self.turn.wrapping_add(LOST_PER_ROUND);
         let skip = self.turn.checked_rem(lost.len()).unwrap_or(0);
-        for place in lost.iter().cycle().skip(skip).take(lost.len().min(LOST_PER_ROUND)) {
-            members.entry(*place).or_insert(false);
+        for index in lost.iter().cycle().skip(skip).take(lost.len().min(LOST_PER_ROUND)) {
+            members.entry(*index).or_insert(false);
         }
     }
 }

@@ -6,29 +6,29 @@ use alloc::vec::Vec;
 use super::{Address, Gossip, Id, micros};
 use crate::io::{Effect, Evidence};
 use crate::message::MessageKind;
-use crate::watch::{Patience, Watch};
+use crate::watch::{Timeouts, Watch};
 
 use super::compose::{Detail, Exchange};
 
 /// Maximum number of members watched in addition to those assigned by the rings.
-const MAX_CALLED: usize = 64;
+const MAX_TEMPORARY_WATCHES: usize = 64;
 /// Rounds for which a temporary watch continues after the member has responded.
-const AFTERCARE: u64 = 4;
+const LINGER_ROUNDS: u64 = 4;
 /// Each interval has a weight of 1/64 in the moving average over all members.
-const PACE_WEIGHT: u64 = 64;
+const MEAN_INTERVAL_WEIGHT: u64 = 64;
 
 impl<I: Id, A: Address> Gossip<I, A> {
-    pub(super) fn patience(&self) -> Patience {
+    pub(super) fn timeouts(&self) -> Timeouts {
         let health = if self.config.lifeguard { self.health.factor() } else { 1 };
-        Patience::new(&self.config, self.pace, health)
+        Timeouts::new(&self.config, self.mean_interval, health)
     }
 
     /// Updates the watches to match the rings.
     pub(super) fn renew_watches(&mut self, now: u64) {
-        if let Some(places) = self.roster.renew_rings(&self.me, self.config.watchers) {
+        if let Some(indices) = self.roster.renew_rings(&self.me, self.config.watchers) {
             self.watches.values_mut().for_each(|watch| watch.ring = false);
-            for place in places {
-                let (id, slot) = (self.roster.id(place as usize), self.roster.slot(place as usize));
+            for index in indices {
+                let (id, slot) = (self.roster.id(index as usize), self.roster.slot(index as usize));
                 let watch = self
                     .watches
                     .entry(id.clone())
@@ -46,25 +46,26 @@ impl<I: Id, A: Address> Gossip<I, A> {
 
     /// Suspects every watched member whose timeout has expired.
     pub(super) fn notice_stalls(&mut self, now: u64) {
-        let patience = self.patience();
+        let timeouts = self.timeouts();
         let mut changed = Vec::new();
         for (id, watch) in &self.watches {
-            let Some(place) = self.roster.place(id) else { continue };
+            let Some(index) = self.roster.index_of(id) else { continue };
             // Only a sign of life ends a suspicion; a timeout that has grown since does not.
-            if !self.roster.slot(place).stalled && now >= watch.due(&patience) {
-                changed.push(place);
+            if !self.roster.slot(index).stalled && now >= watch.due(&timeouts) {
+                changed.push(index);
             }
         }
-        self.unsettled |= !changed.is_empty();
-        for place in changed {
-            self.roster.change(place, |slot| slot.stalled = true);
+        self.needs_judgement |= !changed.is_empty();
+        for index in changed {
+            self.roster.change(index, |slot| slot.stalled = true);
         }
         // Ignore local health here: a node that hears from no member cannot judge any of them.
-        let wait = Patience::new(&self.config, self.pace, 1).wait(self.pace);
-        let isolated = self.roster.present() > 1 && now.saturating_sub(self.last_heard) >= wait;
+        let timeout =
+            Timeouts::new(&self.config, self.mean_interval, 1).timeout(self.mean_interval);
+        let isolated = self.roster.present() > 1 && now.saturating_sub(self.last_heard) >= timeout;
         if isolated && self.config.lifeguard && !self.isolated {
             self.isolated = true;
-            self.unsettled = true;
+            self.needs_judgement = true;
         }
     }
 
@@ -75,73 +76,77 @@ impl<I: Id, A: Address> Gossip<I, A> {
         if !core::mem::take(&mut self.isolated) {
             return;
         }
-        self.unsettled = true;
-        self.watches.values_mut().for_each(|watch| watch.excuse(u64::MAX, now));
-        let stalled = self.watches.keys().filter_map(|id| self.roster.place(id));
-        for place in stalled.collect::<Vec<_>>() {
-            self.roster.change(place, |slot| slot.stalled = false);
+        self.needs_judgement = true;
+        self.watches.values_mut().for_each(|watch| watch.extend_timeout(u64::MAX, now));
+        let stalled = self.watches.keys().filter_map(|id| self.roster.index_of(id));
+        for index in stalled.collect::<Vec<_>>() {
+            self.roster.change(index, |slot| slot.stalled = false);
         }
-        self.leap(now);
+        self.jump_heartbeat(now);
     }
 
     /// Detects that this node was paused, and extends all timeouts by the length of the pause.
     pub(super) fn wake(&mut self, now: u64) {
         let interval = micros(self.config.round_interval);
-        let late = now.saturating_sub(self.next_round.max(self.excused));
+        let late = now.saturating_sub(self.next_round.max(self.extended_until));
         if late <= interval || !self.config.lifeguard {
             return;
         }
-        self.excused = now;
+        self.extended_until = now;
         self.last_heard = now.min(self.last_heard.saturating_add(late));
-        self.watches.values_mut().for_each(|watch| watch.excuse(late, now));
+        self.watches.values_mut().for_each(|watch| watch.extend_timeout(late, now));
         if late >= micros(self.config.suspect_after_min) / 2 {
             // Other nodes may have started to suspect this one.
-            self.leap(now);
+            self.jump_heartbeat(now);
         }
     }
 
     /// Handles a member's heartbeat, received directly or through other members.
-    pub(super) fn sign_of_life(
+    pub(super) fn on_heartbeat(
         &mut self,
-        place: usize,
+        index: usize,
         heartbeat: u64,
         first_hand: bool,
         now: u64,
     ) {
-        let slot = self.roster.slot(place);
+        let slot = self.roster.slot(index);
         if heartbeat > slot.heartbeat {
-            let id = self.roster.id(place);
-            self.unsettled |= self.unwell.contains(id) || !self.charges.against(id).is_empty();
-            self.roster.beat(place, heartbeat, now);
-            let slot = self.roster.slot(place);
-            if slot.has_fallen && heartbeat > slot.fallen_at.saturating_add(crate::watch::SLACK) {
-                self.unwell.insert(self.roster.id(place).clone());
-                self.roster.change(place, |slot| slot.has_fallen = false);
-                self.unsettled = true;
+            let id = self.roster.id(index);
+            self.needs_judgement |=
+                self.to_reevaluate.contains(id) || !self.accusations.against(id).is_empty();
+            self.roster.beat(index, heartbeat, now);
+            let slot = self.roster.slot(index);
+            if slot.is_down
+                && heartbeat > slot.down_at_heartbeat.saturating_add(crate::watch::SLACK)
+            {
+                self.to_reevaluate.insert(self.roster.id(index).clone());
+                self.roster.change(index, |slot| slot.is_down = false);
+                self.needs_judgement = true;
             }
         }
-        let (patience, slot) = (self.patience(), self.roster.slot(place));
-        let Some(watch) = self.watches.get_mut(self.roster.id(place)) else { return };
+        let (timeouts, slot) = (self.timeouts(), self.roster.slot(index));
+        let Some(watch) = self.watches.get_mut(self.roster.id(index)) else { return };
         let lives = if first_hand {
             let rises = heartbeat > watch.counter();
-            if let Some(interval) = watch.hear(heartbeat, &patience, now) {
+            if let Some(interval) = watch.on_direct_heartbeat(heartbeat, &timeouts, now) {
                 let (low, high) =
                     (micros(self.config.round_interval), micros(self.config.suspect_after_max));
-                let interval = interval.min(self.pace.saturating_mul(8));
-                let pace = (self.pace * (PACE_WEIGHT - 1) + interval) / PACE_WEIGHT;
-                self.pace = pace.clamp(low, high.max(low));
+                let interval = interval.min(self.mean_interval.saturating_mul(8));
+                let mean_interval = (self.mean_interval * (MEAN_INTERVAL_WEIGHT - 1) + interval)
+                    / MEAN_INTERVAL_WEIGHT;
+                self.mean_interval = mean_interval.clamp(low, high.max(low));
             }
             if rises && !watch.ring {
                 let interval = micros(self.config.round_interval);
-                watch.until = watch.until.min(now.saturating_add(AFTERCARE * interval));
+                watch.until = watch.until.min(now.saturating_add(LINGER_ROUNDS * interval));
             }
             rises
         } else {
-            watch.hear_say(heartbeat, slot.stalled, now)
+            watch.on_relayed_heartbeat(heartbeat, slot.stalled, now)
         };
         if lives && slot.stalled {
-            self.roster.change(place, |slot| slot.stalled = false);
-            self.unsettled = true;
+            self.roster.change(index, |slot| slot.stalled = false);
+            self.needs_judgement = true;
         }
     }
 
@@ -159,7 +164,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         }
         let Some(slot) = self.roster.get(id) else { return };
         let holding = self
-            .charges
+            .accusations
             .against(id)
             .iter()
             .filter(|it| it.holds(slot.record.incarnation, slot.heartbeat));
@@ -167,21 +172,22 @@ impl<I: Id, A: Address> Gossip<I, A> {
             .map(|it| it.heartbeat)
             .filter(|it| *it < u64::MAX)
             .fold(slot.heartbeat, u64::max);
-        if let Some(watch) = self.watch_for_a_while(id, now) {
-            watch.call(counter, now);
+        if let Some(watch) = self.watch_temporarily(id, now) {
+            watch.start_probe(counter, now);
         }
     }
 
-    fn watch_for_a_while(&mut self, id: &I, now: u64) -> Option<&mut Watch> {
+    fn watch_temporarily(&mut self, id: &I, now: u64) -> Option<&mut Watch> {
         let slot = self.roster.get(id).filter(|slot| !slot.record.left)?;
-        let has_room = self.watches.values().filter(|watch| !watch.ring).count() < MAX_CALLED;
-        if !self.watches.contains_key(id) && (!has_room || *id == self.me) {
+        let has_capacity =
+            self.watches.values().filter(|watch| !watch.ring).count() < MAX_TEMPORARY_WATCHES;
+        if !self.watches.contains_key(id) && (!has_capacity || *id == self.me) {
             return None;
         }
-        let wait = self.patience().wait(self.pace);
+        let timeout = self.timeouts().timeout(self.mean_interval);
         let watch =
             self.watches.entry(id.clone()).or_insert_with(|| Watch::new(slot.heartbeat, now));
-        watch.until = watch.until.max(now.saturating_add(wait.saturating_mul(2)));
+        watch.until = watch.until.max(now.saturating_add(timeout.saturating_mul(2)));
         Some(watch)
     }
 
@@ -195,7 +201,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
         match evidence {
             Evidence::Failed => {
                 let is_first =
-                    self.watch_for_a_while(id, now).is_some_and(|watch| watch.failed(now));
+                    self.watch_temporarily(id, now).is_some_and(|watch| watch.failed(now));
                 let to = self
                     .roster
                     .get(id)
@@ -207,16 +213,16 @@ impl<I: Id, A: Address> Gossip<I, A> {
                 }
             }
             Evidence::Answered => {
-                let patience = self.patience();
+                let timeouts = self.timeouts();
                 let Some(watch) = self.watches.get_mut(id) else { return };
                 watch.answered();
-                let Some(place) = self.roster.place(id) else { return };
-                if self.roster.slot(place).stalled && now < watch.due(&patience) {
-                    self.roster.change(place, |slot| slot.stalled = false);
-                    self.unsettled = true;
+                let Some(index) = self.roster.index_of(id) else { return };
+                if self.roster.slot(index).stalled && now < watch.due(&timeouts) {
+                    self.roster.change(index, |slot| slot.stalled = false);
+                    self.needs_judgement = true;
                 }
             }
         }
-        self.settle(now, out);
+        self.reevaluate(now, out);
     }
 }

@@ -88,7 +88,7 @@ impl World {
     }
 }
 
-impl Court<usize> for World {
+impl Observer<usize> for World {
     fn is_credible(&self, member: &usize) -> bool {
         !self.left.contains(member) && (*member == 0 || !self.suspects[0].contains(member))
     }
@@ -104,7 +104,7 @@ impl Court<usize> for World {
 
 /// Enumerates all suspicions and departures for an observer and up to three other members.
 #[test]
-fn every_small_cluster_is_judged_as_the_rules_say() {
+fn every_small_cluster_matches_the_oracle() {
     let mut seen = BTreeSet::new();
     for n in 1..=4_usize {
         for left in 0..1_u32 << n {
@@ -126,7 +126,7 @@ fn every_small_cluster_is_judged_as_the_rules_say() {
 }
 
 #[test]
-fn a_silent_member_needs_two_witnesses() {
+fn an_unresponsive_member_needs_two_witnesses() {
     assert_eq!(World::new(&[&[2], &[], &[]]).judged()[2], State::Suspect);
     assert_eq!(World::new(&[&[2], &[2], &[]]).judged()[2], State::Down);
 }
@@ -137,13 +137,13 @@ fn with_two_nodes_the_other_is_unreachable_and_never_down() {
 }
 
 #[test]
-fn a_survivor_of_three_does_not_wait_for_the_dead_to_testify() {
+fn a_sole_survivor_does_not_wait_for_dead_witnesses() {
     let states = World::new(&[&[1, 2], &[], &[]]).judged();
     assert_eq!(states, [State::Up, State::Unreachable, State::Unreachable]);
 }
 
 #[test]
-fn what_a_member_judged_down_says_does_not_count() {
+fn a_down_member_is_not_a_witness() {
     // 0 does not suspect 1, but 3 and 4 mark it down. That leaves 3 as the only witness against 2.
     let states = World::new(&[&[], &[2], &[], &[1, 2], &[1]]).judged();
     assert_eq!(states[1..], [State::Down, State::Suspect, State::Up, State::Up]);

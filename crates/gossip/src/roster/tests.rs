@@ -15,35 +15,35 @@ fn watched(roster: &mut Roster<u32, u32>, me: u32, rings: usize) -> BTreeSet<u32
     // This test uses one roster for many nodes.
     roster.lists_stale = true;
     roster.renew_lists(&me);
-    let places = roster.ring(&me, rings);
-    places.into_iter().map(|place| *roster.id(place as usize)).collect()
+    let indices = roster.ring(&me, rings);
+    indices.into_iter().map(|index| *roster.id(index as usize)).collect()
 }
 
 #[test]
-fn equal_lists_have_equal_sums_whatever_led_to_them() {
+fn the_checksum_depends_only_on_the_list() {
     let mut a = roster([5, 1, 9]);
     let mut b = roster([9, 3, 5, 1]);
     assert_ne!(a.sum(), b.sum());
-    let place = b.place(&3).unwrap();
-    b.remove(place);
+    let index = b.index_of(&3).unwrap();
+    b.remove(index);
     assert_eq!((a.sum(), a.counted()), (b.sum(), 3));
-    let place = a.place(&5).unwrap();
-    a.change(place, |slot| Arc::make_mut(&mut slot.record).version = 2);
+    let index = a.index_of(&5).unwrap();
+    a.change(index, |slot| Arc::make_mut(&mut slot.record).version = 2);
     assert_ne!(a.sum(), b.sum());
-    b.change(place, |slot| Arc::make_mut(&mut slot.record).version = 2);
+    b.change(index, |slot| Arc::make_mut(&mut slot.record).version = 2);
     assert_eq!(a.sum(), b.sum());
-    a.beat(place, 100, 7);
+    a.beat(index, 100, 7);
     assert_eq!(a.sum(), b.sum(), "heartbeats are not part of the checksum");
-    a.change(place, |slot| slot.state = State::Down);
+    a.change(index, |slot| slot.state = State::Down);
     assert_eq!((a.sum(), a.counted()), (roster([1, 9]).sum(), 2), "down members are not compared");
 }
 
 #[test]
-fn those_who_may_testify_are_counted() {
+fn credible_members_are_counted() {
     let mut roster = roster(0..5);
     assert_eq!(roster.present(), 5);
     roster.change(1, |slot| slot.stalled = true);
-    roster.change(2, |slot| (slot.has_fallen, slot.stalled) = (true, true));
+    roster.change(2, |slot| (slot.is_down, slot.stalled) = (true, true));
     roster.change(3, |slot| Arc::make_mut(&mut slot.record).left = true);
     assert_eq!(roster.present(), 2);
     roster.remove(2);
@@ -77,19 +77,19 @@ fn every_member_has_its_watchers_in_clusters_of_any_size() {
 }
 
 #[test]
-fn who_watches_the_dead_also_watches_the_next_one() {
+fn a_watcher_of_a_down_member_also_watches_its_predecessor() {
     let mut roster = roster(0..200);
     let first = watched(&mut roster, 7, 4);
     assert_eq!(first.len(), 4);
     for id in &first {
-        let place = roster.place(id).unwrap();
-        roster.change(place, |slot| slot.state = State::Down);
+        let index = roster.index_of(id).unwrap();
+        roster.change(index, |slot| slot.state = State::Down);
     }
     let second = watched(&mut roster, 7, 4);
     assert!(second.is_superset(&first) && second.len() == 8, "{first:?} {second:?}");
     let stalled = *second.difference(&first).next().unwrap();
-    let place = roster.place(&stalled).unwrap();
-    roster.change(place, |slot| slot.stalled = true);
+    let index = roster.index_of(&stalled).unwrap();
+    roster.change(index, |slot| slot.stalled = true);
     assert_eq!(
         watched(&mut roster, 7, 4).len(),
         9,
@@ -98,10 +98,10 @@ fn who_watches_the_dead_also_watches_the_next_one() {
 }
 
 #[test]
-fn a_node_cut_off_from_all_does_not_watch_them_all() {
+fn an_isolated_node_watches_a_bounded_number_of_members() {
     let mut roster = roster(0..2000);
-    for place in 1..2000 {
-        roster.change(place, |slot| slot.state = State::Unreachable);
+    for index in 1..2000 {
+        roster.change(index, |slot| slot.state = State::Unreachable);
     }
     assert!(watched(&mut roster, 0, 4).len() <= 4 * MAX_LOST);
 }

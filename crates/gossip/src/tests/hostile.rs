@@ -31,7 +31,8 @@ fn any_delta() -> impl Strategy<Value = Delta<u32, u32>> {
             let upto = after.max(upto);
             let mut record = Record::new(Incarnation(incarnation), address(at));
             for (number, version, content) in slots {
-                record.place(number, crate::record::Slot { version: version.min(upto), content });
+                record
+                    .set_slot(number, crate::record::Slot { version: version.min(upto), content });
             }
             (record.version, record.left) = (upto, left && heartbeat % 2 == 1);
             Delta { id, heartbeat, after, upto, record: Arc::new(record), whole: after == 0 }
@@ -77,7 +78,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
 
     #[test]
-    fn no_input_makes_it_panic_or_stand_still(
+    fn no_input_causes_a_panic_or_a_stall(
         inputs in prop::collection::vec((any_input(), 0..3000_u64), 1..40),
     ) {
         let mut node = node(1, 3, &[0, 1, 2]);
@@ -142,7 +143,7 @@ proptest! {
             // A delta that would leave a gap is requested again later. Model that by repeating the
             // whole sequence.
             for delta in deltas.iter().cycle().take(deltas.len() * 4) {
-                told(&mut node, 0, vec![delta.clone()]);
+                deliver(&mut node, 0, vec![delta.clone()]);
             }
             let records =
                 node.members().map(|it| (*it.id(), it.heartbeat(), (**it.record()).clone()));
@@ -157,10 +158,10 @@ proptest! {
 }
 
 #[test]
-fn what_exceeds_the_limits_is_ignored() {
+fn input_beyond_the_limits_is_ignored() {
     let mut node = node(0, 1, &[]);
     let crowd = MAX_MEMBERS as u32 + 1000;
-    told(&mut node, 0, (1..=crowd).map(|id| delta(id, 1, 1, 1)).collect());
+    deliver(&mut node, 0, (1..=crowd).map(|id| delta(id, 1, 1, 1)).collect());
     assert_eq!(node.members().count(), MAX_MEMBERS, "the member list is bounded");
     assert!(node.member(&crowd).is_none() && node.member(&1000).is_some());
     let mut out = Vec::new();
@@ -174,7 +175,7 @@ fn what_exceeds_the_limits_is_ignored() {
 }
 
 #[test]
-fn the_largest_counters_do_not_wedge_it() {
+fn maximum_counters_do_not_wedge_a_node() {
     let max = u64::MAX;
     let mut node = node(1, 3, &[]);
     let mut largest = Record::new(Incarnation(max), address(2));
@@ -189,7 +190,7 @@ fn the_largest_counters_do_not_wedge_it() {
     };
     let mut now = 0;
     for _ in 0..20 {
-        told(&mut node, now, vec![forged(1), forged(2)]);
+        deliver(&mut node, now, vec![forged(1), forged(2)]);
         now += 200;
         run_to(&mut node, now);
     }
@@ -197,16 +198,16 @@ fn the_largest_counters_do_not_wedge_it() {
     assert_eq!(state(&node, 1), Some(State::Up));
     // A forged maximum heartbeat does not block a node: it supersedes the record.
     let mut other = super::node(3, 3, &[]);
-    told(&mut other, 0, vec![delta(3, 3, max, 1)]);
+    deliver(&mut other, 0, vec![delta(3, 3, max, 1)]);
     assert_eq!(other.incarnation(), Incarnation(4));
     run_to(&mut other, 0);
     assert_eq!(other.member(&3).unwrap().heartbeat(), 1);
 }
 
 #[test]
-fn a_thousand_suspicions_of_one_node_are_told_in_part_and_do_no_harm() {
+fn mass_suspicions_by_one_node_are_bounded_and_harmless() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, (2..1002).map(|id| delta(id, 1, 1, 1)).collect());
+    deliver(&mut node, 0, (2..1002).map(|id| delta(id, 1, 1, 1)).collect());
     for id in 2..1002 {
         node.handle(ms(0), Input::Evidence { id, evidence: Evidence::Failed }, &mut Vec::new());
     }
@@ -223,16 +224,16 @@ fn a_thousand_suspicions_of_one_node_are_told_in_part_and_do_no_harm() {
 }
 
 #[test]
-fn entries_that_lie_about_their_versions_make_no_message_too_large() {
+fn forged_entry_versions_cause_no_oversized_message() {
     let mut node = node(1, 1, &[]);
     let mut record = Record::new(Incarnation(1), address(2));
     for slot in 0..3 {
         let key = std::format!("key {slot}").into();
         let content = Content::Meta { key, value: vec![0; 512].into() };
-        record.place(slot, crate::record::Slot { version: 2, content });
+        record.set_slot(slot, crate::record::Slot { version: 2, content });
     }
     record.version = 2;
-    told(&mut node, 0, vec![delta(3, 1, 10, 4), delta_of(2, 10, record)]);
+    deliver(&mut node, 0, vec![delta(3, 1, 10, 4), delta_of(2, 10, record)]);
     let out = run_to(&mut node, 2000);
     let sent = sent(&out);
     assert!(!sent.is_empty());

@@ -8,7 +8,7 @@ fn changed(id: u32, from: State, to: State) -> Event<u32, u32> {
 }
 
 #[test]
-fn the_first_round_is_due_at_once_and_goes_to_the_seeds() {
+fn the_first_round_is_due_immediately_and_goes_to_the_seeds() {
     let mut node = node(1, 1, &[1, 2]);
     assert_eq!(node.next_timeout(), Some(ms(0)));
     let out = run_to(&mut node, 0);
@@ -24,7 +24,7 @@ fn the_first_round_is_due_at_once_and_goes_to_the_seeds() {
 }
 
 #[test]
-fn every_syn_is_answered_and_nothing_is_answered_for_ever() {
+fn every_syn_gets_an_ack_and_exchanges_terminate() {
     let mut node = node(1, 1, &[]);
     let mut answer = |kind| {
         let mut out = Vec::new();
@@ -46,9 +46,9 @@ fn every_syn_is_answered_and_nothing_is_answered_for_ever() {
 }
 
 #[test]
-fn what_is_older_here_is_wanted_and_what_is_older_there_is_told() {
+fn newer_records_are_requested_and_older_ones_updated() {
     let mut node = node(1, 1, &[]);
-    told(
+    deliver(
         &mut node,
         0,
         vec![delta(2, 1, 10, 4), delta(3, 2, 10, 4), delta(4, 1, 10, 4), delta(5, 1, 10, 4)],
@@ -74,14 +74,14 @@ fn what_is_older_here_is_wanted_and_what_is_older_there_is_told() {
         [digest(2, 1, 11, 4), wanted(6)],
         "the digest's heartbeat was applied"
     );
-    let told: Vec<_> = reply.deltas.iter().map(|it| (*it.id(), it.after(), it.upto())).collect();
-    assert_eq!(told[..2], [(3, 0, 4), (4, 3, 4)]);
+    let deltas: Vec<_> = reply.deltas.iter().map(|it| (*it.id(), it.after(), it.upto())).collect();
+    assert_eq!(deltas[..2], [(3, 0, 4), (4, 3, 4)]);
 }
 
 #[test]
-fn a_part_that_would_leave_a_gap_is_asked_for() {
+fn a_version_gap_triggers_a_request() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, vec![delta(2, 1, 10, 3)]);
+    deliver(&mut node, 0, vec![delta(2, 1, 10, 3)]);
     let ask = |node: &mut Node, delta: Delta<u32, u32>| {
         let mut out = Vec::new();
         node.handle(ms(0), Input::Message(message(MessageKind::Ack, vec![delta])), &mut out);
@@ -102,7 +102,7 @@ fn a_part_that_would_leave_a_gap_is_asked_for() {
 }
 
 #[test]
-fn metadata_are_set_removed_and_told_by_key() {
+fn metadata_is_set_removed_and_reported_by_key() {
     let mut node = node(1, 1, &[]);
     assert_eq!(node.set("rack", *b"r1"), Ok(true));
     assert_eq!(node.set("rack", *b"r1"), Ok(false), "the value is unchanged");
@@ -118,14 +118,14 @@ fn metadata_are_set_removed_and_told_by_key() {
 
     let mut other = super::node(2, 1, &[]);
     let whole = delta_of(1, 1, (**me.record()).clone());
-    assert_eq!(told(&mut other, 0, vec![whole]), [Event::Joined { id: 1 }]);
+    assert_eq!(deliver(&mut other, 0, vec![whole]), [Event::Joined { id: 1 }]);
     node.set("dc", *b"y").unwrap();
     node.remove("name");
     node.set_address(7).unwrap();
     let later = Delta { after: 5, ..delta_of(1, 1, (**node.member(&1).unwrap().record()).clone()) };
     let keys = vec!["dc".into(), "name".into()];
     assert_eq!(
-        told(&mut other, 0, vec![later]),
+        deliver(&mut other, 0, vec![later]),
         [Event::AddressChanged { id: 1 }, Event::MetaChanged { id: 1, keys }]
     );
     let seen = other.member(&1).unwrap();
@@ -133,7 +133,7 @@ fn metadata_are_set_removed_and_told_by_key() {
 }
 
 #[test]
-fn what_is_too_long_is_refused_and_changes_nothing() {
+fn oversized_metadata_is_rejected_without_effect() {
     let mut node = node(1, 1, &[]);
     let before = node.member(&1).unwrap().record().clone();
     let error = node.set("k".repeat(129), *b"").unwrap_err();
@@ -152,7 +152,7 @@ fn what_is_too_long_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn the_longest_entry_fits_the_smallest_message_whatever_is_around_it() {
+fn the_largest_entry_and_headers_fit_the_smallest_message() {
     let config = Config { message_bytes: 1200, ..Config::default() };
     let setup = Setup { incarnation: Incarnation(u64::MAX), ..Setup::new([7; 64], [8; 128]) };
     let mut node = Gossip::<[u8; 64], [u8; 128]>::new(config, setup, ms(0)).unwrap();
@@ -166,9 +166,9 @@ fn the_longest_entry_fits_the_smallest_message_whatever_is_around_it() {
 }
 
 #[test]
-fn news_is_told_to_all_and_then_no_more() {
+fn a_rumour_is_sent_a_fixed_number_of_times() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, (2..100).map(|id| delta(id, 1, 1, 1)).collect());
+    deliver(&mut node, 0, (2..100).map(|id| delta(id, 1, 1, 1)).collect());
     let about_5 = |out: &Effects| {
         sent(out).iter().filter(|(_, it)| it.deltas.iter().any(|it| it.id == 5)).count()
     };
@@ -176,15 +176,15 @@ fn news_is_told_to_all_and_then_no_more() {
     for round in 1..30 {
         times += about_5(&run_to(&mut node, round * 200));
     }
-    assert_eq!(times, node.enough() as usize, "a fixed number of times");
-    told(&mut node, 6000, vec![delta(5, 1, 1, 2)]);
+    assert_eq!(times, node.retransmit_limit() as usize, "a fixed number of times");
+    deliver(&mut node, 6000, vec![delta(5, 1, 1, 2)]);
     assert!(about_5(&run_to(&mut node, 6400)) > 0, "until it changes again");
 }
 
 #[test]
-fn a_silent_member_is_suspected_and_down_with_a_second_witness() {
+fn an_unresponsive_member_is_suspected_and_down_with_a_second_witness() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, (2..6).map(|id| delta(id, 1, 10, 1)).collect());
+    deliver(&mut node, 0, (2..6).map(|id| delta(id, 1, 10, 1)).collect());
     for at in (0..1800).step_by(200) {
         run_to(&mut node, at);
         [2, 4, 5].into_iter().for_each(|id| drop(heard(&mut node, at, id, 11 + at / 200)));
@@ -196,18 +196,18 @@ fn a_silent_member_is_suspected_and_down_with_a_second_witness() {
     assert_eq!(events(&out), [changed(3, State::Up, State::Suspect)]);
     assert_eq!(suspects(&node), [3]);
     assert_eq!(
-        told(&mut node, 2200, vec![accuser(2, 40, &[(3, 1, 10)])]),
+        deliver(&mut node, 2200, vec![accuser(2, 40, &[(3, 1, 10)])]),
         [changed(3, State::Suspect, State::Down)]
     );
     // Only a sufficiently higher heartbeat ends `Down`; withdrawing the suspicion does not.
-    assert_eq!(told(&mut node, 2300, vec![accuser(2, 50, &[])]), []);
+    assert_eq!(deliver(&mut node, 2300, vec![accuser(2, 50, &[])]), []);
     assert_eq!(
-        told(&mut node, 2300, vec![delta(3, 1, 14, 1)]),
+        deliver(&mut node, 2300, vec![delta(3, 1, 14, 1)]),
         [],
         "this heartbeat may predate the failure"
     );
     assert_eq!(
-        told(&mut node, 2300, vec![delta(3, 1, 15, 1)]),
+        deliver(&mut node, 2300, vec![delta(3, 1, 15, 1)]),
         [changed(3, State::Down, State::Up)]
     );
     assert_eq!(suspects(&node), []);
@@ -216,34 +216,37 @@ fn a_silent_member_is_suspected_and_down_with_a_second_witness() {
 /// Regression test: the halves of a 400-node cluster reconnected while older suspicions were still
 /// spreading.
 #[test]
-fn who_is_found_down_a_second_time_still_comes_back() {
+fn a_member_marked_down_twice_still_recovers() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, vec![delta(2, 1, 10, 1), delta(3, 1, 10, 1), delta(4, 1, 10, 1)]);
+    deliver(&mut node, 0, vec![delta(2, 1, 10, 1), delta(3, 1, 10, 1), delta(4, 1, 10, 1)]);
     let accuse = |at| vec![accuser(2, at, &[(3, 1, at)]), accuser(4, at, &[(3, 1, at)])];
-    told(&mut node, 0, accuse(10));
+    deliver(&mut node, 0, accuse(10));
     assert_eq!(state(&node, 3), Some(State::Down));
     // One message carries both a refutation and newer suspicions that outweigh it.
     let mut all = vec![delta(3, 1, 20, 1)];
     all.extend(accuse(30));
-    assert_eq!(told(&mut node, 0, all), []);
-    told(&mut node, 0, vec![accuser(2, 40, &[]), accuser(4, 40, &[])]);
+    assert_eq!(deliver(&mut node, 0, all), []);
+    deliver(&mut node, 0, vec![accuser(2, 40, &[]), accuser(4, 40, &[])]);
     assert_eq!(
         state(&node, 3),
         Some(State::Down),
         "withdrawn suspicions are no evidence of liveness"
     );
-    assert_eq!(told(&mut node, 0, vec![delta(3, 1, 35, 1)]), [changed(3, State::Down, State::Up)]);
+    assert_eq!(
+        deliver(&mut node, 0, vec![delta(3, 1, 35, 1)]),
+        [changed(3, State::Down, State::Up)]
+    );
 }
 
 #[test]
-fn a_suspicion_is_void_for_another_life_and_for_a_higher_counter() {
+fn a_suspicion_is_void_for_another_incarnation_or_a_higher_heartbeat() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, vec![delta(2, 1, 10, 1), delta(3, 2, 10, 1), delta(4, 1, 10, 1)]);
-    let mut accuse = |heartbeat, charge| {
-        told(
+    deliver(&mut node, 0, vec![delta(2, 1, 10, 1), delta(3, 2, 10, 1), delta(4, 1, 10, 1)]);
+    let mut accuse = |heartbeat, accusation| {
+        deliver(
             &mut node,
             0,
-            vec![accuser(2, heartbeat, &[charge]), accuser(4, heartbeat, &[charge])],
+            vec![accuser(2, heartbeat, &[accusation]), accuser(4, heartbeat, &[accusation])],
         );
         state(&node, 3)
     };
@@ -254,29 +257,29 @@ fn a_suspicion_is_void_for_another_life_and_for_a_higher_counter() {
 }
 
 #[test]
-fn a_restart_is_up_at_once_and_begins_anew() {
+fn a_restarted_member_is_up_immediately_with_a_new_record() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, vec![delta(2, 1, 10, 1), delta(3, 1, 10, 6), delta(4, 1, 10, 1)]);
-    told(&mut node, 0, vec![accuser(2, 20, &[(3, 1, 10)]), accuser(4, 20, &[(3, 1, 10)])]);
+    deliver(&mut node, 0, vec![delta(2, 1, 10, 1), delta(3, 1, 10, 6), delta(4, 1, 10, 1)]);
+    deliver(&mut node, 0, vec![accuser(2, 20, &[(3, 1, 10)]), accuser(4, 20, &[(3, 1, 10)])]);
     assert_eq!(state(&node, 3), Some(State::Down));
     let back = [Event::Restarted { id: 3 }, changed(3, State::Down, State::Up)];
-    assert_eq!(told(&mut node, 100, vec![delta(3, 2, 0, 2)]), back);
+    assert_eq!(deliver(&mut node, 100, vec![delta(3, 2, 0, 2)]), back);
     let member = node.member(&3).unwrap();
     assert_eq!(
         (member.metadata().count(), member.heartbeat(), member.record().version()),
         (1, 0, 2)
     );
     assert_eq!(
-        told(&mut node, 100, vec![delta(3, 1, 99, 9)]),
+        deliver(&mut node, 100, vec![delta(3, 1, 99, 9)]),
         [],
         "the old incarnation is ignored"
     );
 }
 
 #[test]
-fn a_farewell_is_said_at_once_and_final() {
+fn a_leave_is_announced_immediately_and_is_final() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, (2..30).map(|id| delta(id, 1, 1, 1)).collect());
+    deliver(&mut node, 0, (2..30).map(|id| delta(id, 1, 1, 1)).collect());
     let mut out = Vec::new();
     node.handle(ms(0), Input::Leave, &mut out);
     assert_eq!(events(&out), [changed(1, State::Up, State::Left)]);
@@ -290,16 +293,16 @@ fn a_farewell_is_said_at_once_and_final() {
     assert_eq!(out, []);
     let of_successor = vec![delta(1, 2, 1, 1), accuser(2, 5, &[(1, 1, 99)])];
     assert_eq!(
-        told(&mut node, 1000, of_successor),
+        deliver(&mut node, 1000, of_successor),
         [],
         "a node that has left refutes neither its successor nor a suspicion"
     );
 }
 
 #[test]
-fn failed_requests_make_it_look_at_once_and_lose_patience_soon() {
+fn failed_requests_trigger_a_probe_and_shorten_the_timeout() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, (2..200).map(|id| delta(id, 1, 1, 1)).collect());
+    deliver(&mut node, 0, (2..200).map(|id| delta(id, 1, 1, 1)).collect());
     run_to(&mut node, 1000);
     let target = (2..200).find(|id| !node.watched().any(|it| it == id)).unwrap();
     let fail = |node: &mut Node, at, evidence| {
@@ -331,10 +334,10 @@ fn failed_requests_make_it_look_at_once_and_lose_patience_soon() {
 }
 
 #[test]
-fn a_late_round_gives_everybody_the_time_it_missed() {
+fn a_late_round_extends_all_timeouts() {
     let mut node = node(1, 1, &[]);
     run_to(&mut node, 1000);
-    told(&mut node, 1000, vec![delta(2, 1, 10, 1)]);
+    deliver(&mut node, 1000, vec![delta(2, 1, 10, 1)]);
     run_to(&mut node, 1400);
     let mut out = Vec::new();
     node.handle_timeout(ms(61_000), &mut out);
@@ -346,9 +349,9 @@ fn a_late_round_gives_everybody_the_time_it_missed() {
 }
 
 #[test]
-fn who_hears_nobody_is_isolated_and_takes_nothing_amiss() {
+fn an_isolated_node_publishes_no_suspicions() {
     let mut node = node(1, 1, &[]);
-    told(&mut node, 0, (2..50).map(|id| delta(id, 1, 10, 1)).collect());
+    deliver(&mut node, 0, (2..50).map(|id| delta(id, 1, 10, 1)).collect());
     run_to(&mut node, 3000);
     assert!(node.is_isolated());
     assert!((2..50).all(|id| state(&node, id) == Some(State::Unreachable)));
@@ -363,21 +366,21 @@ fn who_hears_nobody_is_isolated_and_takes_nothing_amiss() {
 }
 
 #[test]
-fn a_piece_of_a_record_that_has_changed_since_takes_no_key_away() {
+fn a_partial_delta_of_a_changed_record_removes_no_key() {
     let mut node = node(1, 1, &[]);
     let piece = |versions: core::ops::RangeInclusive<u64>| {
         let mut record = Record::new(Incarnation(1), address(2));
         for version in versions.clone() {
             let key = std::format!("key {version}").into();
             let content = Content::Meta { key, value: vec![1].into() };
-            record.place(version as usize, crate::record::Slot { version, content });
+            record.set_slot(version as usize, crate::record::Slot { version, content });
         }
         record.version = *versions.end();
         delta_of(2, 10, record)
     };
-    told(&mut node, 0, vec![piece(2..=4)]);
+    deliver(&mut node, 0, vec![piece(2..=4)]);
     // The first key has a later version, which comes in the next piece.
-    told(&mut node, 100, vec![piece(3..=5)]);
+    deliver(&mut node, 100, vec![piece(3..=5)]);
     let held = node.member(&2).unwrap();
     for version in 2..=5 {
         assert!(held.record().get(&std::format!("key {version}")).is_some(), "{version}");

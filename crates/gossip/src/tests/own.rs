@@ -7,30 +7,30 @@ fn heartbeat(node: &Node) -> u64 {
 }
 
 #[test]
-fn a_suspicion_is_contradicted_by_a_leap_and_no_new_life() {
+fn a_suspicion_is_refuted_by_a_heartbeat_jump() {
     let mut node = node(1, 4, &[]);
     run_to(&mut node, 1000);
     let before = heartbeat(&node);
     assert_eq!(
-        told(&mut node, 1000, vec![accuser(2, 5, &[(1, 4, before - 1)])]),
+        deliver(&mut node, 1000, vec![accuser(2, 5, &[(1, 4, before - 1)])]),
         [Event::Joined { id: 2 }]
     );
     assert_eq!((heartbeat(&node), node.incarnation()), (before + 5, Incarnation(4)));
-    assert_eq!(told(&mut node, 1000, vec![accuser(2, 6, &[(1, 4, before - 1)])]), []);
+    assert_eq!(deliver(&mut node, 1000, vec![accuser(2, 6, &[(1, 4, before - 1)])]), []);
     assert_eq!(heartbeat(&node), before + 5, "a refuted suspicion is ignored");
-    told(&mut node, 1000, vec![accuser(2, 7, &[(1, 3, 99)])]);
+    deliver(&mut node, 1000, vec![accuser(2, 7, &[(1, 3, 99)])]);
     assert_eq!(heartbeat(&node), before + 5, "a suspicion of an old incarnation is ignored");
 }
 
 #[test]
-fn who_is_taken_for_forgotten_begins_a_new_life_once_a_round() {
+fn a_death_certificate_raises_the_incarnation_once_per_round() {
     let mut node = node(1, 4, &[]);
     run_to(&mut node, 1000);
     let refuted = |incarnation| Event::Refuted { incarnation: Incarnation(incarnation) };
     let accused = vec![accuser(2, 5, &[(1, 4, u64::MAX)])];
-    assert_eq!(told(&mut node, 1000, accused), [Event::Joined { id: 2 }, refuted(5)]);
+    assert_eq!(deliver(&mut node, 1000, accused), [Event::Joined { id: 2 }, refuted(5)]);
     assert_eq!(
-        told(&mut node, 1000, vec![accuser(2, 6, &[(1, 5, u64::MAX)])]),
+        deliver(&mut node, 1000, vec![accuser(2, 6, &[(1, 5, u64::MAX)])]),
         [],
         "at most one new incarnation per round"
     );
@@ -39,7 +39,7 @@ fn who_is_taken_for_forgotten_begins_a_new_life_once_a_round() {
 }
 
 #[test]
-fn whoever_speaks_in_its_name_is_outranked() {
+fn a_conflicting_record_is_superseded() {
     let left = Record { left: true, ..record(1, 4, 1) };
     let foreign = [
         (delta(1, 9, 0, 1), 10),
@@ -51,21 +51,24 @@ fn whoever_speaks_in_its_name_is_outranked() {
         let mut node = node(1, 4, &[]);
         run_to(&mut node, 1000);
         let (incarnation, record) = (delta.record.incarnation, Some(delta.record.clone()));
-        assert_eq!(told(&mut node, 1000, vec![delta]), [Event::Superseded { incarnation, record }]);
+        assert_eq!(
+            deliver(&mut node, 1000, vec![delta]),
+            [Event::Superseded { incarnation, record }]
+        );
         assert_eq!(node.incarnation(), Incarnation(above));
         assert_eq!(*node.member(&1).unwrap().address(), address(1));
     }
     let mut node = node(1, 4, &[]);
     run_to(&mut node, 1000);
     assert_eq!(
-        told(&mut node, 1000, vec![delta(1, 4, 0, 1), delta(1, 3, 900, 9)]),
+        deliver(&mut node, 1000, vec![delta(1, 4, 0, 1), delta(1, 3, 900, 9)]),
         [],
         "the node's own and older records are ignored"
     );
 }
 
 #[test]
-fn a_digest_in_its_name_is_asked_about_before_it_is_outranked() {
+fn a_conflicting_record_is_requested_before_it_is_superseded() {
     let mut node = node(1, 4, &[]);
     let mut out = Vec::new();
     let mention = |digest| Message { digests: vec![digest], ..message(MessageKind::Ack, vec![]) };
@@ -74,7 +77,7 @@ fn a_digest_in_its_name_is_asked_about_before_it_is_outranked() {
     assert_eq!(asked.wanted, [digest(1, 0, 0, 0)]);
     assert_eq!(node.incarnation(), Incarnation(4));
     let Event::Superseded { incarnation, record } =
-        told(&mut node, 0, vec![delta(1, 9, 3, 2)]).remove(0)
+        deliver(&mut node, 0, vec![delta(1, 9, 3, 2)]).remove(0)
     else {
         panic!("expected `Superseded`");
     };
@@ -88,7 +91,7 @@ fn a_digest_in_its_name_is_asked_about_before_it_is_outranked() {
 }
 
 #[test]
-fn a_twin_is_answered_and_its_own_echo_is_not() {
+fn a_duplicate_node_gets_a_response_and_an_echo_does_not() {
     let mut node = node(1, 4, &[]);
     run_to(&mut node, 0);
     let from = |at, sender| Message { sender, address: at, ..message(MessageKind::Syn, vec![]) };
@@ -111,9 +114,9 @@ fn an_incarnation_is_raised_and_never_lowered() {
 }
 
 #[test]
-fn what_it_says_twice_at_once_is_one_suspicion() {
+fn duplicate_suspicions_count_once() {
     let mut node = node(1, 1, &[]);
-    told(
+    deliver(
         &mut node,
         0,
         vec![

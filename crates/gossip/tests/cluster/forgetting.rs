@@ -27,7 +27,7 @@ fn count(network: &Network, event: &Event<u64, core::net::SocketAddr>) -> usize 
 }
 
 #[test]
-fn the_dead_are_forgotten_everywhere_once_and_for_all() {
+fn dead_members_are_forgotten_everywhere_permanently() {
     for (seed, n) in [(1, 3), (2, 3), (3, 10), (4, 50)] {
         let mut network = forgetful(seed, n);
         network.kill(1);
@@ -45,7 +45,7 @@ fn the_dead_are_forgotten_everywhere_once_and_for_all() {
 }
 
 #[test]
-fn who_left_is_forgotten() {
+fn a_member_that_left_is_forgotten() {
     let mut network = forgetful(5, 4);
     network.input(1, Input::Leave);
     network.run_for(ms(1000));
@@ -70,7 +70,7 @@ fn members_that_are_kept_are_never_forgotten() {
 }
 
 #[test]
-fn a_newcomer_that_hears_of_the_dead_learns_that_they_are() {
+fn a_joining_node_learns_that_a_forgotten_member_is_down() {
     let mut network = forgetful(7, 5);
     // Node 0 never forgets node 1, and keeps gossiping its record.
     network.node_mut(0).keep(BTreeSet::from([id(1)]));
@@ -97,7 +97,7 @@ fn a_live_member_that_was_forgotten_comes_back_with_a_higher_incarnation() {
             || (0..3).all(|node| network.state(node, 3).is_none())
     );
     assert_eq!(network.state(3, 0), Some(State::Unreachable));
-    network.mend();
+    network.heal();
     network.run_until(ms(5000), "node 3 is back up", Network::all_see_all_up);
     assert!(network.node(3).incarnation().0 > 1);
 }
@@ -110,7 +110,7 @@ fn two_halves_that_have_forgotten_each_other_meet_again_over_their_seeds() {
         let apart =
             |network: &Network| (0..n).all(|node| network.node(node).members().count() == n / 2);
         network.run_until(ms(40_000), "each half forgets the other", apart);
-        network.mend();
+        network.heal();
         let taken = network.run_until(ms(40_000), "one cluster", Network::all_see_all_up);
         println!("{n} members that had forgotten the other half merged after {taken:?}");
         assert!(

@@ -1,7 +1,7 @@
 //! Whole clusters in virtual time: their guarantees, and that each mechanism is needed for them.
 
 mod forgetting;
-mod life;
+mod lifecycle;
 mod network;
 mod partitions;
 mod scale;

@@ -114,12 +114,12 @@ pub(crate) struct Network {
     pub(crate) now: Duration,
     pub(crate) nodes: Vec<Option<Node>>,
     /// Number of times that each node has started, which is also its incarnation.
-    pub(crate) lives: Vec<u64>,
+    pub(crate) starts: Vec<u64>,
     timers: Vec<u64>,
     /// The backlog of each paused node.
     paused: Vec<Option<VecDeque<(usize, Packet)>>>,
     /// Directed links that drop all messages.
-    pub(crate) cuts: BTreeSet<(usize, usize)>,
+    pub(crate) broken_links: BTreeSet<(usize, usize)>,
     /// Messages between nodes on different sides are lost.
     pub(crate) sides: Vec<u8>,
     queue: BinaryHeap<Due>,
@@ -147,10 +147,10 @@ impl Network {
             max_delay_ms: 10,
             now: Duration::ZERO,
             nodes: Vec::new(),
-            lives: Vec::new(),
+            starts: Vec::new(),
             timers: Vec::new(),
             paused: Vec::new(),
-            cuts: BTreeSet::new(),
+            broken_links: BTreeSet::new(),
             sides: Vec::new(),
             queue: BinaryHeap::new(),
             queued: 0,
@@ -180,11 +180,11 @@ impl Network {
     /// Gives every node all records and clears its rumours, which saves several seconds with 1,000
     /// nodes.
     fn introduce_all(&mut self) {
-        let nobody = SocketAddr::from(([127, 0, 0, 1], 1));
+        let unused = SocketAddr::from(([127, 0, 0, 1], 1));
         let now = self.now;
         let say = |node: &mut Node| {
             let mut out = Vec::new();
-            node.handle(now, Input::Contact(nobody), &mut out);
+            node.handle(now, Input::Contact(unused), &mut out);
             let Some(Effect::Send { message, .. }) = out.pop() else { panic!("expected a Syn") };
             message
         };
@@ -204,12 +204,12 @@ impl Network {
             };
             node.handle(
                 now,
-                Input::Message(Packet { address: nobody, ..everything }),
+                Input::Message(Packet { address: unused, ..everything }),
                 &mut Vec::new(),
             );
             let agreement = agreement.get_or_insert_with(|| Packet {
                 kind: MessageKind::Syn,
-                address: nobody,
+                address: unused,
                 deltas: Vec::new(),
                 digests: Vec::new(),
                 range: None,
@@ -226,17 +226,17 @@ impl Network {
     pub(crate) fn start(&mut self, node: usize, seeds: &[usize]) {
         while self.nodes.len() <= node {
             self.nodes.push(None);
-            self.lives.push(0);
+            self.starts.push(0);
             self.timers.push(0);
             self.paused.push(None);
             self.sides.push(0);
         }
-        self.lives[node] += 1;
-        let life = self.lives[node];
+        self.starts[node] += 1;
+        let incarnation = self.starts[node];
         let setup = Setup {
-            incarnation: Incarnation(life),
+            incarnation: Incarnation(incarnation),
             seeds: seeds.iter().map(|seed| address(*seed)).collect(),
-            random_seed: self.seed.wrapping_mul(1_000_003) ^ (node as u64) << 20 ^ life,
+            random_seed: self.seed.wrapping_mul(1_000_003) ^ (node as u64) << 20 ^ incarnation,
             ..Setup::new(id(node), address(node))
         };
         let started =
@@ -263,12 +263,12 @@ impl Network {
     }
 
     /// Drops all messages between two nodes, in both directions.
-    pub(crate) fn cut(&mut self, a: usize, b: usize) {
-        self.cuts.extend([(a, b), (b, a)]);
+    pub(crate) fn break_link(&mut self, a: usize, b: usize) {
+        self.broken_links.extend([(a, b), (b, a)]);
     }
 
-    pub(crate) fn mend(&mut self) {
-        self.cuts.clear();
+    pub(crate) fn heal(&mut self) {
+        self.broken_links.clear();
         self.sides.fill(0);
     }
 
@@ -391,7 +391,7 @@ impl Network {
     }
 
     fn deliver(&mut self, from: usize, to: usize, message: Packet) {
-        if self.cuts.contains(&(from, to))
+        if self.broken_links.contains(&(from, to))
             || self.sides[from] != self.sides[to]
             || self.nodes[to].is_none()
         {

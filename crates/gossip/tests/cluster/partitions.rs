@@ -22,7 +22,7 @@ fn apart(network: &Network) -> bool {
 }
 
 #[test]
-fn a_cluster_split_in_half_rejoins_by_itself() {
+fn a_cluster_split_in_half_rejoins_automatically() {
     for (seed, n) in [(18, 6), (19, 30), (20, 100)] {
         let mut network = Network::settled(seed, n, Config::default());
         split(&mut network, n / 2);
@@ -30,35 +30,35 @@ fn a_cluster_split_in_half_rejoins_by_itself() {
         println!("the halves of {n} marked each other down after {taken:?}");
         network.run_for(ms(20_000));
         assert!(apart(&network), "the halves stay apart");
-        network.mend();
+        network.heal();
         let taken = network.run_until(ms(10_000), "one cluster", Network::all_see_all_up);
         println!("the halves of {n} merged {taken:?} after the partition healed");
     }
 }
 
 #[test]
-fn a_few_that_are_cut_off_from_many_find_out() {
+fn a_minority_partition_is_detected_and_heals() {
     let mut network = Network::settled(21, 60, Config::default());
     split(&mut network, 3);
     network.run_until(ms(120_000), "each side marks the other down", apart);
-    network.mend();
+    network.heal();
     network.run_until(ms(10_000), "one cluster", Network::all_see_all_up);
 }
 
 #[test]
 fn two_nodes_that_lose_each_other_are_unreachable_and_return() {
     let mut network = Network::settled(6, 2, Config::default());
-    network.cut(0, 1);
+    network.break_link(0, 1);
     network.run_for(ms(60_000));
     assert_eq!(network.state(0, 1), Some(State::Unreachable));
     assert_eq!(network.state(1, 0), Some(State::Unreachable));
     assert_eq!(network.verdicts(State::Down), []);
-    network.mend();
+    network.heal();
     network.run_until(ms(3000), "they meet again", Network::all_see_all_up);
 }
 
 #[test]
-fn a_node_that_loses_everybody_returns() {
+fn an_isolated_node_rejoins() {
     for n in [5, 60] {
         let mut network = Network::settled(7, n, Config::default());
         split(&mut network, 1);
@@ -67,7 +67,7 @@ fn a_node_that_loses_everybody_returns() {
         assert!(isolated && (1..n).all(|node| network.state(0, node) == Some(State::Unreachable)));
         assert!((1..n).all(|node| network.state(node, 0) == Some(State::Down)));
         network.log.clear();
-        network.mend();
+        network.heal();
         network.run_until(ms(3000), "node 0 is back up", Network::all_see_all_up);
         network.run_for(ms(10_000));
         for state in [State::Suspect, State::Down] {
@@ -77,26 +77,26 @@ fn a_node_that_loses_everybody_returns() {
 }
 
 #[test]
-fn a_node_that_is_heard_and_hears_nothing_convicts_nobody() {
+fn a_node_that_cannot_receive_marks_no_member_down() {
     let mut network = Network::settled(8, 20, Config::default());
-    (0..20).filter(|node| *node != 1).for_each(|node| network.cuts.extend([(node, 1)]));
+    (0..20).filter(|node| *node != 1).for_each(|node| network.broken_links.extend([(node, 1)]));
     network.run_for(ms(60_000));
     assert!(network.node(1).is_isolated());
     assert_eq!(network.verdicts(State::Down), [], "node 1 is heard, and publishes no suspicions");
-    network.mend();
+    network.heal();
     network.run_until(ms(3000), "all nodes are up", Network::all_see_all_up);
 }
 
 #[test]
-fn a_node_that_hears_and_is_not_heard_is_down_and_returns() {
+fn a_node_that_cannot_send_is_down_and_rejoins() {
     let mut network = Network::settled(9, 20, Config::default());
-    (0..20).filter(|node| *node != 1).for_each(|node| network.cuts.extend([(1, node)]));
+    (0..20).filter(|node| *node != 1).for_each(|node| network.broken_links.extend([(1, node)]));
     network.run_until(ms(6000), "node 1 is down", |network| {
         network.all_others_see(1, Some(State::Down))
     });
     network.run_for(ms(20_000));
     assert!(network.verdicts(State::Down).iter().all(|(_, target)| *target == 1));
-    network.mend();
+    network.heal();
     network.run_until(ms(3000), "all nodes are up", Network::all_see_all_up);
 }
 
@@ -122,12 +122,12 @@ fn all_seeds_may_die_and_return() {
 }
 
 #[test]
-fn islands_founded_from_overlapping_seeds_become_one_cluster() {
+fn groups_bootstrapped_from_overlapping_seeds_merge() {
     let mut network = Network::new(20, Config::default());
     (0..6).for_each(|node| network.start(node, &[node / 3 * 3, 3]));
     split(&mut network, 3);
     network.run_for(ms(20_000));
     assert!((0..6).all(|node| network.node(node).members().count() == 3));
-    network.mend();
+    network.heal();
     network.run_until(ms(30_000), "one cluster", Network::all_see_all_up);
 }

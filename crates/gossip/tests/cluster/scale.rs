@@ -31,7 +31,7 @@ fn a_crash_among_three_hundred_is_noticed_within_twenty_five_rounds() {
 }
 
 #[test]
-fn at_rest_a_node_sends_less_than_twenty_kilobytes_a_second() {
+fn an_idle_node_sends_less_than_twenty_kilobytes_a_second() {
     let mut network = Network::settled(3, 300, Config::default());
     network.counts_traffic = true;
     network.run_for(ms(4000));

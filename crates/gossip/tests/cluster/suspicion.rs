@@ -38,7 +38,7 @@ fn without_watchers_a_crash_goes_unnoticed() {
 }
 
 #[test]
-fn a_third_of_all_dying_at_once_is_noticed() {
+fn a_simultaneous_crash_of_a_third_of_the_nodes_is_detected() {
     let mut network = Network::settled(4, 60, Config::default());
     (40..60).for_each(|node| network.kill(node));
     let all_down =
@@ -51,7 +51,7 @@ fn a_third_of_all_dying_at_once_is_noticed() {
 }
 
 #[test]
-fn of_three_with_two_killed_at_once_the_survivor_finds_both_unreachable() {
+fn the_sole_survivor_of_three_finds_both_others_unreachable() {
     for seed in 0..5 {
         let mut network = Network::settled(seed, 3, Config::default());
         network.kill(1);
@@ -66,7 +66,7 @@ fn of_three_with_two_killed_at_once_the_survivor_finds_both_unreachable() {
 }
 
 #[test]
-fn a_fifth_of_all_messages_lost_convicts_nobody() {
+fn twenty_percent_loss_causes_no_false_positives() {
     let mut network = Network::settled(15, 60, Config::default());
     (network.loss_percent, network.duplicate_percent, network.max_delay_ms) = (20, 10, 300);
     network.run_rounds(1000);
@@ -91,12 +91,12 @@ fn wrong_verdicts(config: Config) -> usize {
 }
 
 #[test]
-fn nodes_that_stop_now_and_then_convict_nobody() {
+fn pausing_nodes_cause_no_false_positives() {
     assert_eq!(wrong_verdicts(Config::default()), 0);
 }
 
 #[test]
-fn without_witnesses_and_self_doubt_they_do() {
+fn pauses_cause_false_positives_with_one_witness_and_no_lifeguard() {
     let wrong = wrong_verdicts(Config { witnesses: 1, lifeguard: false, ..Config::default() });
     println!("{wrong} wrong verdicts");
     assert!(wrong > 0, "the scenario must cause false positives without these mechanisms");
@@ -112,9 +112,9 @@ fn a_node_cut_off_from_one_peer_only_stays_up() {
         let watcher = (0..n)
             .find(|node| *node != 1 && network.node(*node).watched().any(|it| *it == id(1)))
             .unwrap();
-        network.cut(watcher, 1);
+        network.break_link(watcher, 1);
         if one_way {
-            network.cuts.remove(&(watcher, 1));
+            network.broken_links.remove(&(watcher, 1));
         }
         network.run_for(ms(300_000));
         assert_eq!(network.verdicts(State::Down), [], "{n} nodes");
@@ -132,7 +132,7 @@ fn a_node_cut_off_from_one_peer_only_stays_up() {
 /// requests.
 fn found_down_by_one(witnesses: u32) -> Vec<(usize, usize)> {
     let mut network = Network::settled(10, 40, Config { witnesses, ..Config::default() });
-    network.cut(0, 1);
+    network.break_link(0, 1);
     for _ in 0..100 {
         network.input(0, Input::Evidence { id: id(1), evidence: Evidence::Failed });
         network.run_for(ms(200));
@@ -141,13 +141,13 @@ fn found_down_by_one(witnesses: u32) -> Vec<(usize, usize)> {
 }
 
 #[test]
-fn one_node_that_is_cut_off_does_not_convict_in_the_name_of_all() {
+fn one_broken_link_marks_no_member_down() {
     assert_eq!(found_down_by_one(2), []);
     assert!(!found_down_by_one(1).is_empty(), "a single witness must cause a false positive");
 }
 
 #[test]
-fn failed_requests_hasten_the_verdict() {
+fn failed_requests_speed_up_detection() {
     for n in [5, 100] {
         let mut network = Network::settled(21, n, Config::default());
         network.kill(1);
@@ -161,7 +161,7 @@ fn failed_requests_hasten_the_verdict() {
 }
 
 #[test]
-fn failed_requests_to_a_node_that_still_gossips_convict_nobody() {
+fn failed_requests_do_not_mark_a_gossiping_node_down() {
     let mut network = Network::settled(22, 20, Config::default());
     for _ in 0..50 {
         for node in [0, 2, 3, 4] {
@@ -173,7 +173,7 @@ fn failed_requests_to_a_node_that_still_gossips_convict_nobody() {
 }
 
 #[test]
-fn a_node_that_was_frozen_blames_nobody_and_is_up_again_soon() {
+fn a_paused_node_suspects_no_member_and_recovers_quickly() {
     for n in [5, 60] {
         let mut network = Network::settled(23, n, Config::default());
         network.pause(1, ms(30_000));

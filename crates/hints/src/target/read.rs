@@ -4,19 +4,19 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::{Page, Reading, Target};
-use crate::partition::Sums;
+use super::{Page, PendingRead, Target};
+use crate::partition::Totals;
 use crate::{Config, Kind, Seq};
 
 /// A read to issue.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted<P> {
+pub(crate) struct ReadRequest<P> {
     pub(crate) partition: P,
     pub(crate) after: Option<Seq>,
     pub(crate) limit: usize,
 }
 
-impl<P> Reading<P> {
+impl<P> PendingRead<P> {
     pub(super) fn grew(&mut self, seq: Seq, after: (u32, Kind)) {
         if Some(seq) > self.after {
             self.grown.insert(seq, after);
@@ -29,7 +29,7 @@ impl<P> Reading<P> {
 
     /// Sanitises a page: keeps only ascending entries after `after`, up to the limit. `more` is
     /// cleared for an empty page, so that reading always makes progress.
-    fn sensible(&self, rows: Vec<(Seq, u32, Kind)>, more: bool) -> (Vec<(Seq, u32, Kind)>, bool) {
+    fn sanitise(&self, rows: Vec<(Seq, u32, Kind)>, more: bool) -> (Vec<(Seq, u32, Kind)>, bool) {
         let (mut last, mut kept, asked) = (self.after, Vec::new(), rows.len());
         for row in rows.into_iter().take(self.limit) {
             if Some(row.0) > last {
@@ -45,22 +45,23 @@ impl<P> Reading<P> {
 impl<P: Ord + Clone> Target<P> {
     /// Starts the next read once the previous page is consumed, on the partition with the oldest
     /// unread hint.
-    pub(crate) fn next_read(&mut self, now: Duration, config: &Config) -> Option<Wanted<P>> {
+    pub(crate) fn next_read(&mut self, now: Duration, config: &Config) -> Option<ReadRequest<P>> {
         if !self.is_ready(now) {
             return self.next_sweep(config);
         }
         // Replay drops expired hints itself, so no sweep is needed.
         self.sweep = None;
-        let room = self.page.is_none() && self.open.len() < config.in_flight;
-        if self.reading.is_some() || !room || !self.sums.unread() {
+        let has_capacity = self.page.is_none() && self.open.len() < config.in_flight;
+        if self.reading.is_some() || !has_capacity || !self.totals.unread() {
             return None;
         }
         let readable =
             self.partitions.iter().filter(|(_, it)| it.readable_at().is_some_and(|at| at <= now));
         let (partition, it) = readable.min_by_key(|(_, it)| it.cursor)?;
-        let wanted = Wanted { partition: partition.clone(), after: it.cursor, limit: config.page };
-        self.reads(&wanted, false);
-        Some(wanted)
+        let request =
+            ReadRequest { partition: partition.clone(), after: it.cursor, limit: config.page };
+        self.reads(&request, false);
+        Some(request)
     }
 
     pub(crate) fn page(
@@ -72,10 +73,10 @@ impl<P: Ord + Clone> Target<P> {
         more: bool,
     ) {
         let Some(reading) = self.answered(partition) else { return };
-        if reading.void || !self.partitions.contains_key(partition) {
+        if reading.stale || !self.partitions.contains_key(partition) {
             return;
         }
-        let (rows, more) = reading.sensible(rows, more);
+        let (rows, more) = reading.sanitise(rows, more);
         if reading.sweep {
             self.swept(&reading, rows, more);
         } else if self.up {
@@ -85,23 +86,23 @@ impl<P: Ord + Clone> Target<P> {
 
     pub(crate) fn page_failed(&mut self, now: Duration, config: &Config, partition: &P) {
         if self.answered(partition).is_some() {
-            self.own_failure(now, config);
+            self.on_store_failure(now, config);
         }
     }
 
-    pub(super) fn reads(&mut self, wanted: &Wanted<P>, sweep: bool) {
-        let Wanted { partition, after, limit } = wanted.clone();
-        self.reading = Some(Reading {
+    pub(super) fn reads(&mut self, request: &ReadRequest<P>, sweep: bool) {
+        let ReadRequest { partition, after, limit } = request.clone();
+        self.reading = Some(PendingRead {
             partition,
             after,
             limit,
             sweep,
-            void: false,
+            stale: false,
             grown: Default::default(),
         });
     }
 
-    fn answered(&mut self, partition: &P) -> Option<Reading<P>> {
+    fn answered(&mut self, partition: &P) -> Option<PendingRead<P>> {
         self.reading.take_if(|reading| reading.partition == *partition)
     }
 
@@ -109,7 +110,7 @@ impl<P: Ord + Clone> Target<P> {
         &mut self,
         now: Duration,
         config: &Config,
-        reading: &Reading<P>,
+        reading: &PendingRead<P>,
         rows: Vec<(Seq, u32, Kind)>,
         more: bool,
     ) {
@@ -121,8 +122,8 @@ impl<P: Ord + Clone> Target<P> {
             let (bytes, kind) = reading.newest(seq, bytes, kind);
             // A best-effort entry behind the sweep cursor was dropped, and is being deleted.
             let dropped = kind == Kind::Spare && Some(seq) <= swept;
-            let place = (partition.clone(), seq);
-            if !dropped && !self.open.contains_key(&place) && !self.ahead.contains(&place) {
+            let hint_id = (partition.clone(), seq);
+            if !dropped && !self.open.contains_key(&hint_id) && !self.ahead.contains(&hint_id) {
                 self.change(partition, |it| it.hold(bytes, kind));
                 queue.push_back((seq, bytes, kind));
             }
@@ -132,18 +133,18 @@ impl<P: Ord + Clone> Target<P> {
         let open =
             self.open.range((partition.clone(), Seq(0))..=(partition.clone(), Seq(u64::MAX)));
         let held = held.chain(open.map(|(_, open)| (open.bytes, open.kind)));
-        let mut sums = Sums::default();
+        let mut totals = Totals::default();
         for (bytes, kind) in held {
-            sums.hold(bytes, kind);
+            totals.hold(bytes, kind);
         }
         self.change(partition, |it| {
             if queue.is_empty() {
                 it.cursor = it.cursor.max(end);
             }
             if more {
-                it.sums.uncounted = u64::from(it.sums.count == it.sums.held);
+                it.totals.uncounted = u64::from(it.totals.count == it.totals.held);
             } else {
-                it.ended(now, config.retry_after, || sums);
+                it.ended(now, config.retry_after, || totals);
             }
         });
         if let Some(end) = end.filter(|_| !queue.is_empty()) {
@@ -152,7 +153,7 @@ impl<P: Ord + Clone> Target<P> {
     }
 }
 
-impl<P> Reading<P> {
+impl<P> PendingRead<P> {
     /// Returns an entry's current size and kind. A counted hint stays counted.
     pub(super) fn newest(&self, seq: Seq, bytes: u32, kind: Kind) -> (u32, Kind) {
         let (bytes, grown) = self.grown.get(&seq).copied().unwrap_or((bytes, kind));

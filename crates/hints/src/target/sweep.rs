@@ -3,13 +3,13 @@
 
 use alloc::vec::Vec;
 
-use super::{Open, Reading, State, Target, Wanted};
+use super::{Open, PendingRead, ReadRequest, State, Target};
 use crate::{Config, Kind, Seq};
 
 impl<P: Ord + Clone> Target<P> {
     /// Starts a sweep of all hints before `end`.
-    pub(crate) fn begin_sweep(&mut self, end: Seq) {
-        if self.sums.spare() > 0 {
+    pub(crate) fn start_sweep(&mut self, end: Seq) {
+        if self.totals.spare() > 0 {
             self.sweep = Some(end);
         }
     }
@@ -30,18 +30,18 @@ impl<P: Ord + Clone> Target<P> {
     }
 
     /// Starts the sweep's next read, or ends the sweep if none is needed.
-    pub(super) fn next_sweep(&mut self, config: &Config) -> Option<Wanted<P>> {
+    pub(super) fn next_sweep(&mut self, config: &Config) -> Option<ReadRequest<P>> {
         let end = self.sweep?;
         // The sweep uses the page's memory budget.
         self.drop_page();
-        let room = (config.in_flight.saturating_add(config.page))
+        let capacity = (config.in_flight.saturating_add(config.page))
             .saturating_sub(self.open.len() + self.ahead.len());
-        if self.reading.is_some() || room == 0 {
+        if self.reading.is_some() || capacity == 0 {
             return None;
         }
         let may_have = self.partitions.iter().find(|(_, it)| {
-            it.sums.spare() > 0
-                && it.sums.unread()
+            it.totals.spare() > 0
+                && it.totals.unread()
                 && Seq::after(it.looked.max(it.swept).max(it.cursor)) < end
         });
         let Some((partition, it)) = may_have else {
@@ -49,12 +49,17 @@ impl<P: Ord + Clone> Target<P> {
             return None;
         };
         let (partition, after) = (partition.clone(), it.swept.max(it.cursor));
-        let wanted = Wanted { partition, after, limit: room.min(config.page) };
-        self.reads(&wanted, true);
-        Some(wanted)
+        let request = ReadRequest { partition, after, limit: capacity.min(config.page) };
+        self.reads(&request, true);
+        Some(request)
     }
 
-    pub(super) fn swept(&mut self, reading: &Reading<P>, rows: Vec<(Seq, u32, Kind)>, more: bool) {
+    pub(super) fn swept(
+        &mut self,
+        reading: &PendingRead<P>,
+        rows: Vec<(Seq, u32, Kind)>,
+        more: bool,
+    ) {
         let Some(end) = self.sweep else { return };
         let partition = &reading.partition;
         let (mut swept, mut looked) = (reading.after, if more { None } else { end.before() });

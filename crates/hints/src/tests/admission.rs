@@ -6,7 +6,7 @@ use super::{Bench, read, send};
 use crate::{Config, Input, Kind, Seq, Summary, Taken};
 
 #[test]
-fn hints_are_taken_until_the_bytes_are_used_up_and_again_when_there_is_room() {
+fn hints_are_accepted_only_within_the_size_limit() {
     let mut bench = Bench::new(Config { bytes: 100, ..Config::default() });
     let first = bench.take('a', 1, 60, Kind::Owed);
     bench.take('b', 1, 40, Kind::Spare);
@@ -15,9 +15,9 @@ fn hints_are_taken_until_the_bytes_are_used_up_and_again_when_there_is_room() {
     assert_eq!(bench.hints.take(1, 'c', 1, 1, Kind::Owed), Taken::Refused);
     assert_eq!((bench.hints.len(), bench.hints.bytes()), (2, 100));
 
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     let rows = [(first, 60, Kind::Owed)].to_vec();
-    let out = bench.tell(Input::Page { target: 'a', partition: 1, rows, more: false });
+    let out = bench.input(Input::Page { target: 'a', partition: 1, rows, more: false });
     assert_eq!(out, [send('a', 1, first)]);
     bench.delivered('a', 1, first);
     assert_eq!((bench.hints.len(), bench.hints.bytes()), (1, 40));
@@ -25,7 +25,7 @@ fn hints_are_taken_until_the_bytes_are_used_up_and_again_when_there_is_room() {
 }
 
 #[test]
-fn a_refused_spare_hint_makes_its_partition_dirty_and_a_refused_owed_one_does_not() {
+fn only_a_rejected_best_effort_hint_marks_its_partition_dirty() {
     let mut bench = Bench::new(Config { bytes: 10, ..Config::default() });
     for kind in [Kind::Owed, Kind::Spare, Kind::Spare] {
         assert_eq!(bench.hints.take(1, 'b', 4, 11, kind), Taken::Refused);
@@ -38,7 +38,7 @@ fn a_refused_spare_hint_makes_its_partition_dirty_and_a_refused_owed_one_does_no
 }
 
 #[test]
-fn a_merged_write_changes_the_size_and_may_make_a_hint_owed() {
+fn a_merged_write_updates_the_size_and_kind() {
     let mut bench = Bench::new(Config { bytes: 100, ..Config::default() });
     let seq = bench.take('a', 1, 60, Kind::Spare);
     bench.hints.grew(&'a', &1, seq, (60, Kind::Spare), (110, Kind::Owed));
@@ -57,10 +57,10 @@ fn a_merged_write_changes_the_size_and_may_make_a_hint_owed() {
 }
 
 #[test]
-fn recovered_hints_are_counted_and_numbers_go_on_above_them() {
+fn sequence_numbers_continue_above_recovered_hints() {
     let mut bench = Bench::new(Config::default());
     let seq = Seq(5_000 << 20);
-    let out = bench.tell(Input::Recovered {
+    let out = bench.input(Input::Recovered {
         target: 'a',
         partition: 3,
         seq,
@@ -81,7 +81,7 @@ fn summaries_are_per_target_and_know_the_oldest() {
     bench.now = 5;
     let second = bench.take('a', 2, 20, Kind::Owed);
     bench.take('b', 1, 30, Kind::Owed);
-    bench.tell(Input::Up('c'));
+    bench.input(Input::Up('c'));
     let a = Summary { target: 'a', count: 1, bytes: 20, owed: 1, oldest: Some(second) };
     let b = Summary { target: 'b', count: 2, bytes: 40, owed: 1, oldest: Some(first) };
     assert_eq!(bench.hints.summaries().collect::<Vec<_>>(), [a, b]);
@@ -89,13 +89,13 @@ fn summaries_are_per_target_and_know_the_oldest() {
 }
 
 #[test]
-fn a_forgotten_target_is_not_counted_and_its_answers_are_ignored() {
+fn a_forgotten_target_is_not_counted_and_its_responses_are_ignored() {
     let mut bench = Bench::new(Config { bytes: 20, ..Config::default() });
     let seqs = bench.owed('a', 1, 2);
     bench.hints.take(1, 'a', 1, 10, Kind::Spare);
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     assert_eq!(bench.rows('a', 1, &seqs, false).len(), 2);
-    assert!(bench.tell(Input::Forgotten('a')).is_empty());
+    assert!(bench.input(Input::Forgotten('a')).is_empty());
     assert_eq!((bench.hints.len(), bench.hints.bytes(), bench.next()), (0, 0, None));
     assert!(bench.hints.take_dirty().is_empty());
     assert!(
@@ -105,5 +105,5 @@ fn a_forgotten_target_is_not_counted_and_its_answers_are_ignored() {
     // The target's id may be reused, and is initially down.
     let again = bench.owed('a', 1, 1);
     assert_eq!((bench.hints.len(), bench.next()), (1, None));
-    assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, again[0].before(), 256)]);
+    assert_eq!(bench.input(Input::Up('a')), [read('a', 1, again[0].before(), 256)]);
 }

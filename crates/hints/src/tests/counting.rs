@@ -7,10 +7,10 @@ use super::{Bench, read, send, sends};
 use crate::{Config, Input, Kind, Seq};
 
 #[test]
-fn a_write_that_merges_while_its_row_is_read_is_counted_as_it_is_by_then() {
+fn a_merge_during_a_read_updates_the_totals() {
     let mut bench = Bench::new(Config::default());
     let seqs = bench.owed('a', 1, 2);
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     bench.hints.grew(&'a', &1, seqs[0], (10, Kind::Owed), (35, Kind::Owed));
     bench.rows('a', 1, &seqs, false);
     bench.delivered('a', 1, seqs[0]);
@@ -18,17 +18,17 @@ fn a_write_that_merges_while_its_row_is_read_is_counted_as_it_is_by_then() {
 }
 
 #[test]
-fn an_empty_page_sets_the_counters_of_recovered_hints_right_without_looping() {
+fn an_empty_page_corrects_recovered_totals_without_looping() {
     let mut bench = Bench::new(Config::default());
     let mut seqs = Vec::new();
     for number in 1..=3 {
         seqs.push(Seq(number << 20));
         let (target, partition, seq) = ('a', 1, Seq(number << 20));
-        bench.tell(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Owed });
+        bench.input(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Owed });
         // Reported twice, for example after a crash between writing a hint's two entries.
-        bench.tell(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Spare });
+        bench.input(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Spare });
     }
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     let out = bench.rows('a', 1, &seqs[1..], false);
     assert_eq!(out, sends('a', 1, &seqs[1..]));
     assert_eq!((bench.hints.len(), bench.hints.bytes()), (2, 20));
@@ -36,17 +36,17 @@ fn an_empty_page_sets_the_counters_of_recovered_hints_right_without_looping() {
     bench.delivered('a', 1, seqs[2]);
 
     let (target, partition, seq) = ('a', 2, Seq(9 << 20));
-    bench.tell(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Owed });
+    bench.input(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Owed });
     assert!(bench.rows('a', 2, &[], false).is_empty());
     assert!(bench.hints.is_empty());
     assert_eq!(bench.next(), None);
 }
 
 #[test]
-fn hints_just_taken_that_no_read_sees_are_looked_for_during_a_minute() {
+fn invisible_new_hints_are_polled_for_one_minute() {
     let mut bench = Bench::new(Config::default());
     let seqs = bench.owed('a', 1, 1);
-    let mut out = bench.tell(Input::Up('a'));
+    let mut out = bench.input(Input::Up('a'));
     let mut reads = 0;
     while !bench.hints.is_empty() {
         assert_eq!(out, [read('a', 1, seqs[0].before(), 256)]);
@@ -64,7 +64,7 @@ fn hints_just_taken_that_no_read_sees_are_looked_for_during_a_minute() {
 fn further_hints_do_not_make_reads_for_invisible_ones_more_frequent() {
     let mut bench = Bench::new(Config::default());
     let seqs = bench.owed('a', 1, 1);
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     bench.rows('a', 1, &[], false);
     for now in 2..501 {
         bench.now = now;
@@ -79,12 +79,12 @@ fn further_hints_do_not_make_reads_for_invisible_ones_more_frequent() {
 }
 
 #[test]
-fn rows_that_nobody_counted_are_counted_and_delivered() {
+fn unreported_entries_are_counted_and_delivered() {
     let mut bench = Bench::new(Config { page: 2, ..Config::default() });
     let seqs: Vec<Seq> = (1..=3).map(Seq).collect();
     let (target, partition) = ('a', 1);
-    bench.tell(Input::Recovered { target, partition, seq: seqs[0], bytes: 10, kind: Kind::Owed });
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Recovered { target, partition, seq: seqs[0], bytes: 10, kind: Kind::Owed });
+    bench.input(Input::Up('a'));
     let out = bench.rows('a', 1, &seqs[..2], true);
     assert_eq!(
         out,
@@ -100,31 +100,31 @@ fn rows_that_nobody_counted_are_counted_and_delivered() {
 }
 
 #[test]
-fn a_hint_recovered_behind_what_was_read_is_read_again() {
+fn a_hint_recovered_behind_the_cursor_rewinds_it() {
     let mut bench = Bench::new(Config::default());
     let late =
         Input::Recovered { target: 'a', partition: 1, seq: Seq(2), bytes: 10, kind: Kind::Owed };
-    bench.tell(Input::Recovered {
+    bench.input(Input::Recovered {
         target: 'a',
         partition: 1,
         seq: Seq(5),
         bytes: 10,
         kind: Kind::Owed,
     });
-    assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, Some(Seq(4)), 256)]);
-    bench.tell(late);
+    assert_eq!(bench.input(Input::Up('a')), [read('a', 1, Some(Seq(4)), 256)]);
+    bench.input(late);
     // The response to the earlier read must not move the cursor past the recovered hint.
     assert_eq!(bench.rows('a', 1, &[Seq(5)], false), [read('a', 1, Some(Seq(1)), 256)]);
     assert_eq!(bench.rows('a', 1, &[Seq(2), Seq(5)], false), sends('a', 1, &[Seq(2), Seq(5)]));
     let late =
         Input::Recovered { target: 'a', partition: 1, seq: Seq(3), bytes: 10, kind: Kind::Owed };
-    assert_eq!(bench.tell(late), [read('a', 1, Some(Seq(2)), 256)]);
+    assert_eq!(bench.input(late), [read('a', 1, Some(Seq(2)), 256)]);
     assert_eq!(bench.rows('a', 1, &[Seq(3), Seq(5)], false), [send('a', 1, Seq(3))]);
     assert_eq!(bench.hints.len(), 3);
 }
 
 #[test]
-fn a_page_of_hints_that_are_in_flight_is_passed_over() {
+fn a_page_of_in_flight_hints_is_skipped() {
     let mut bench = Bench::new(Config { page: 1, ..Config::default() });
     let found = |number| Input::Recovered {
         target: 'a',
@@ -133,14 +133,14 @@ fn a_page_of_hints_that_are_in_flight_is_passed_over() {
         bytes: 10,
         kind: Kind::Owed,
     };
-    bench.tell(found(5));
-    bench.tell(found(9));
-    bench.tell(Input::Up('a'));
+    bench.input(found(5));
+    bench.input(found(9));
+    bench.input(Input::Up('a'));
     assert_eq!(
         bench.rows('a', 1, &[Seq(5)], true),
         [send('a', 1, Seq(5)), read('a', 1, Some(Seq(5)), 1)]
     );
-    bench.tell(found(3));
+    bench.input(found(3));
     assert_eq!(bench.rows('a', 1, &[Seq(9)], false), [read('a', 1, Some(Seq(2)), 1)]);
     assert_eq!(
         bench.rows('a', 1, &[Seq(3)], true),
@@ -151,16 +151,16 @@ fn a_page_of_hints_that_are_in_flight_is_passed_over() {
 }
 
 #[test]
-fn rows_known_only_from_a_page_are_not_forgotten_while_the_target_is_down() {
+fn entries_known_only_from_a_page_are_not_forgotten_while_the_target_is_down() {
     let mut bench = Bench::new(Config { page: 1, ..Config::default() });
     let (target, partition, seq) = ('a', 1, Seq(5));
-    bench.tell(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Owed });
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Recovered { target, partition, seq, bytes: 10, kind: Kind::Owed });
+    bench.input(Input::Up('a'));
     bench.rows('a', 1, &[seq], true);
     bench.delivered('a', 1, seq);
-    bench.tell(Input::Down('a'));
+    bench.input(Input::Down('a'));
     assert!(bench.rows('a', 1, &[Seq(6)], false).is_empty() && bench.hints.is_empty());
-    assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, Some(seq), 1)]);
+    assert_eq!(bench.input(Input::Up('a')), [read('a', 1, Some(seq), 1)]);
     assert_eq!(bench.rows('a', 1, &[Seq(6)], false), [send('a', 1, Seq(6))]);
     assert_eq!(bench.hints.len(), 1);
 }

@@ -9,17 +9,17 @@ use super::{Bench, ms, read, send};
 use crate::{Config, Effect, Hints, Input, Kind, Seq, Taken};
 
 #[test]
-fn answers_that_nobody_waits_for_are_ignored() {
+fn unsolicited_responses_are_ignored() {
     let mut bench = Bench::new(Config::default());
     let seqs = bench.owed('a', 1, 3);
     let page = |target, partition| {
         let rows = [(Seq(1), 5, Kind::Owed)].to_vec();
         Input::Page { target, partition, rows, more: true }
     };
-    assert!(bench.tell(page('a', 1)).is_empty() && bench.tell(page('b', 1)).is_empty());
-    bench.tell(Input::Up('a'));
-    assert!(bench.tell(page('a', 2)).is_empty());
-    assert!(bench.tell(Input::PageFailed { target: 'a', partition: 2 }).is_empty());
+    assert!(bench.input(page('a', 1)).is_empty() && bench.input(page('b', 1)).is_empty());
+    bench.input(Input::Up('a'));
+    assert!(bench.input(page('a', 2)).is_empty());
+    assert!(bench.input(Input::PageFailed { target: 'a', partition: 2 }).is_empty());
     assert_eq!(bench.rows('a', 1, &seqs, false).len(), 3);
     assert!(bench.rows('a', 1, &seqs, false).is_empty());
     let seq = seqs[0];
@@ -33,17 +33,17 @@ fn answers_that_nobody_waits_for_are_ignored() {
         Input::Down('z'),
         Input::Forgotten('z'),
     ] {
-        assert!(bench.tell(input).is_empty());
+        assert!(bench.input(input).is_empty());
         assert_eq!((bench.hints.len(), bench.hints.bytes(), bench.next()), (2, 20, None));
     }
 }
 
 #[test]
-fn rows_out_of_order_or_before_the_page_are_left_out() {
+fn entries_out_of_order_or_before_the_page_are_left_out() {
     let mut bench = Bench::new(Config { page: 3, ..Config::default() });
     bench.now = 1000;
     let seqs = bench.owed('a', 1, 3);
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     let out = bench.rows('a', 1, &[Seq(7), seqs[1], seqs[0], seqs[2]], false);
     // The fourth entry exceeds the limit.
     assert_eq!(out, [send('a', 1, seqs[1]), read('a', 1, Some(seqs[1]), 3)]);
@@ -53,15 +53,15 @@ fn rows_out_of_order_or_before_the_page_are_left_out() {
 }
 
 #[test]
-fn numbers_that_are_used_up_refuse_hints_and_time_that_goes_back_stands_still() {
+fn exhausted_numbers_reject_hints_and_time_never_goes_back() {
     let mut bench = Bench::new(Config::default());
     let (target, partition, seq) = ('a', 1, Seq(u64::MAX));
-    bench.tell(Input::Recovered { target, partition, seq, bytes: u32::MAX, kind: Kind::Spare });
+    bench.input(Input::Recovered { target, partition, seq, bytes: u32::MAX, kind: Kind::Spare });
     assert_eq!(bench.hints.take(1, 'a', 1, 1, Kind::Owed), Taken::Refused);
-    assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, seq.before(), 256)]);
+    assert_eq!(bench.input(Input::Up('a')), [read('a', 1, seq.before(), 256)]);
     let rows = [(seq, u32::MAX, Kind::Spare)].to_vec();
     assert_eq!(
-        bench.tell(Input::Page { target, partition, rows, more: true })[0],
+        bench.input(Input::Page { target, partition, rows, more: true })[0],
         send('a', 1, seq)
     );
     bench.wait_until(5000);
@@ -77,21 +77,21 @@ fn edge() -> impl Strategy<Value = u64> {
 fn input() -> impl Strategy<Value = Input<u8, u8>> {
     let kind = || prop_oneof![Just(Kind::Owed), Just(Kind::Spare)];
     let row = (edge(), any::<u32>(), kind()).prop_map(|(seq, bytes, kind)| (Seq(seq), bytes, kind));
-    let place = || (0..2_u8, 0..2_u8, edge().prop_map(Seq));
+    let hint_id = || (0..2_u8, 0..2_u8, edge().prop_map(Seq));
     prop_oneof![
-        (place(), any::<u32>(), kind()).prop_map(|((target, partition, seq), bytes, kind)| {
+        (hint_id(), any::<u32>(), kind()).prop_map(|((target, partition, seq), bytes, kind)| {
             Input::Recovered { target, partition, seq, bytes, kind }
         }),
         (0..2_u8).prop_map(Input::Up),
         (0..2_u8).prop_map(Input::Down),
         (0..2_u8).prop_map(Input::Forgotten),
-        (place(), proptest::collection::vec(row, 0..6), any::<bool>()).prop_map(
+        (hint_id(), proptest::collection::vec(row, 0..6), any::<bool>()).prop_map(
             |((target, partition, _), rows, more)| Input::Page { target, partition, rows, more }
         ),
-        place().prop_map(|(target, partition, _)| Input::PageFailed { target, partition }),
-        place().prop_map(|(target, partition, seq)| Input::Delivered { target, partition, seq }),
-        place().prop_map(|(target, partition, seq)| Input::Changed { target, partition, seq }),
-        place().prop_map(|(target, partition, seq)| Input::Failed { target, partition, seq }),
+        hint_id().prop_map(|(target, partition, _)| Input::PageFailed { target, partition }),
+        hint_id().prop_map(|(target, partition, seq)| Input::Delivered { target, partition, seq }),
+        hint_id().prop_map(|(target, partition, seq)| Input::Changed { target, partition, seq }),
+        hint_id().prop_map(|(target, partition, seq)| Input::Failed { target, partition, seq }),
     ]
 }
 
@@ -103,7 +103,7 @@ proptest! {
 
     /// For any inputs at any times: no panic, consistent totals, and no hint in flight twice.
     #[test]
-    fn nothing_breaks_whatever_is_said(
+    fn arbitrary_input_preserves_the_invariants(
         inputs in proptest::collection::vec((edge(), edge(), input()), 0..60),
         in_flight in 0..3_usize,
         page in 0..4_usize,

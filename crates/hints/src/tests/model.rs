@@ -6,7 +6,7 @@ use std::vec::Vec;
 
 use proptest::prelude::*;
 
-use super::world::{Fate, World};
+use super::world::{Delivery, World};
 use crate::{Config, Kind};
 
 #[derive(Clone, Debug)]
@@ -18,7 +18,7 @@ enum Step {
         kind: Kind,
     },
     Up(u8),
-    Down(u8, Fate),
+    Down(u8, Delivery),
     Forget(u8),
     Page {
         which: usize,
@@ -26,10 +26,10 @@ enum Step {
     },
     Arrive {
         which: usize,
-        fate: Fate,
+        delivery: Delivery,
     },
     /// This many successful responses.
-    Answers(usize),
+    Responses(usize),
     Flush(usize),
     Advance(u64),
     Crash,
@@ -37,8 +37,8 @@ enum Step {
 
 const TARGETS: u8 = 3;
 
-fn fate() -> impl Strategy<Value = Fate> {
-    prop_oneof![4 => Just(Fate::Arrives), 1 => Just(Fate::AnswerLost), 2 => Just(Fate::Lost)]
+fn delivery() -> impl Strategy<Value = Delivery> {
+    prop_oneof![4 => Just(Delivery::Arrives), 1 => Just(Delivery::ResponseLost), 2 => Just(Delivery::Lost)]
 }
 
 fn write() -> impl Strategy<Value = Step> {
@@ -53,16 +53,16 @@ fn steps(faults: u32) -> impl Strategy<Value = Vec<Step>> {
         10 => write(),
         3 => (0..TARGETS).prop_map(Step::Up),
         5 => any::<usize>().prop_map(|which| Step::Page { which, fails: false }),
-        5 => any::<usize>().prop_map(|which| Step::Arrive { which, fate: Fate::Arrives }),
-        2 => (1..20_usize).prop_map(Step::Answers),
+        5 => any::<usize>().prop_map(|which| Step::Arrive { which, delivery: Delivery::Arrives }),
+        2 => (1..20_usize).prop_map(Step::Responses),
         4 => (1..20_usize).prop_map(Step::Flush),
         4 => advance.prop_map(Step::Advance),
     ];
     let faulty = prop_oneof![
-        3 => (0..TARGETS, fate()).prop_map(|(target, fate)| Step::Down(target, fate)),
+        3 => (0..TARGETS, delivery()).prop_map(|(target, delivery)| Step::Down(target, delivery)),
         1 => (0..TARGETS).prop_map(Step::Forget),
         1 => any::<usize>().prop_map(|which| Step::Page { which, fails: true }),
-        6 => (any::<usize>(), fate()).prop_map(|(which, fate)| Step::Arrive { which, fate }),
+        6 => (any::<usize>(), delivery()).prop_map(|(which, delivery)| Step::Arrive { which, delivery }),
         1 => Just(Step::Crash),
     ];
     let step = prop_oneof![33 => well, faults => faulty];
@@ -88,20 +88,20 @@ fn run(world: &mut World, steps: Vec<Step>) {
         match step {
             Step::Write { target, key, bytes, kind } => world.write(target, key, bytes, kind),
             Step::Up(target) => world.up(target),
-            Step::Down(target, fate) => world.down(target, fate),
+            Step::Down(target, delivery) => world.down(target, delivery),
             Step::Forget(target) => world.forget(target),
             Step::Page { which, fails } => {
                 if let Some(index) = which.checked_rem(world.reads.len()) {
                     world.page(index, fails);
                 }
             }
-            Step::Arrive { which, fate } => arrive(world, which, fate),
-            Step::Answers(count) => {
+            Step::Arrive { which, delivery } => arrive(world, which, delivery),
+            Step::Responses(count) => {
                 for _ in 0..count {
                     if !world.reads.is_empty() {
                         world.page(0, false);
                     }
-                    arrive(world, 0, Fate::Arrives);
+                    arrive(world, 0, Delivery::Arrives);
                 }
             }
             Step::Flush(entries) => world.flush(entries),
@@ -117,12 +117,12 @@ fn run(world: &mut World, steps: Vec<Step>) {
     }
 }
 
-fn arrive(world: &mut World, which: usize, fate: Fate) {
-    let place = which
+fn arrive(world: &mut World, which: usize, delivery: Delivery) {
+    let hint_id = which
         .checked_rem(world.flights.len())
         .and_then(|index| world.flights.keys().nth(index).copied());
-    if let Some(place) = place {
-        world.arrive(place, fate);
+    if let Some(hint_id) = hint_id {
+        world.arrive(hint_id, delivery);
     }
 }
 
@@ -134,7 +134,7 @@ proptest! {
 
     /// Totals are exact, limits hold, and no counted hint is lost.
     #[test]
-    fn with_faults_and_rows_that_are_visible_at_once(config in config(), steps in steps(10)) {
+    fn with_faults_and_entries_that_are_visible_immediately(config in config(), steps in steps(10)) {
         let mut world = World::new(config, true);
         run(&mut world, steps);
         world.settle(TARGETS);
@@ -142,7 +142,7 @@ proptest! {
 
     /// Reads lag behind writes: an entry may be invisible, stale or already deleted.
     #[test]
-    fn with_faults_and_rows_that_become_visible_late(config in config(), steps in steps(10)) {
+    fn with_faults_and_entries_that_become_visible_late(config in config(), steps in steps(10)) {
         let mut world = World::new(config, false);
         run(&mut world, steps);
         world.settle(TARGETS);
@@ -150,8 +150,8 @@ proptest! {
 
     /// Each partition's hints are sent oldest first.
     #[test]
-    fn without_faults(config in config(), steps in steps(0), at_once in any::<bool>()) {
-        let mut world = World::new(config, at_once);
+    fn without_faults(config in config(), steps in steps(0), visible_immediately in any::<bool>()) {
+        let mut world = World::new(config, visible_immediately);
         run(&mut world, steps);
         world.settle(TARGETS);
     }

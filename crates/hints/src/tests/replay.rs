@@ -11,9 +11,9 @@ fn nothing_is_read_or_sent_until_the_target_is_up() {
     let seqs = bench.owed('a', 1, 3);
     assert_eq!(bench.next(), None);
     assert!(bench.wait_until(100_000).is_empty());
-    assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, seqs[0].before(), 256)]);
+    assert_eq!(bench.input(Input::Up('a')), [read('a', 1, seqs[0].before(), 256)]);
     // A repeated `Up` has no effect.
-    assert!(bench.tell(Input::Up('a')).is_empty());
+    assert!(bench.input(Input::Up('a')).is_empty());
     assert_eq!(bench.rows('a', 1, &seqs, false), sends('a', 1, &seqs));
     for seq in &seqs {
         assert!(bench.delivered('a', 1, *seq).is_empty());
@@ -27,7 +27,7 @@ fn the_partition_with_the_oldest_hint_comes_first() {
     let mut bench = Bench::new(Config { page: 2, ..Config::default() });
     let (first, second) = (bench.owed('a', 7, 2), bench.owed('a', 3, 3));
     let last = bench.owed('a', 7, 1);
-    assert_eq!(bench.tell(Input::Up('a')), [read('a', 7, first[0].before(), 2)]);
+    assert_eq!(bench.input(Input::Up('a')), [read('a', 7, first[0].before(), 2)]);
     let out = bench.rows('a', 7, &first, true);
     // Partition 7 has more hints, but those of partition 3 are older.
     assert_eq!(
@@ -45,10 +45,10 @@ fn the_partition_with_the_oldest_hint_comes_first() {
 }
 
 #[test]
-fn no_more_than_the_window_is_in_flight_and_a_page_is_read_when_the_last_is_used_up() {
+fn the_window_limits_sends_and_reads() {
     let mut bench = Bench::new(Config { in_flight: 2, page: 3, ..Config::default() });
     let seqs = bench.owed('a', 1, 4);
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     assert_eq!(bench.rows('a', 1, &seqs[..3], true), sends('a', 1, &seqs[..2]));
     // Responses may arrive in any order.
     assert_eq!(bench.delivered('a', 1, seqs[1]), [send('a', 1, seqs[2])]);
@@ -59,12 +59,12 @@ fn no_more_than_the_window_is_in_flight_and_a_page_is_read_when_the_last_is_used
 }
 
 #[test]
-fn the_rate_holds_over_all_targets_and_turns_go_round() {
+fn targets_share_the_rate_limit_round_robin() {
     // The bucket allows a burst of 100 bytes, then one 10-byte hint every 10 ms.
     let mut bench = Bench::new(Config { bytes_per_second: 1000, ..Config::default() });
     for target in ['a', 'b', 'c'] {
         let seqs = bench.owed(target, 1, 20);
-        bench.tell(Input::Down(target));
+        bench.input(Input::Down(target));
         bench.hints.handle(ms(1), 1, Input::Up(target), &mut Vec::new());
         if target != 'c' {
             // 'a' uses up the burst, so the hints of 'b' must wait.
@@ -90,10 +90,10 @@ fn the_rate_holds_over_all_targets_and_turns_go_round() {
 }
 
 #[test]
-fn a_failed_target_is_left_alone_for_longer_each_time_and_a_success_resets_that() {
+fn backoff_doubles_on_failure_and_resets_on_success() {
     let mut bench = Bench::new(Config { in_flight: 3, ..Config::default() });
     let seqs = bench.owed('a', 1, 5);
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     bench.rows('a', 1, &seqs, false);
     let mut at = bench.now;
     for pause in [500, 1000, 2000, 4000, 8000, 16_000, 30_000, 30_000] {
@@ -115,20 +115,20 @@ fn a_failed_target_is_left_alone_for_longer_each_time_and_a_success_resets_that(
     bench.failed('a', 1, seqs[3]);
     assert_eq!(bench.next(), Some(ms(at + 30_500)));
     // `Up` ends the backoff.
-    assert_eq!(bench.tell(Input::Up('a')), [send('a', 1, seqs[3])]);
+    assert_eq!(bench.input(Input::Up('a')), [send('a', 1, seqs[3])]);
 }
 
 #[test]
-fn a_target_that_goes_down_is_sent_nothing_until_it_is_up_and_then_what_failed_first() {
+fn replay_pauses_while_a_target_is_down_and_retries_failures_first() {
     let mut bench = Bench::new(Config { in_flight: 2, ..Config::default() });
     let seqs = bench.owed('a', 1, 4);
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     bench.rows('a', 1, &seqs, false);
-    assert!(bench.tell(Input::Down('a')).is_empty());
+    assert!(bench.input(Input::Down('a')).is_empty());
     assert!(bench.failed('a', 1, seqs[1]).is_empty());
     assert_eq!(bench.next(), None);
     // The other hint is still in flight, and is not sent twice. The discarded page is read again.
-    let out = bench.tell(Input::Up('a'));
+    let out = bench.input(Input::Up('a'));
     assert_eq!(out, [send('a', 1, seqs[1])]);
     // This hint was sent before the target came back up, so its failure causes no backoff.
     assert_eq!(bench.failed('a', 1, seqs[0]), [send('a', 1, seqs[0])]);
@@ -141,22 +141,22 @@ fn a_target_that_goes_down_is_sent_nothing_until_it_is_up_and_then_what_failed_f
 fn a_page_that_comes_after_the_target_went_down_is_not_used() {
     let mut bench = Bench::new(Config::default());
     let seqs = bench.owed('a', 1, 2);
-    bench.tell(Input::Up('a'));
-    bench.tell(Input::Down('a'));
+    bench.input(Input::Up('a'));
+    bench.input(Input::Down('a'));
     assert!(bench.rows('a', 1, &seqs, false).is_empty());
     assert_eq!(bench.hints.len(), 2);
-    assert_eq!(bench.tell(Input::Up('a')), [read('a', 1, seqs[0].before(), 256)]);
+    assert_eq!(bench.input(Input::Up('a')), [read('a', 1, seqs[0].before(), 256)]);
 }
 
 #[test]
 fn a_changed_hint_stays_and_is_sent_again() {
     let mut bench = Bench::new(Config::default());
     let seqs = bench.owed('a', 1, 1);
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     bench.rows('a', 1, &seqs, false);
     bench.hints.grew(&'a', &1, seqs[0], (10, Kind::Owed), (25, Kind::Owed));
     let changed = Input::Changed { target: 'a', partition: 1, seq: seqs[0] };
-    assert_eq!(bench.tell(changed), [send('a', 1, seqs[0])]);
+    assert_eq!(bench.input(changed), [send('a', 1, seqs[0])]);
     assert_eq!((bench.hints.len(), bench.hints.bytes()), (1, 25));
     bench.delivered('a', 1, seqs[0]);
     assert_eq!((bench.hints.len(), bench.hints.bytes()), (0, 0));
@@ -166,7 +166,7 @@ fn a_changed_hint_stays_and_is_sent_again() {
 fn hints_taken_during_the_replay_are_found_by_later_reads() {
     let mut bench = Bench::new(Config { page: 2, ..Config::default() });
     let mut seqs = bench.owed('a', 1, 2);
-    bench.tell(Input::Up('a'));
+    bench.input(Input::Up('a'));
     seqs.extend(bench.owed('a', 1, 1));
     // The page was read before the third hint was stored.
     let out = bench.rows('a', 1, &seqs[..2], false);
@@ -189,8 +189,8 @@ fn hints_taken_during_the_replay_are_found_by_later_reads() {
 fn a_failed_read_is_tried_again_after_a_while() {
     let mut bench = Bench::new(Config::default());
     let seqs = bench.owed('a', 1, 1);
-    bench.tell(Input::Up('a'));
-    assert!(bench.tell(Input::PageFailed { target: 'a', partition: 1 }).is_empty());
+    bench.input(Input::Up('a'));
+    assert!(bench.input(Input::PageFailed { target: 'a', partition: 1 }).is_empty());
     assert_eq!(bench.next(), Some(ms(501)));
     assert_eq!(bench.wait_until(501), [read('a', 1, seqs[0].before(), 256)]);
 }

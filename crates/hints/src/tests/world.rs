@@ -10,7 +10,7 @@ use std::vec::Vec;
 
 use crate::{Config, Effect, Hints, Input, Kind, Seq, Taken};
 
-pub(super) type Place = (u8, u8, Seq);
+pub(super) type HintId = (u8, u8, Seq);
 
 #[derive(Clone, Debug)]
 pub(super) struct Row {
@@ -23,10 +23,10 @@ pub(super) struct Row {
 
 /// The outcome of a send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Delivery {
     Arrives,
     /// The hint arrives, but the response is lost.
-    AnswerLost,
+    ResponseLost,
     Lost,
 }
 
@@ -36,15 +36,15 @@ pub(super) struct World {
     config: Config,
     pub(super) now: Duration,
     /// The current entries. Reads see `visible`, which lags behind.
-    pub(super) rows: BTreeMap<Place, Row>,
-    visible: BTreeMap<Place, Row>,
-    log: Vec<(Place, Option<Row>)>,
+    pub(super) rows: BTreeMap<HintId, Row>,
+    visible: BTreeMap<HintId, Row>,
+    log: Vec<(HintId, Option<Row>)>,
     /// Whether entries are visible to reads immediately.
-    at_once: bool,
+    visible_immediately: bool,
     up: BTreeSet<u8>,
     pub(super) reads: Vec<(u8, u8, Option<Seq>, usize)>,
     /// In-flight hints, with the version sent, or `None` for a drop.
-    pub(super) flights: BTreeMap<Place, Option<u64>>,
+    pub(super) flights: BTreeMap<HintId, Option<u64>>,
     /// The newest version of a key that a target holds.
     received: BTreeMap<(u8, u8, u8), u64>,
     /// The versions that targets must eventually have: all counted writes, and best-effort writes
@@ -60,7 +60,7 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new(config: Config, at_once: bool) -> Self {
+    pub(super) fn new(config: Config, visible_immediately: bool) -> Self {
         Self {
             hints: Hints::new(config),
             config,
@@ -68,7 +68,7 @@ impl World {
             rows: BTreeMap::new(),
             visible: BTreeMap::new(),
             log: Vec::new(),
-            at_once,
+            visible_immediately,
             up: BTreeSet::new(),
             reads: Vec::new(),
             flights: BTreeMap::new(),
@@ -92,17 +92,17 @@ impl World {
         self.version += 1;
         let version = self.version;
         let found = self.rows.iter().find(|((to, _, _), row)| *to == target && row.key == key);
-        if let Some((place, row)) = found.map(|(place, row)| (*place, row.clone())) {
+        if let Some((hint_id, row)) = found.map(|(hint_id, row)| (*hint_id, row.clone())) {
             let kind = if row.kind == Kind::Owed { Kind::Owed } else { kind };
-            self.hints.grew(&target, &partition, place.2, (row.bytes, row.kind), (bytes, kind));
-            self.append(place, Some(Row { key, version, bytes, kind }));
+            self.hints.grew(&target, &partition, hint_id.2, (row.bytes, row.kind), (bytes, kind));
+            self.append(hint_id, Some(Row { key, version, bytes, kind }));
         } else {
             let fits = self.hints.bytes() + u64::from(bytes) <= self.config.bytes;
             match self.hints.take(self.unix_ms(), target, partition, bytes, kind) {
                 Taken::New(seq) => {
                     assert!(fits, "a hint was taken that does not fit");
                     assert!(
-                        self.rows.keys().all(|place| place.2 < seq),
+                        self.rows.keys().all(|hint_id| hint_id.2 < seq),
                         "{seq:?} is not the latest"
                     );
                     self.append((target, partition, seq), Some(Row { key, version, bytes, kind }));
@@ -120,55 +120,58 @@ impl World {
         self.check();
     }
 
-    fn append(&mut self, place: Place, row: Option<Row>) {
+    fn append(&mut self, hint_id: HintId, row: Option<Row>) {
         match &row {
-            Some(row) => self.rows.insert(place, row.clone()),
-            None => self.rows.remove(&place),
+            Some(row) => self.rows.insert(hint_id, row.clone()),
+            None => self.rows.remove(&hint_id),
         };
-        self.log.push((place, row));
-        if self.at_once {
+        self.log.push((hint_id, row));
+        if self.visible_immediately {
             self.flush(usize::MAX);
         }
     }
 
     /// Makes the next `entries` WAL entries durable and visible.
     pub(super) fn flush(&mut self, entries: usize) {
-        for (place, row) in self.log.drain(..entries.min(self.log.len())) {
+        for (hint_id, row) in self.log.drain(..entries.min(self.log.len())) {
             match row {
-                Some(row) => self.visible.insert(place, row),
-                None => self.visible.remove(&place),
+                Some(row) => self.visible.insert(hint_id, row),
+                None => self.visible.remove(&hint_id),
             };
         }
     }
 
     pub(super) fn up(&mut self, target: u8) {
         self.up.insert(target);
-        self.tell(Input::Up(target));
+        self.input(Input::Up(target));
     }
 
     /// The connection breaks.
-    pub(super) fn down(&mut self, target: u8, fate: Fate) {
+    pub(super) fn down(&mut self, target: u8, delivery: Delivery) {
         self.up.remove(&target);
         self.order = None;
-        self.tell(Input::Down(target));
-        let flights: Vec<Place> =
-            self.flights.keys().filter(|place| place.0 == target).copied().collect();
-        for place in flights {
-            self.arrive(place, if fate == Fate::Arrives { Fate::AnswerLost } else { fate });
+        self.input(Input::Down(target));
+        let flights: Vec<HintId> =
+            self.flights.keys().filter(|hint_id| hint_id.0 == target).copied().collect();
+        for hint_id in flights {
+            self.arrive(
+                hint_id,
+                if delivery == Delivery::Arrives { Delivery::ResponseLost } else { delivery },
+            );
         }
     }
 
     pub(super) fn forget(&mut self, target: u8) {
         self.up.remove(&target);
-        let places: Vec<Place> =
-            self.rows.keys().filter(|place| place.0 == target).copied().collect();
-        places.into_iter().for_each(|place| self.append(place, None));
+        let hint_ids: Vec<HintId> =
+            self.rows.keys().filter(|hint_id| hint_id.0 == target).copied().collect();
+        hint_ids.into_iter().for_each(|hint_id| self.append(hint_id, None));
         self.flush(usize::MAX);
         self.reads.retain(|read| read.0 != target);
-        self.flights.retain(|place, _| place.0 != target);
-        self.owed.retain(|place, _| place.0 != target);
-        self.spare.retain(|place, _| place.0 != target);
-        self.tell(Input::Forgotten(target));
+        self.flights.retain(|hint_id, _| hint_id.0 != target);
+        self.owed.retain(|hint_id, _| hint_id.0 != target);
+        self.spare.retain(|hint_id, _| hint_id.0 != target);
+        self.input(Input::Forgotten(target));
     }
 
     /// Restarts the node from its disk.
@@ -220,60 +223,62 @@ impl World {
         let (target, partition, after, limit) = self.reads.remove(index);
         if fails {
             self.order = None;
-            return self.tell(Input::PageFailed { target, partition });
+            return self.input(Input::PageFailed { target, partition });
         }
-        let of = |place: &Place| place.0 == target && place.1 == partition && Some(place.2) > after;
-        let mut rows = self.visible.iter().filter(|(place, _)| of(place));
+        let of = |hint_id: &HintId| {
+            hint_id.0 == target && hint_id.1 == partition && Some(hint_id.2) > after
+        };
+        let mut rows = self.visible.iter().filter(|(hint_id, _)| of(hint_id));
         let page = rows
             .by_ref()
             .take(limit)
             .map(|((_, _, seq), row)| (*seq, row.bytes, row.kind))
             .collect();
         let more = rows.next().is_some();
-        self.tell(Input::Page { target, partition, rows: page, more });
+        self.input(Input::Page { target, partition, rows: page, more });
     }
 
     /// Completes a send or a drop with the given outcome, and responds.
-    pub(super) fn arrive(&mut self, place: Place, fate: Fate) {
-        let Some(version) = self.flights.remove(&place) else { return };
-        let (target, partition, seq) = place;
-        let row = self.rows.get(&place).cloned();
+    pub(super) fn arrive(&mut self, hint_id: HintId, delivery: Delivery) {
+        let Some(version) = self.flights.remove(&hint_id) else { return };
+        let (target, partition, seq) = hint_id;
+        let row = self.rows.get(&hint_id).cloned();
         let failed = Input::Failed { target, partition, seq };
-        if fate != Fate::Arrives {
+        if delivery != Delivery::Arrives {
             self.order = None;
         }
-        let Some(row) = row else { return self.tell(Input::Delivered { target, partition, seq }) };
+        let Some(row) = row else { return self.input(Input::Delivered { target, partition, seq }) };
         let Some(version) = version else {
-            return match (row.kind, fate) {
+            return match (row.kind, delivery) {
                 (Kind::Owed, _) => {
                     self.order = None;
-                    self.tell(Input::Changed { target, partition, seq });
+                    self.input(Input::Changed { target, partition, seq });
                 }
-                (Kind::Spare, Fate::Lost) => self.tell(failed),
+                (Kind::Spare, Delivery::Lost) => self.input(failed),
                 (Kind::Spare, _) => {
-                    self.append(place, None);
-                    self.tell(Input::Delivered { target, partition, seq });
+                    self.append(hint_id, None);
+                    self.input(Input::Delivered { target, partition, seq });
                 }
             };
         };
-        if fate == Fate::Lost {
-            return self.tell(failed);
+        if delivery == Delivery::Lost {
+            return self.input(failed);
         }
         let received = self.received.entry((target, partition, row.key)).or_default();
         *received = version.max(*received);
-        if fate == Fate::AnswerLost {
-            return self.tell(failed);
+        if delivery == Delivery::ResponseLost {
+            return self.input(failed);
         }
         if version == row.version {
-            self.append(place, None);
-            self.tell(Input::Delivered { target, partition, seq });
+            self.append(hint_id, None);
+            self.input(Input::Delivered { target, partition, seq });
         } else {
             self.order = None;
-            self.tell(Input::Changed { target, partition, seq });
+            self.input(Input::Changed { target, partition, seq });
         }
     }
 
-    pub(super) fn tell(&mut self, input: Input<u8, u8>) {
+    pub(super) fn input(&mut self, input: Input<u8, u8>) {
         let mut out = Vec::new();
         self.hints.handle(self.now, self.unix_ms(), input, &mut out);
         self.perform(out);
@@ -293,43 +298,46 @@ impl World {
                 }
                 Effect::Send { target, partition, seq } => self.send((target, partition, seq)),
                 Effect::Drop { target, partition, seq } => {
-                    let place = (target, partition, seq);
+                    let hint_id = (target, partition, seq);
                     let age = self.unix_ms() - seq.unix_ms();
                     assert!(
                         u128::from(age) > self.config.max_age.as_millis(),
-                        "{place:?} is too young to be dropped"
+                        "{hint_id:?} is too young to be dropped"
                     );
                     // A read may not yet show that the hint has become counted.
-                    let spare = self.rows.get(&place).is_some_and(|row| row.kind == Kind::Spare);
-                    assert!(spare || !self.at_once, "{place:?} is dropped but is not best-effort");
+                    let spare = self.rows.get(&hint_id).is_some_and(|row| row.kind == Kind::Spare);
+                    assert!(
+                        spare || !self.visible_immediately,
+                        "{hint_id:?} is dropped but is not best-effort"
+                    );
                     assert_eq!(
-                        self.flights.insert(place, None),
+                        self.flights.insert(hint_id, None),
                         None,
-                        "{place:?} is dropped while in flight"
+                        "{hint_id:?} is dropped while in flight"
                     );
                 }
             }
         }
     }
 
-    fn send(&mut self, place: Place) {
-        let (target, partition, seq) = place;
-        assert!(self.up.contains(&target), "{place:?} is sent to a target that is down");
+    fn send(&mut self, hint_id: HintId) {
+        let (target, partition, seq) = hint_id;
+        assert!(self.up.contains(&target), "{hint_id:?} is sent to a target that is down");
         let row =
-            self.rows.get(&place).unwrap_or_else(|| panic!("{place:?} is sent but not stored"));
+            self.rows.get(&hint_id).unwrap_or_else(|| panic!("{hint_id:?} is sent but not stored"));
         assert_eq!(
-            self.flights.insert(place, Some(row.version)),
+            self.flights.insert(hint_id, Some(row.version)),
             None,
-            "{place:?} is sent while in flight"
+            "{hint_id:?} is sent while in flight"
         );
-        let in_flight = self.flights.keys().filter(|place| place.0 == target).count();
+        let in_flight = self.flights.keys().filter(|hint_id| hint_id.0 == target).count();
         assert!(in_flight <= self.config.in_flight, "{in_flight} in flight to {target}");
         if let Some(last) =
             self.order.as_mut().and_then(|order| order.insert((target, partition), seq))
         {
             assert!(last < seq, "{seq:?} is sent after {last:?}");
         }
-        if self.at_once {
+        if self.visible_immediately {
             self.sent.push((self.now, u64::from(row.bytes)));
             self.check_rate();
         }

@@ -72,7 +72,7 @@ fn observe(draw: Draw, p95: f64, initial: f64) -> (f64, f64, f64, f64) {
 }
 
 #[test]
-fn the_estimate_stays_near_the_true_percentile_wherever_it_began() {
+fn the_estimate_converges_from_any_initial_value() {
     for (name, draw, p95) in DISTRIBUTIONS {
         for initial in [0.001, 10_000.0] {
             let (lowest, mean, highest, above) = observe(draw, p95, initial);
@@ -128,7 +128,7 @@ fn a_random_level_that_shifts_is_followed_within_200_samples() {
 }
 
 #[test]
-fn a_peer_gone_silent_is_noticed_at_once_and_forgiven_within_some_hundred_samples() {
+fn an_unresponsive_peer_raises_the_estimate_until_samples_resume() {
     let (mut numbers, mut latency) = (Numbers(1), Latency::new(ms(3.0)));
     feed(&mut latency, exponential, &mut numbers, 1000);
     latency.waited(ms(5000.0));
@@ -149,12 +149,12 @@ fn waiting_never_lowers_the_estimate_and_is_no_sample() {
 }
 
 #[test]
-fn without_samples_it_is_what_it_began_with() {
+fn without_samples_the_estimate_is_the_initial_value() {
     assert_eq!(Latency::new(ms(7.0)).p95(), ms(7.0));
 }
 
 #[test]
-fn the_longest_and_the_shortest_durations_are_borne() {
+fn extreme_durations_are_handled() {
     let mut latency = Latency::new(Duration::MAX);
     for took in [Duration::MAX, Duration::ZERO, Duration::MAX] {
         (0..1000).for_each(|_| latency.sample(took));
@@ -169,6 +169,6 @@ fn the_longest_and_the_shortest_durations_are_borne() {
 }
 
 #[test]
-fn it_costs_no_more_than_its_documentation_says() {
+fn the_size_matches_the_documentation() {
     assert!(size_of::<Latency>() <= 40);
 }

@@ -51,8 +51,8 @@ impl Case<'_> {
             &all(&[&without(self.down, &[self.behind]), &errors.collect::<Vec<_>>()]),
             &[&holders],
         );
-        let everybody: Vec<usize> = (0..self.n).collect();
-        let open = without(&everybody, &[&holders, &failed]);
+        let all_replicas: Vec<usize> = (0..self.n).collect();
+        let open = without(&all_replicas, &[&holders, &failed]);
         let to_behind = if sent.is_empty() && inputs.is_empty() {
             repairs(&without(self.behind, &[self.holders]))
         } else {
@@ -110,14 +110,14 @@ fn repaired(effects: &[Effect]) -> Vec<usize> {
 }
 
 #[test]
-fn every_order_of_answers_and_errors_of_up_to_four_replicas_is_judged_right() {
+fn every_order_of_responses_and_errors_of_up_to_four_replicas_matches_the_oracle() {
     let mut steps = 0;
     for n in 1..=4 {
-        let everybody: Vec<usize> = (0..n).collect();
+        let all_replicas: Vec<usize> = (0..n).collect();
         for need in 1..=n {
-            for holders in subsets(&everybody) {
-                for behind in subsets(&without(&everybody, &[&holders])) {
-                    for down in subsets(&everybody) {
+            for holders in subsets(&all_replicas) {
+                for behind in subsets(&without(&all_replicas, &[&holders])) {
+                    for down in subsets(&all_replicas) {
                         let sets = of_first(n, need);
                         let case = Case {
                             sets: &sets,
@@ -140,7 +140,7 @@ fn every_order_of_answers_and_errors_of_up_to_four_replicas_is_judged_right() {
 
 proptest! {
     #[test]
-    fn overlapping_sets_are_judged_right(
+    fn overlapping_sets_match_the_oracle(
         sets in oracle::any_sets(6, 3),
         holders in oracle::some_of(6, 0..=3),
         behind in oracle::some_of(6, 0..=3),
@@ -161,7 +161,7 @@ proptest! {
             let (done, sent, mut out) =
                 (repair.outcome().is_some(), repaired(&all_effects), Vec::new());
             repair.handle(EARLY, input, &mut out);
-            prop_assert_eq!(&out, &late_truth(&case, &sent, &inputs[..=heard], done));
+            prop_assert_eq!(&out, &judge_later(&case, &sent, &inputs[..=heard], done));
             all_effects.extend(out);
         }
         let sent = repaired(&all_effects);
@@ -172,12 +172,12 @@ proptest! {
 }
 
 /// As `judge`, for a step that is never the first.
-fn late_truth(case: &Case<'_>, sent: &[usize], inputs: &[Input], done: bool) -> Vec<Effect> {
+fn judge_later(case: &Case<'_>, sent: &[usize], inputs: &[Input], done: bool) -> Vec<Effect> {
     if done { vec![] } else { case.judge(sent, inputs, false) }
 }
 
 #[test]
-fn a_repair_that_holders_meet_already_is_done_before_it_repairs_those_behind() {
+fn a_satisfied_repair_is_done_before_it_repairs_stale_replicas() {
     let case = Case { sets: &of_first(3, 2), n: 3, holders: &[0, 2], behind: &[1], down: &[] };
     let (mut repair, mut out) = case.start();
     assert_eq!(out, [REACHED, Effect::Repair { replica: 1 }]);
@@ -188,7 +188,7 @@ fn a_repair_that_holders_meet_already_is_done_before_it_repairs_those_behind() {
 }
 
 #[test]
-fn others_are_sent_to_only_when_holders_and_those_behind_are_not_enough() {
+fn unread_replicas_are_repaired_only_when_needed() {
     let mut case = Case { sets: &of_first(5, 3), n: 5, holders: &[0], behind: &[1, 2], down: &[4] };
     assert_eq!(case.start().1, repairs(&[1, 2]));
     case.behind = &[1];
@@ -212,7 +212,7 @@ fn an_error_widens_the_repair_to_all_that_are_left() {
 }
 
 #[test]
-fn one_that_answered_the_read_is_repaired_even_if_it_is_said_to_be_down() {
+fn a_stale_replica_is_repaired_even_if_marked_down() {
     let case = Case { sets: &of_first(3, 2), n: 3, holders: &[0], behind: &[1], down: &[0, 1, 2] };
     let (repair, out) = case.start();
     assert_eq!(out, repairs(&[1]));
@@ -220,7 +220,7 @@ fn one_that_answered_the_read_is_repaired_even_if_it_is_said_to_be_down() {
 }
 
 #[test]
-fn a_repair_that_is_impossible_still_repairs_those_behind() {
+fn an_impossible_repair_still_repairs_stale_replicas() {
     let case = Case { sets: &of_first(3, 3), n: 3, holders: &[0], behind: &[1], down: &[2] };
     let (repair, out) = case.start();
     assert_eq!(out, [IMPOSSIBLE, Effect::Repair { replica: 1 }]);
@@ -246,7 +246,7 @@ fn a_repair_that_starts_after_its_deadline_sends_nothing() {
 }
 
 #[test]
-fn an_answer_at_the_deadline_is_too_late_but_still_noted() {
+fn a_response_at_the_deadline_is_too_late_but_still_noted() {
     let case = Case { sets: &of_first(2, 2), n: 2, holders: &[0], behind: &[1], down: &[] };
     let (mut repair, mut out) = case.start();
     out.clear();
@@ -255,7 +255,7 @@ fn an_answer_at_the_deadline_is_too_late_but_still_noted() {
 }
 
 #[test]
-fn stand_ins_and_positions_outside_mean_nothing() {
+fn fallbacks_and_unknown_positions_are_ignored() {
     let case =
         Case { sets: &of_first(2, 2), n: 2, holders: &[0, 7], behind: &[0, 1, 9], down: &[8] };
     let (mut repair, mut out) = case.start();

@@ -41,14 +41,14 @@ fn a_quorum_is_more_than_half() {
 }
 
 #[test]
-fn a_local_quorum_is_a_majority_of_the_local_centre() {
+fn a_local_quorum_is_a_majority_of_the_local_data_centre() {
     let centres = [1, 2, 1, 2, 1, 2, 2];
     assert_eq!(resolved(Level::LocalQuorum, &centres, 1), [(vec![0, 2, 4], 2)]);
     assert_eq!(resolved(Level::LocalQuorum, &centres, 2), [(vec![1, 3, 5, 6], 3)]);
 }
 
 #[test]
-fn a_quorum_in_each_centre_needs_a_majority_of_every_one() {
+fn each_quorum_needs_a_majority_of_every_data_centre() {
     let centres = [5, 0, 5, 255, 5, 0];
     assert_eq!(
         resolved(Level::EachQuorum, &centres, 0),
@@ -57,18 +57,18 @@ fn a_quorum_in_each_centre_needs_a_majority_of_every_one() {
 }
 
 #[test]
-fn a_level_that_asks_for_more_replicas_than_exist_is_refused() {
-    let refused = |level, centres: &[u8], need| {
+fn a_level_that_asks_for_more_replicas_than_exist_is_rejected() {
+    let rejected = |level, centres: &[u8], need| {
         let have = centres.len();
         let error = Requirement::resolve(level, centres, 0).unwrap_err();
         assert_eq!(error, Error::TooFewReplicas { level, need, have });
     };
-    refused(Level::Two, &[0], 2);
-    refused(Level::Three, &[0, 0], 3);
-    refused(number(4), &[0, 1, 0], 4);
-    refused(number(255), &[0; 64], 255);
+    rejected(Level::Two, &[0], 2);
+    rejected(Level::Three, &[0, 0], 3);
+    rejected(number(4), &[0, 1, 0], 4);
+    rejected(number(255), &[0; 64], 255);
     for level in [Level::One, number(1), Level::Quorum, Level::All, Level::EachQuorum] {
-        refused(level, &[], 1);
+        rejected(level, &[], 1);
     }
     assert_eq!(
         Requirement::resolve(Level::Three, &[0, 0], 0).unwrap_err().to_string(),
@@ -113,7 +113,7 @@ fn a_set_needs_one_to_all_of_its_members() {
 }
 
 #[test]
-fn reads_and_writes_of_the_same_replicas_meet_exactly_when_r_plus_w_exceeds_n() {
+fn quorums_intersect_exactly_when_r_plus_w_exceeds_n() {
     for n in 1..=5 {
         let replicas: Vec<usize> = (0..n).collect();
         for r in 1..=n {
@@ -130,7 +130,7 @@ fn reads_and_writes_of_the_same_replicas_meet_exactly_when_r_plus_w_exceeds_n() 
 }
 
 #[test]
-fn levels_meet_across_centres_as_they_promise() {
+fn levels_intersect_across_data_centres_as_documented() {
     let centres = [0, 0, 0, 1, 1, 1];
     let replicas: Vec<usize> = (0..6).collect();
     let meet = |read, reader, write, writer| {
@@ -179,7 +179,7 @@ fn fewest_missing(requirement: &Requirement, answered: ReplicaSet, n: usize) -> 
 
 proptest! {
     #[test]
-    fn per_centre_reads_and_writes_meet_when_r_plus_w_exceeds_n_in_a_shared_centre(
+    fn quorums_intersect_when_r_plus_w_exceeds_n_in_a_shared_data_centre(
         sizes in proptest::collection::vec(1usize..=20, 1..=3),
         shared in any::<proptest::sample::Index>(),
         picks in proptest::collection::vec(any::<u64>(), 12),
@@ -226,7 +226,7 @@ proptest! {
     }
 
     #[test]
-    fn missing_is_never_more_than_the_fewest_further_answers(
+    fn missing_is_never_more_than_the_fewest_further_responses(
         requirement in requirements(7, 5),
         answered in replica_sets(7),
     ) {
@@ -245,7 +245,7 @@ proptest! {
     }
 
     #[test]
-    fn missing_is_exact_for_a_quorum_in_each_centre(
+    fn missing_is_exact_for_a_quorum_in_each_data_centre(
         centres in proptest::collection::vec(0u8..4, 1..=8),
         answered in replica_sets(8),
     ) {

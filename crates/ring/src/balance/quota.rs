@@ -70,15 +70,15 @@ fn whole(shares: &[f64], total: usize, loads: &[usize]) -> Vec<usize> {
     let lower = |share: &f64| (share + 1e-6).floor() as usize;
     let mut whole: Vec<usize> = shares.iter().map(lower).collect();
     let mut order: Vec<usize> = (0..shares.len()).collect();
-    let rest = |place: usize| shares[place] - whole[place] as f64;
+    let rest = |position: usize| shares[position] - whole[position] as f64;
     order.sort_by(|a, b| {
-        let has_more = |place: usize| loads[place] > whole[place];
-        let is_whole = |place: usize| rest(place) < 1e-6;
+        let has_more = |position: usize| loads[position] > whole[position];
+        let is_whole = |position: usize| rest(position) < 1e-6;
         (is_whole(*a), !has_more(*a))
             .cmp(&(is_whole(*b), !has_more(*b)))
             .then(rest(*b).total_cmp(&rest(*a)))
     });
     let missing = total.saturating_sub(whole.iter().sum());
-    order.into_iter().take(missing).for_each(|place| whole[place] += 1);
+    order.into_iter().take(missing).for_each(|position| whole[position] += 1);
     whole
 }

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-type Row = Vec<u64>;
+type ReplicaSet = Vec<u64>;
 
 fn member((id, weight, rack): (u64, u32, usize)) -> Member<u64> {
     Member { id, weight, dc: "dc1".into(), rack: format!("r{rack}") }
@@ -12,75 +12,80 @@ fn members<const N: usize>(members: [(u64, u32, usize); N]) -> Vec<Member<u64>> 
     members.map(member).into()
 }
 
-fn plan(count: u32, copies: u8, members: &[Member<u64>], held: &[Row]) -> Vec<Row> {
+fn plan(count: u32, copies: u8, members: &[Member<u64>], held: &[ReplicaSet]) -> Vec<ReplicaSet> {
     let partitions = Partitions::new(count).unwrap();
     balance(partitions, &Replication::PerCentre(copies), members, held, &[]).unwrap()
 }
 
-fn load(rows: &[Row], id: u64) -> usize {
-    rows.iter().filter(|row| row.contains(&id)).count()
+fn load(replica_sets: &[ReplicaSet], id: u64) -> usize {
+    replica_sets.iter().filter(|replica_set| replica_set.contains(&id)).count()
 }
 
-fn moved(before: &[Row], after: &[Row]) -> usize {
-    let new =
-        |(before, after): (&Row, &Row)| after.iter().filter(|node| !before.contains(node)).count();
+fn moved(before: &[ReplicaSet], after: &[ReplicaSet]) -> usize {
+    let new = |(before, after): (&ReplicaSet, &ReplicaSet)| {
+        after.iter().filter(|node| !before.contains(node)).count()
+    };
     before.iter().zip(after).map(new).sum()
 }
 
 /// Counts the racks that a replica set spans.
-fn racks_used(members: &[Member<u64>], row: &Row) -> usize {
+fn racks_used(members: &[Member<u64>], replica_set: &ReplicaSet) -> usize {
     let rack = |id| members.iter().find(|member| member.id == id).map(|member| &member.rack);
-    row.iter().map(|id| rack(*id)).collect::<BTreeSet<_>>().len()
+    replica_set.iter().map(|id| rack(*id)).collect::<BTreeSet<_>>().len()
 }
 
 /// Checks the invariants of a plan.
-fn check(count: u32, copies: u8, members: &[Member<u64>], rows: &[Row]) {
-    let holders: Vec<&Member<u64>> = members.iter().filter(|member| member.weight > 0).collect();
-    let copies = usize::from(copies).min(holders.len());
-    let racks: BTreeSet<&str> = holders.iter().map(|member| member.rack.as_str()).collect();
-    assert_eq!(rows.len(), count as usize);
-    for row in rows {
-        assert_eq!(row.iter().collect::<BTreeSet<_>>().len(), copies, "{row:?}");
-        assert_eq!(row.len(), copies);
-        assert!(row.iter().all(|id| holders.iter().any(|holder| holder.id == *id)));
-        assert_eq!(racks_used(members, row), copies.min(racks.len()), "{row:?}");
+fn check(count: u32, copies: u8, members: &[Member<u64>], replica_sets: &[ReplicaSet]) {
+    let weighted_members: Vec<&Member<u64>> =
+        members.iter().filter(|member| member.weight > 0).collect();
+    let copies = usize::from(copies).min(weighted_members.len());
+    let racks: BTreeSet<&str> =
+        weighted_members.iter().map(|member| member.rack.as_str()).collect();
+    assert_eq!(replica_sets.len(), count as usize);
+    for replica_set in replica_sets {
+        assert_eq!(replica_set.iter().collect::<BTreeSet<_>>().len(), copies, "{replica_set:?}");
+        assert_eq!(replica_set.len(), copies);
+        assert!(
+            replica_set.iter().all(|id| weighted_members.iter().any(|weighted| weighted.id == *id))
+        );
+        assert_eq!(racks_used(members, replica_set), copies.min(racks.len()), "{replica_set:?}");
     }
     // Shares follow the weights wherever the rack and node constraints allow.
-    let weights: u32 = holders.iter().map(|member| member.weight).sum();
+    let weights: u32 = weighted_members.iter().map(|member| member.weight).sum();
     let share =
         |weight: u32| f64::from(weight) * copies as f64 * f64::from(count) / f64::from(weights);
     let rack_share = |rack: &str| -> f64 {
-        let in_rack = holders.iter().filter(|member| member.rack == rack);
+        let in_rack = weighted_members.iter().filter(|member| member.rack == rack);
         in_rack.map(|member| share(member.weight)).sum()
     };
     let all = f64::from(count);
-    let has_room = holders.iter().all(|member| share(member.weight) <= all)
+    let weights_fit = weighted_members.iter().all(|member| share(member.weight) <= all)
         && racks.iter().all(|rack| {
             let least = if racks.len() < copies { all } else { 0.0 };
             let most = all * (1 + copies.saturating_sub(racks.len())) as f64;
             (least..=most).contains(&rack_share(rack))
         });
-    for holder in holders.iter().filter(|_| has_room) {
-        let difference = load(rows, holder.id) as f64 - share(holder.weight);
-        assert!(difference.abs() < 1.0 + 1e-3, "{holder:?} is off by {difference}");
+    for weighted in weighted_members.iter().filter(|_| weights_fit) {
+        let difference = load(replica_sets, weighted.id) as f64 - share(weighted.weight);
+        assert!(difference.abs() < 1.0 + 1e-3, "{weighted:?} is off by {difference}");
     }
 }
 
 #[test]
-fn a_newcomer_gets_its_share_and_nothing_else_moves() {
+fn a_joining_node_gets_its_share_and_nothing_else_moves() {
     let racks = |n: u64| (1..=n).map(|id| member((id, 1, 0))).collect::<Vec<_>>();
-    let mut rows = plan(256, 3, &racks(3), &[]);
+    let mut replica_sets = plan(256, 3, &racks(3), &[]);
     for nodes in 4..=12 {
-        let next = plan(256, 3, &racks(nodes), &rows);
+        let next = plan(256, 3, &racks(nodes), &replica_sets);
         check(256, 3, &racks(nodes), &next);
         let share = load(&next, nodes);
-        assert_eq!(moved(&rows, &next), share, "with {nodes} nodes");
-        rows = next;
+        assert_eq!(moved(&replica_sets, &next), share, "with {nodes} nodes");
+        replica_sets = next;
     }
 }
 
 #[test]
-fn what_a_node_held_that_goes_is_dealt_out_and_nothing_else_moves() {
+fn only_a_leaving_nodes_replicas_move() {
     let all: Vec<_> = (1..=6).map(|id| member((id, 1, 0))).collect();
     let six = plan(256, 3, &all, &[]);
     let leaving = Member { weight: 0, ..all[2].clone() };
@@ -109,14 +114,16 @@ fn changing_back_changes_nothing() {
 }
 
 #[test]
-fn what_is_on_its_way_goes_on_when_another_node_comes() {
+fn planned_moves_continue_when_another_node_joins() {
     let nodes = |n: u64| (1..=n).map(|id| member((id, 1, 0))).collect::<Vec<_>>();
     let three = plan(256, 3, &nodes(3), &[]);
     let four = plan(256, 3, &nodes(4), &three);
     let partitions = Partitions::new(256).unwrap();
     let five = balance(partitions, &Replication::PerCentre(3), &nodes(5), &three, &four).unwrap();
     check(256, 3, &nodes(5), &five);
-    let planned = |row: &(&Row, &Row)| row.0.contains(&4) && row.1.contains(&4);
+    let planned = |replica_set: &(&ReplicaSet, &ReplicaSet)| {
+        replica_set.0.contains(&4) && replica_set.1.contains(&4)
+    };
     let kept = four.iter().zip(&five).filter(planned).count();
     assert_eq!(
         kept,
@@ -126,20 +133,20 @@ fn what_is_on_its_way_goes_on_when_another_node_comes() {
 }
 
 #[test]
-fn racks_go_before_weights() {
+fn racks_take_precedence_over_weights() {
     // One rack has a single small node, which still holds a replica of every partition.
     let uneven = members([(1, 1, 0), (2, 4, 1), (3, 4, 1), (4, 4, 1)]);
-    let rows = plan(64, 2, &uneven, &[]);
-    check(64, 2, &uneven, &rows);
-    assert_eq!(load(&rows, 1), 64);
+    let replica_sets = plan(64, 2, &uneven, &[]);
+    check(64, 2, &uneven, &replica_sets);
+    assert_eq!(load(&replica_sets, 1), 64);
     // With more racks than replicas, a heavy rack holds at most one replica of each partition.
     let heavy = members([(1, 1000, 0), (2, 1, 1), (3, 1, 2)]);
-    let rows = plan(64, 2, &heavy, &[]);
-    assert_eq!([1, 2, 3].map(|id| load(&rows, id)), [64, 32, 32]);
+    let replica_sets = plan(64, 2, &heavy, &[]);
+    assert_eq!([1, 2, 3].map(|id| load(&replica_sets, id)), [64, 32, 32]);
 }
 
 #[test]
-fn each_data_centre_has_copies_of_its_own() {
+fn each_data_centre_is_balanced_independently() {
     let in_centre = |dc: &str, ids: core::ops::Range<u64>| {
         let dc = dc.to_owned();
         ids.map(move |id| Member { id, weight: 1, dc: dc.clone(), rack: String::new() })
@@ -158,30 +165,39 @@ fn each_data_centre_has_copies_of_its_own() {
 }
 
 /// Enumerates all valid replica sets.
-fn allowed(copies: usize, members: &[Member<u64>]) -> Vec<Row> {
+fn allowed(copies: usize, members: &[Member<u64>]) -> Vec<ReplicaSet> {
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     let racks = members.iter().map(|member| &member.rack).collect::<BTreeSet<_>>().len();
-    let subsets = (0..1usize << ids.len()).map(|bits| -> Row {
-        (0..ids.len()).filter(|place| bits >> place & 1 == 1).map(|place| ids[place]).collect()
+    let subsets = (0..1usize << ids.len()).map(|bits| -> ReplicaSet {
+        (0..ids.len())
+            .filter(|position| bits >> position & 1 == 1)
+            .map(|position| ids[position])
+            .collect()
     });
-    let is_allowed =
-        |row: &Row| row.len() == copies && racks_used(members, row) == copies.min(racks);
+    let is_allowed = |replica_set: &ReplicaSet| {
+        replica_set.len() == copies && racks_used(members, replica_set) == copies.min(racks)
+    };
     subsets.filter(is_allowed).collect()
 }
 
 /// The minimum number of moves that gives each node the same load as `plan`.
-fn fewest_moves(held: &[Row], allowed: &[Row], members: &[Member<u64>], plan: &[Row]) -> usize {
+fn fewest_moves(
+    held: &[ReplicaSet],
+    allowed: &[ReplicaSet],
+    members: &[Member<u64>],
+    plan: &[ReplicaSet],
+) -> usize {
     let wanted: Vec<usize> = members.iter().map(|member| load(plan, member.id)).collect();
     let mut reached = BTreeMap::from([(vec![0; members.len()], 0)]);
     for before in held {
         let mut next = BTreeMap::new();
         for (loads, moves) in &reached {
-            for row in allowed {
+            for replica_set in allowed {
                 let mut loads: Vec<usize> = loads.clone();
                 for (member, load) in members.iter().zip(&mut loads) {
-                    *load += usize::from(row.contains(&member.id));
+                    *load += usize::from(replica_set.contains(&member.id));
                 }
-                let moves = moves + row.iter().filter(|id| !before.contains(id)).count();
+                let moves = moves + replica_set.iter().filter(|id| !before.contains(id)).count();
                 let best = next.entry(loads).or_insert(moves);
                 *best = moves.min(*best);
             }
@@ -215,7 +231,7 @@ proptest! {
 
     /// An exhaustive search finds equally balanced plans with only slightly fewer moves.
     #[test]
-    fn little_more_moves_than_must(
+    fn the_number_of_moves_is_nearly_minimal(
         before in prop::collection::btree_map(0..5u64, (1..3u32, 0..3usize), 1..5),
         after in prop::collection::btree_map(0..5u64, (1..3u32, 0..3usize), 1..5),
         copies in 1..4u8,

@@ -33,8 +33,12 @@ fn a_table_never_changes() {
         PartitionTable::compute(partitions(16), &"dc1=2,dc2=1".parse().unwrap(), &members).unwrap();
     let shown: Vec<String> = table
         .rows()
-        .map(|(partition, row)| {
-            format!("{partition} {} | {}", row.concat(), table.fallbacks(partition).concat())
+        .map(|(partition, replica_set)| {
+            format!(
+                "{partition} {} | {}",
+                replica_set.concat(),
+                table.fallbacks(partition).concat()
+            )
         })
         .collect();
     let expected = [
@@ -59,19 +63,19 @@ fn a_table_never_changes() {
 }
 
 #[test]
-fn a_row_follows_the_walk_from_the_start_of_its_partition() {
+fn a_replica_set_follows_the_walk_from_the_start_of_its_partition() {
     let members: Vec<_> = (0..7).map(|id| member(id, 1)).collect();
     let ring = VirtualNodeRing::new(&members).unwrap();
     let table = compute(64, "3", &members);
-    for (partition, row) in table.rows() {
+    for (partition, replica_set) in table.rows() {
         let walk = ring.walk(table.partitions().start(partition));
-        assert_eq!(row, &walk[..3]);
+        assert_eq!(replica_set, &walk[..3]);
         assert_eq!(table.fallbacks(partition), &walk[3..]);
     }
 }
 
 #[test]
-fn nobody_holds_a_partition_that_does_not_exist() {
+fn an_unknown_partition_has_no_replicas() {
     let table = compute(4, "1", &[member(1, 1)]);
     assert_eq!(table.replicas(PartitionId(3)), [1]);
     assert!(table.replicas(PartitionId(4)).is_empty());
@@ -79,7 +83,7 @@ fn nobody_holds_a_partition_that_does_not_exist() {
 }
 
 #[test]
-fn a_table_needs_a_holder_and_a_replica() {
+fn a_table_needs_a_weight_and_a_replication_factor() {
     let compute = |replication, members: &[Member<u64>]| {
         PartitionTable::compute(partitions(4), &replication, members)
     };
@@ -92,18 +96,18 @@ fn a_table_needs_a_holder_and_a_replica() {
 }
 
 #[test]
-fn a_member_of_weight_zero_neither_holds_nor_stands_in() {
+fn a_member_of_weight_zero_is_neither_replica_nor_fallback() {
     let table = compute(64, "2", &[member(1, 1), member(2, 0), member(3, 1), member(4, 1)]);
-    for (partition, row) in table.rows() {
-        assert!(!row.contains(&2) && !table.fallbacks(partition).contains(&2));
-        assert_eq!((row.len(), table.fallbacks(partition).len()), (2, 1));
+    for (partition, replica_set) in table.rows() {
+        assert!(!replica_set.contains(&2) && !table.fallbacks(partition).contains(&2));
+        assert_eq!((replica_set.len(), table.fallbacks(partition).len()), (2, 1));
     }
     assert_eq!(table.share(&2), 0);
     assert_eq!(table.share(&1) + table.share(&3) + table.share(&4), 2 * 64);
 }
 
 #[test]
-fn rows_from_elsewhere_are_checked() {
+fn a_loaded_table_is_validated() {
     let from_rows = |rows, fallbacks| PartitionTable::from_rows(partitions(2), rows, fallbacks);
     let twice = |partition, id: &str| {
         Err(Error::DuplicateNode { partition: PartitionId(partition), id: id.into() })
@@ -119,7 +123,7 @@ fn rows_from_elsewhere_are_checked() {
 }
 
 #[test]
-fn every_rack_and_every_centre_holds_every_partition() {
+fn every_rack_and_every_data_centre_holds_every_partition() {
     let members: Vec<_> = (0..18u64)
         .map(|id| Member {
             id,
@@ -129,9 +133,9 @@ fn every_rack_and_every_centre_holds_every_partition() {
         })
         .collect();
     let table = compute(256, "dc0=3,dc1=2", &members);
-    for (_, row) in table.rows() {
+    for (_, replica_set) in table.rows() {
         let racks_of = |dc: &str| -> Vec<&str> {
-            let mut racks: Vec<_> = row
+            let mut racks: Vec<_> = replica_set
                 .iter()
                 .map(|&id| &members[id as usize])
                 .filter(|m| m.dc == dc)
@@ -176,24 +180,24 @@ fn the_fullest_of_ten_equal_nodes_holds_less_than_half_more_than_the_mean() {
 }
 
 #[test]
-fn a_newcomer_takes_its_part_of_primary_ownership_and_nothing_else_moves() {
+fn a_joining_node_takes_its_part_of_primary_ownership_and_nothing_else_moves() {
     const CLUSTERS: u64 = 6;
     for size in [2, 3, 5, 9, 20] {
         let mut moved = 0;
         for cluster in 0..CLUSTERS {
             let ids = cluster * 1000..cluster * 1000 + size;
-            let newcomer = ids.end;
-            let members: Vec<_> = ids.chain([newcomer]).map(|id| member(id, 1)).collect();
+            let joining = ids.end;
+            let members: Vec<_> = ids.chain([joining]).map(|id| member(id, 1)).collect();
             let before = compute(1024, "3", &members[..members.len() - 1]);
             let after = compute(1024, "3", &members);
-            for (partition, row) in after.rows() {
-                if row[0] != before.replicas(partition)[0] {
-                    assert_eq!(row[0], newcomer);
+            for (partition, replica_set) in after.rows() {
+                if replica_set[0] != before.replicas(partition)[0] {
+                    assert_eq!(replica_set[0], joining);
                     moved += 1;
                 }
                 let old = before.replicas(partition);
                 assert!(
-                    row.iter().all(|id| old.contains(id) || *id == newcomer),
+                    replica_set.iter().all(|id| old.contains(id) || *id == joining),
                     "only the new node joins a replica set"
                 );
             }
@@ -207,15 +211,15 @@ fn a_newcomer_takes_its_part_of_primary_ownership_and_nothing_else_moves() {
 }
 
 fn any_members() -> impl Strategy<Value = Vec<Member<u64>>> {
-    let homes = prop::collection::btree_map(any::<u64>(), (0..3u32, 0..3u8, 0..3u8), 1..14);
-    let members = homes.prop_map(|homes| {
+    let locations = prop::collection::btree_map(any::<u64>(), (0..3u32, 0..3u8, 0..3u8), 1..14);
+    let members = locations.prop_map(|locations| {
         let member = |(id, (weight, dc, rack))| Member {
             id,
             weight,
             dc: format!("dc{dc}"),
             rack: format!("r{rack}"),
         };
-        homes.into_iter().map(member).collect::<Vec<_>>()
+        locations.into_iter().map(member).collect::<Vec<_>>()
     });
     members.prop_filter("a member has a non-zero weight", |members| {
         members.iter().any(|member| member.weight > 0)
@@ -234,33 +238,33 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn every_row_is_as_long_as_its_centres_can_fill_and_as_spread_as_its_racks_allow(
+    fn replica_sets_are_as_full_and_rack_diverse_as_possible(
         members in any_members(),
         replication in any_replication(),
     ) {
         let table = PartitionTable::compute(partitions(16), &replication, &members).unwrap();
         prop_assert_eq!(table.check(), Ok(()));
-        let holders: BTreeMap<u64, &Member<u64>> =
+        let weighted_members: BTreeMap<u64, &Member<u64>> =
             members.iter().filter(|m| m.weight > 0).map(|m| (m.id, m)).collect();
-        let centres: BTreeSet<&str> = holders.values().map(|m| m.dc.as_str()).collect();
-        for (partition, row) in table.rows() {
+        let centres: BTreeSet<&str> = weighted_members.values().map(|m| m.dc.as_str()).collect();
+        for (partition, replica_set) in table.rows() {
             let fallbacks = table.fallbacks(partition);
-            prop_assert_eq!(fallbacks.len(), (holders.len() - row.len()).min(MAX_FALLBACKS));
-            prop_assert!(row.iter().chain(fallbacks).all(|id| holders.contains_key(id)));
+            prop_assert_eq!(fallbacks.len(), (weighted_members.len() - replica_set.len()).min(MAX_FALLBACKS));
+            prop_assert!(replica_set.iter().chain(fallbacks).all(|id| weighted_members.contains_key(id)));
             let mut copies = 0;
             for &dc in &centres {
                 let there = |m: &&&Member<u64>| m.dc == dc;
                 let racks: BTreeSet<&str> =
-                    holders.values().filter(there).map(|m| m.rack.as_str()).collect();
+                    weighted_members.values().filter(there).map(|m| m.rack.as_str()).collect();
                 let factor = usize::from(replication.factor(dc));
-                let possible = holders.values().filter(there).count().min(factor);
-                let chosen: Vec<_> = row.iter().map(|id| &holders[id]).filter(there).collect();
+                let possible = weighted_members.values().filter(there).count().min(factor);
+                let chosen: Vec<_> = replica_set.iter().map(|id| &weighted_members[id]).filter(there).collect();
                 let touched: BTreeSet<&str> = chosen.iter().map(|m| m.rack.as_str()).collect();
                 prop_assert_eq!(chosen.len(), possible);
                 prop_assert_eq!(touched.len(), possible.min(racks.len()));
                 copies += possible;
             }
-            prop_assert_eq!(row.len(), copies);
+            prop_assert_eq!(replica_set.len(), copies);
         }
     }
 
@@ -276,19 +280,19 @@ proptest! {
     }
 
     #[test]
-    fn a_table_survives_the_way_through_its_rows(
+    fn a_table_round_trips_through_from_rows(
         members in any_members(),
         replication in any_replication(),
     ) {
         let table = PartitionTable::compute(partitions(8), &replication, &members).unwrap();
-        let rows = table.rows().map(|(_, row)| row.to_vec()).collect();
+        let rows = table.rows().map(|(_, replica_set)| replica_set.to_vec()).collect();
         let partitions = table.partitions();
         let fallbacks = partitions.iter().map(|id| table.fallbacks(id).to_vec()).collect();
         prop_assert_eq!(PartitionTable::from_rows(partitions, rows, fallbacks), Ok(table));
     }
 
     #[test]
-    fn every_key_has_a_holder(members in any_members(), key in any::<Vec<u8>>()) {
+    fn every_key_has_a_replica(members in any_members(), key in any::<Vec<u8>>()) {
         let one = Replication::PerCentre(1);
         let table = PartitionTable::compute(partitions(8), &one, &members).unwrap();
         prop_assert!(!table.replicas(table.partitions().of(Token::of(&key))).is_empty());

@@ -40,14 +40,14 @@ fn oracle(members: &[Member<usize>], replication: &Replication) -> Placed {
 /// Enumerates all assignments of up to five members to two data centres of three racks, with all
 /// factors up to four.
 #[test]
-fn every_small_topology_is_placed_as_the_oracle_says() {
-    let homes: Vec<(&str, &str)> =
+fn every_small_topology_matches_the_oracle() {
+    let locations: Vec<(&str, &str)> =
         CENTRES.iter().flat_map(|&dc| RACKS.map(|rack| (dc, rack))).collect();
     let mut cases = 0;
     for size in 0..=5u32 {
-        for spread in 0..homes.len().pow(size) {
+        for spread in 0..locations.len().pow(size) {
             let members: Vec<_> = (0..size)
-                .map(|id| homes[spread / homes.len().pow(id) % homes.len()])
+                .map(|id| locations[spread / locations.len().pow(id) % locations.len()])
                 .enumerate()
                 .map(|(id, (dc, rack))| member(id, dc, rack))
                 .collect();
@@ -70,7 +70,7 @@ fn every_small_topology_is_placed_as_the_oracle_says() {
 }
 
 #[test]
-fn copies_go_to_different_racks_while_there_are_any() {
+fn replicas_go_to_different_racks_where_possible() {
     let members = [("r1", 0), ("r1", 1), ("r2", 2), ("r2", 3), ("r3", 4)]
         .map(|(rack, id)| member(id, "paris", rack));
     let expected = Placed { replicas: vec![0, 2, 4], fallbacks: vec![1, 3] };
@@ -78,7 +78,7 @@ fn copies_go_to_different_racks_while_there_are_any() {
 }
 
 #[test]
-fn with_fewer_racks_than_copies_the_first_others_are_taken_in_the_order_of_the_walk() {
+fn with_fewer_racks_than_replicas_the_rest_follow_walk_order() {
     let members =
         [("r1", 0), ("r1", 1), ("r1", 2), ("r2", 3)].map(|(rack, id)| member(id, "paris", rack));
     let expected = Placed { replicas: vec![0, 1, 3], fallbacks: vec![2] };
@@ -86,13 +86,13 @@ fn with_fewer_racks_than_copies_the_first_others_are_taken_in_the_order_of_the_w
 }
 
 #[test]
-fn racks_of_one_name_in_two_centres_are_two_racks() {
+fn racks_of_one_name_in_two_data_centres_are_two_racks() {
     let members = [("paris", 0), ("oslo", 1)].map(|(dc, id)| member(id, dc, "r1"));
     assert_eq!(place(&members, &Replication::PerCentre(1)).replicas, [0, 1]);
 }
 
 #[test]
-fn a_centre_with_fewer_members_than_its_factor_gives_all_it_has() {
+fn a_data_centre_with_fewer_members_than_its_factor_gives_all_it_has() {
     let members = [("paris", 0), ("oslo", 1), ("oslo", 2)].map(|(dc, id)| member(id, dc, "r1"));
     assert_eq!(place(&members, &Replication::PerCentre(2)).replicas, [0, 1, 2]);
     assert_eq!(place(&members, &"paris=3,rome=3".parse().unwrap()).replicas, [0]);

@@ -122,7 +122,7 @@ fn a_token_on_a_virtual_node_belongs_to_it_and_the_next_one_does_not() {
 
 /// Checks the standard deviation documented in [`VNODES_PER_WEIGHT`] and the README.
 #[test]
-fn parts_of_the_circle_scatter_as_documented() {
+fn ring_shares_vary_as_documented() {
     for (weight, documented) in [(1, 1.0 / 8.0), (4, 1.0 / 16.0)] {
         let ring = ring((0..60u64).map(|id| (id, weight)));
         let mut parts = [0.0; 60];
@@ -167,18 +167,18 @@ proptest! {
 
     /// Conversely, a leaving member does not affect the order of the others.
     #[test]
-    fn a_newcomer_enters_every_walk_and_changes_nothing_else(
+    fn a_joining_node_enters_every_walk_and_changes_nothing_else(
         members in any_members(),
-        newcomer in any::<u64>(),
+        joining in any::<u64>(),
         weight in 1..4u32,
         tokens in prop::collection::vec(any::<u64>(), 20),
     ) {
-        prop_assume!(members.iter().all(|member| member.0 != newcomer));
+        prop_assume!(members.iter().all(|member| member.0 != joining));
         let before = ring(members.clone());
-        let after = ring(members.into_iter().chain([(newcomer, weight)]));
+        let after = ring(members.into_iter().chain([(joining, weight)]));
         for token in tokens {
             let mut walk = after.walk(Token(token));
-            walk.retain(|&id| id != newcomer);
+            walk.retain(|&id| id != joining);
             prop_assert_eq!(walk, before.walk(Token(token)));
         }
     }
@@ -194,7 +194,7 @@ proptest! {
         let mut heavier = members.clone();
         *heavier.get_mut(&id).unwrap() += more;
         let (before, after) = (ring(members).walk(Token(token)), ring(heavier).walk(Token(token)));
-        let place = |walk: &[u64]| walk.iter().position(|&met| met == id).unwrap_or(usize::MAX);
-        prop_assert!(place(&after) <= place(&before));
+        let position = |walk: &[u64]| walk.iter().position(|&met| met == id).unwrap_or(usize::MAX);
+        prop_assert!(position(&after) <= position(&before));
     }
 }

@@ -39,7 +39,7 @@ fn acceptances(bytes: &[u8]) -> [usize; 3] {
 }
 
 /// The offset and reason at which a clock is rejected.
-fn refusal(bytes: &[u8]) -> (usize, &'static str) {
+fn rejection(bytes: &[u8]) -> (usize, &'static str) {
     match VClock::decode(bytes) {
         Err(Error::Malformed { offset, what }) => (offset, what),
         other => panic!("{other:?} from {bytes:?}"),
@@ -47,7 +47,7 @@ fn refusal(bytes: &[u8]) -> (usize, &'static str) {
 }
 
 /// The offset and reason at which a record is rejected.
-fn record_refusal(bytes: &[u8]) -> (usize, &'static str) {
+fn record_rejection(bytes: &[u8]) -> (usize, &'static str) {
     match Siblings::<u64, Vec<u8>>::decode(bytes) {
         Err(Error::Malformed { offset, what }) => (offset, what),
         other => panic!("{other:?} from {bytes:?}"),
@@ -57,7 +57,7 @@ fn record_refusal(bytes: &[u8]) -> (usize, &'static str) {
 /// Enumerates all strings of up to six tokens: bytes that are significant in varints and counts,
 /// and 8-byte integers.
 #[test]
-fn every_short_string_is_refused_or_canonical() {
+fn every_short_string_is_rejected_or_canonical() {
     let tokens: [&[u8]; 8] = [&[0], &[1], &[2], &[4], &[0x80], &[0xFF], &actor(1), &actor(2)];
     let mut strings: Vec<Vec<u8>> = vec![vec![]];
     let mut total = [0; 3];
@@ -88,29 +88,29 @@ fn bytes_of(parts: &[&[u8]]) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_not_canonical_is_refused_where_it_goes_wrong() {
+fn a_non_canonical_clock_is_rejected_with_its_offset() {
     let clock = |count: u8, entries: &[(u8, &[u8])], rest: &[u8]| {
         let entries: Vec<u8> =
             entries.iter().flat_map(|(name, counter)| [&actor(*name), *counter].concat()).collect();
         bytes_of(&[&[count], &entries, rest])
     };
     assert!(VClock::decode(&clock(2, &[(1, &[5]), (2, &[6])], &[])).is_ok());
-    assert_eq!(refusal(&[]), (0, "the input ends inside a number"));
-    assert_eq!(refusal(&clock(2, &[(1, &[5]), (2, &[6])], &[0])), (19, "bytes after the end"));
-    assert_eq!(refusal(&clock(2, &[(2, &[5]), (1, &[6])], &[])), (18, "actors out of order"));
-    assert_eq!(refusal(&clock(2, &[(1, &[5]), (1, &[6])], &[])), (18, "actors out of order"));
-    assert_eq!(refusal(&clock(1, &[(1, &[0])], &[])), (10, "an empty entry"));
-    assert_eq!(refusal(&clock(1, &[(1, &[0x85, 0x00])], &[])), (10, "a non-canonical varint"));
-    assert_eq!(refusal(&clock(1, &[(1, &[0x85])], &[])), (10, "the input ends inside a number"));
+    assert_eq!(rejection(&[]), (0, "the input ends inside a number"));
+    assert_eq!(rejection(&clock(2, &[(1, &[5]), (2, &[6])], &[0])), (19, "bytes after the end"));
+    assert_eq!(rejection(&clock(2, &[(2, &[5]), (1, &[6])], &[])), (18, "actors out of order"));
+    assert_eq!(rejection(&clock(2, &[(1, &[5]), (1, &[6])], &[])), (18, "actors out of order"));
+    assert_eq!(rejection(&clock(1, &[(1, &[0])], &[])), (10, "an empty entry"));
+    assert_eq!(rejection(&clock(1, &[(1, &[0x85, 0x00])], &[])), (10, "a non-canonical varint"));
+    assert_eq!(rejection(&clock(1, &[(1, &[0x85])], &[])), (10, "the input ends inside a number"));
     assert_eq!(
-        refusal(&clock(3, &[(1, &[5]), (2, &[6])], &[])),
+        rejection(&clock(3, &[(1, &[5]), (2, &[6])], &[])),
         (1, "a count larger than the input")
     );
 }
 
 #[test]
-fn a_context_that_is_not_canonical_is_refused_where_it_goes_wrong() {
-    let refusal = |bytes: &[u8]| match Context::decode(bytes) {
+fn a_non_canonical_context_is_rejected_with_its_offset() {
+    let rejection = |bytes: &[u8]| match Context::decode(bytes) {
         Err(Error::Malformed { offset, what }) => (offset, what),
         other => panic!("{other:?} from {bytes:?}"),
     };
@@ -119,27 +119,27 @@ fn a_context_that_is_not_canonical_is_refused_where_it_goes_wrong() {
     let t = Timestamp::from_bits;
     assert_eq!(Context::decode(&canonical), Ok(Context::from_iter([(1, t(9)), (2, t(5))])));
     assert_eq!(Context::decode(&[0]), Ok(Context::new()));
-    assert_eq!(refusal(&bytes_of(&[&[0], &actor(9)])), (1, "bytes after the end"));
+    assert_eq!(rejection(&bytes_of(&[&[0], &actor(9)])), (1, "bytes after the end"));
     assert_eq!(
-        refusal(&bytes_of(&[&[1], &actor(9), &actor(1), &[1]])),
+        rejection(&bytes_of(&[&[1], &actor(9), &actor(1), &[1]])),
         (18, "no entry at the newest time")
     );
     assert_eq!(
-        refusal(&bytes_of(&[&[1], &actor(9), &actor(1), &[9]])),
+        rejection(&bytes_of(&[&[1], &actor(9), &actor(1), &[9]])),
         (18, "a timestamp out of range")
     );
     assert_eq!(
-        refusal(&bytes_of(&[&[1], &actor(9), &actor(1), &[10]])),
+        rejection(&bytes_of(&[&[1], &actor(9), &actor(1), &[10]])),
         (18, "a timestamp out of range")
     );
     assert_eq!(
-        refusal(&bytes_of(&[&[1], &actor(0), &actor(1), &[0]])),
+        rejection(&bytes_of(&[&[1], &actor(0), &actor(1), &[0]])),
         (18, "a timestamp out of range")
     );
-    assert_eq!(refusal(&bytes_of(&[&[1], &actor(9)])), (1, "a count larger than the input"));
+    assert_eq!(rejection(&bytes_of(&[&[1], &actor(9)])), (1, "a count larger than the input"));
     let unsorted = bytes_of(&[&[2], &actor(9), &actor(2), &[0], &actor(1), &[4]]);
-    assert_eq!(refusal(&unsorted), (26, "actors out of order"));
-    assert_eq!(refusal(&[&canonical, [0].as_slice()].concat()), (27, "bytes after the end"));
+    assert_eq!(rejection(&unsorted), (26, "actors out of order"));
+    assert_eq!(rejection(&[&canonical, [0].as_slice()].concat()), (27, "bytes after the end"));
 }
 
 /// A record with one actor, 1, and newest time 9. `rest` starts with the entry's head.
@@ -148,7 +148,7 @@ fn one_actor(rest: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn a_record_that_is_not_canonical_is_refused_where_it_goes_wrong() {
+fn a_non_canonical_record_is_rejected_with_its_offset() {
     // Discard 4, dots at 8 and 9 with one byte each.
     let record = Siblings::<u64, Vec<u8>>::decode(&one_actor(&[5, 5, 1, 1, 77, 0, 1, 78])).unwrap();
     let t = Timestamp::from_bits;
@@ -158,27 +158,27 @@ fn a_record_that_is_not_canonical_is_refused_where_it_goes_wrong() {
         [(t(8), vec![77]), (t(9), vec![78])]
     );
     assert_eq!(Siblings::<u64, Vec<u8>>::decode(&[0]), Ok(Siblings::new()));
-    assert_eq!(record_refusal(&[0, 0]), (1, "bytes after the end"));
+    assert_eq!(record_rejection(&[0, 0]), (1, "bytes after the end"));
     assert_eq!(
-        record_refusal(&one_actor(&[3, 0, 0, 1, 77])),
+        record_rejection(&one_actor(&[3, 0, 0, 1, 77])),
         (20, "dots out of order"),
         "a dot that is discarded"
     );
-    assert_eq!(record_refusal(&one_actor(&[4, 0, 0, 1, 0])), (21, "dots out of order"));
+    assert_eq!(record_rejection(&one_actor(&[4, 0, 0, 1, 0])), (21, "dots out of order"));
     assert_eq!(
-        record_refusal(&one_actor(&[2, 9, 1, 77])),
+        record_rejection(&one_actor(&[2, 9, 1, 77])),
         (19, "a timestamp out of range"),
         "a dot at time 0"
     );
     assert_eq!(
-        record_refusal(&one_actor(&[1, 9, 0])),
+        record_rejection(&one_actor(&[1, 9, 0])),
         (19, "a timestamp out of range"),
         "a discard at time 0"
     );
-    assert_eq!(record_refusal(&one_actor(&[0, 0, 0])), (18, "an empty entry"));
-    assert_eq!(record_refusal(&one_actor(&[2, 0, 2, 77])), (20, "a count larger than the input"));
-    assert_eq!(record_refusal(&one_actor(&[2, 1, 1, 77])), (21, "no entry at the newest time"));
-    assert_eq!(record_refusal(&one_actor(&[1, 0, 0])), (19, "bytes after the end"));
+    assert_eq!(record_rejection(&one_actor(&[0, 0, 0])), (18, "an empty entry"));
+    assert_eq!(record_rejection(&one_actor(&[2, 0, 2, 77])), (20, "a count larger than the input"));
+    assert_eq!(record_rejection(&one_actor(&[2, 1, 1, 77])), (21, "no entry at the newest time"));
+    assert_eq!(record_rejection(&one_actor(&[1, 0, 0])), (19, "bytes after the end"));
 }
 
 #[test]
@@ -191,12 +191,12 @@ fn varints_reach_their_limit_and_not_beyond() {
 
     let nine = [0xFF_u8; 9];
     let counter = |last: &[u8]| bytes_of(&[&[1], &actor(1), &nine, last]);
-    assert_eq!(refusal(&counter(&[0x02])), (18, "a number above 64 bits"));
-    assert_eq!(refusal(&counter(&[0x81, 0x01])), (19, "a number above 64 bits"));
+    assert_eq!(rejection(&counter(&[0x02])), (18, "a number above 64 bits"));
+    assert_eq!(rejection(&counter(&[0x81, 0x01])), (19, "a number above 64 bits"));
 }
 
 #[test]
-fn the_length_of_a_varint_is_what_is_appended() {
+fn varint_len_matches_the_encoding() {
     for bits in 0..=64_u32 {
         let limit = 1_u64.checked_shl(bits).unwrap_or(0);
         for value in [limit.wrapping_sub(1), limit, limit.wrapping_add(1)] {
@@ -208,27 +208,27 @@ fn the_length_of_a_varint_is_what_is_appended() {
 }
 
 #[test]
-fn a_forged_count_is_refused_before_anything_is_allocated_for_it() {
+fn a_forged_count_is_rejected_before_allocating() {
     for forged in [u64::MAX, u64::MAX / 16, 1 << 40] {
         let mut bytes = vec![];
         put_varint(&mut bytes, forged);
         let after_count = bytes.len();
         bytes.extend([1; 64]);
-        assert_eq!(refusal(&bytes), (after_count, "a count larger than the input"));
-        assert_eq!(record_refusal(&bytes), (after_count, "a count larger than the input"));
+        assert_eq!(rejection(&bytes), (after_count, "a count larger than the input"));
+        assert_eq!(record_rejection(&bytes), (after_count, "a count larger than the input"));
 
         // As a number of dots, and as the length of a value.
         for prefix in [one_actor(&[]), one_actor(&[2, 0])] {
             let mut bytes = prefix;
             put_varint(&mut bytes, forged);
             bytes.extend([1; 64]);
-            assert_eq!(record_refusal(&bytes).1, "a count larger than the input");
+            assert_eq!(record_rejection(&bytes).1, "a count larger than the input");
         }
     }
 }
 
 #[test]
-fn what_is_past_a_limit_is_refused_and_what_reaches_it_is_not() {
+fn limits_are_inclusive() {
     let mut record = Siblings::new();
     for (actor, time) in [(1, 5), (1, 6), (2, 7)] {
         let dot = crate::Dot { actor, time: Timestamp::from_bits(time) };
@@ -242,26 +242,26 @@ fn what_is_past_a_limit_is_refused_and_what_reaches_it_is_not() {
     let entries = Limits { entries: 4, ..exactly };
     let bytes_less = Limits { bytes: bytes.len() - 1, ..exactly };
     for (limits, what, limit) in [(entries, "entries", 4), (bytes_less, "bytes", bytes.len() - 1)] {
-        let refused = Error::LimitExceeded { what, limit };
-        assert_eq!(Siblings::<u64, Vec<u8>>::decode_within(&bytes, limits), Err(refused));
-        assert_eq!(SiblingsView::parse_within(&bytes, limits), Err(refused));
+        let rejected = Error::LimitExceeded { what, limit };
+        assert_eq!(Siblings::<u64, Vec<u8>>::decode_within(&bytes, limits), Err(rejected));
+        assert_eq!(SiblingsView::parse_within(&bytes, limits), Err(rejected));
     }
 
     let context = record.context();
     let mut bytes = vec![];
     context.encode(&mut bytes);
     assert_eq!(Context::decode_within(&bytes, Limits { entries: 2, ..Limits::NONE }), Ok(context));
-    let refused = Err(Error::LimitExceeded { what: "entries", limit: 1 });
-    assert_eq!(Context::decode_within(&bytes, Limits { entries: 1, ..Limits::NONE }), refused);
+    let rejected = Err(Error::LimitExceeded { what: "entries", limit: 1 });
+    assert_eq!(Context::decode_within(&bytes, Limits { entries: 1, ..Limits::NONE }), rejected);
     let clock: VClock<u64> = [(1, 1), (2, 1)].into_iter().collect();
     let mut bytes = vec![];
     clock.encode(&mut bytes);
-    let refused = Err(Error::LimitExceeded { what: "bytes", limit: 18 });
-    assert_eq!(VClock::decode_within(&bytes, Limits { bytes: 18, ..Limits::NONE }), refused);
+    let rejected = Err(Error::LimitExceeded { what: "bytes", limit: 18 });
+    assert_eq!(VClock::decode_within(&bytes, Limits { bytes: 18, ..Limits::NONE }), rejected);
 }
 
-fn damaged(mut bytes: Vec<u8>, damage: &[(prop::sample::Index, u8)]) -> Vec<u8> {
-    for (place, byte) in damage {
+fn corrupted(mut bytes: Vec<u8>, corruption: &[(prop::sample::Index, u8)]) -> Vec<u8> {
+    for (place, byte) in corruption {
         let place = place.index(bytes.len());
         bytes[place] = *byte;
     }
@@ -276,10 +276,10 @@ proptest! {
 
     /// Corrupting a valid encoding reaches deeper into the decoders than random bytes do.
     #[test]
-    fn damaged_encodings_never_panic_and_are_refused_or_canonical(
+    fn corrupt_encodings_never_panic_and_are_rejected_or_canonical(
         entries in prop::collection::btree_map(any::<u64>(), 1..=u64::MAX, 1..6),
         near in prop::collection::btree_map(0..5_u64, 1..20_u64, 1..5),
-        damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
+        corruption in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
         cut in any::<prop::sample::Index>(),
     ) {
         let mut encodings = vec![];
@@ -310,7 +310,7 @@ proptest! {
                 0,
                 "a truncated encoding is rejected"
             );
-            acceptances(&damaged(whole, &damage));
+            acceptances(&corrupted(whole, &corruption));
         }
     }
 }

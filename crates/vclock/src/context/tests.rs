@@ -15,7 +15,7 @@ fn times(context: &Context<u64>) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn collecting_sorts_keeps_the_largest_time_and_drops_nothingness() {
+fn collecting_sorts_keeps_the_largest_time_and_drops_the_minimum() {
     let context =
         Context::from_iter([(3, t(1)), (1, t(4)), (3, t(9)), (2, Timestamp::MIN), (3, t(5))]);
     assert_eq!(times(&context), [(1, 4), (3, 9)]);
@@ -84,7 +84,7 @@ fn contexts() -> impl Strategy<Value = Context<u64>> {
 
 proptest! {
     #[test]
-    fn merging_covers_exactly_what_either_side_covers(left in contexts(), right in contexts()) {
+    fn merging_covers_the_union(left in contexts(), right in contexts()) {
         let mut merged = left.clone();
         merged.merge(&right);
         for actor in 0..6 {
@@ -122,7 +122,7 @@ proptest! {
     }
 
     #[test]
-    fn collecting_at_once_or_one_by_one_is_the_same(
+    fn collecting_equals_extending(
         entries in prop::collection::vec((0_u64..6, (0_u64..9).prop_map(t)), 0..12),
     ) {
         let mut extended = Context::new();

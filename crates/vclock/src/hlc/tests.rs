@@ -63,7 +63,7 @@ fn a_clock_without_a_lease_mints_nothing() {
 }
 
 #[test]
-fn what_is_observed_is_passed_and_what_is_refused_is_not() {
+fn only_timestamps_within_the_drift_bound_advance_the_clock() {
     let mut clock = free_clock();
     assert_eq!(clock.observe(t(150, 3), 50), Ok(()), "exactly at the bound");
     assert_eq!(clock.mint(50), Ok(t(150, 4)));
@@ -79,7 +79,7 @@ fn what_is_observed_is_passed_and_what_is_refused_is_not() {
 }
 
 #[test]
-fn minting_above_passes_what_is_stored_unless_it_drifts_too_far() {
+fn mint_above_exceeds_a_stored_timestamp_within_the_drift_bound() {
     let mut clock = free_clock();
     assert_eq!(clock.mint_above(t(120, 9), 50), Ok(t(120, 10)));
     assert_eq!(clock.mint_above(t(80, 0), 50), Ok(t(120, 11)), "also above all it minted before");
@@ -150,7 +150,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 proptest! {
     #[test]
-    fn whatever_happens_it_increases_strictly_between_floor_and_ceiling(
+    fn timestamps_increase_strictly_between_floor_and_ceiling(
         floor in 0_u64..40,
         drift in 0_u64..30,
         steps in steps(),

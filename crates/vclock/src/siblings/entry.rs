@@ -59,10 +59,10 @@ impl<A, V> Entry<A, V> {
     /// Whether this entry has information that `other` is missing: a later discard timestamp, or a
     /// dot above the other's discard timestamp that the other does not have.
     pub(super) fn ahead_of(&self, other: &Self) -> bool {
-        let is_news = |time: &Timestamp| {
+        let is_new = |time: &Timestamp| {
             *time > other.discard
                 && other.live.binary_search_by(|(held, _)| held.cmp(time)).is_err()
         };
-        self.discard > other.discard || self.live.iter().any(|(time, _)| is_news(time))
+        self.discard > other.discard || self.live.iter().any(|(time, _)| is_new(time))
     }
 }

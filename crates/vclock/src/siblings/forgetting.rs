@@ -59,12 +59,12 @@ impl<A: Ord + Clone, V> Siblings<A, V> {
     /// return as a false sibling from a replica that still has it. No write is lost, since a pruned
     /// record supersedes fewer versions and its context covers fewer.
     pub fn prune(&mut self, keep: usize) -> usize {
-        let holders: Vec<usize> = (0..self.entries.len())
-            .filter(|place| self.entries[*place].discard > Timestamp::MIN)
+        let with_discard: Vec<usize> = (0..self.entries.len())
+            .filter(|index| self.entries[*index].discard > Timestamp::MIN)
             .collect();
-        let doomed = oldest(holders.iter().map(|place| self.entries[*place].discard), keep);
-        for holder in &doomed {
-            self.entries[holders[*holder]].discard = Timestamp::MIN;
+        let doomed = oldest(with_discard.iter().map(|index| self.entries[*index].discard), keep);
+        for victim in &doomed {
+            self.entries[with_discard[*victim]].discard = Timestamp::MIN;
         }
         self.entries.retain(|entry| !entry.is_vacant());
         doomed.len()

@@ -101,26 +101,26 @@ fn blind_writes_of_one_actor_are_siblings_of_each_other() {
 }
 
 #[test]
-fn a_dot_that_was_reached_already_is_refused_and_changes_nothing() {
+fn a_covered_dot_is_rejected_without_effect() {
     let mut record = Siblings::new();
     record.put(&Context::from_iter([("b", t(4))]), dot("a", 5), "v").unwrap();
     let before = record.clone();
-    let mut refused = |context: &[(&'static str, Timestamp)], dot| {
+    let mut rejected = |context: &[(&'static str, Timestamp)], dot| {
         let answer = record.put(&context.iter().copied().collect(), dot, "w");
         assert_eq!(record, before);
         answer
     };
     let covered = |time, covered| Err(Error::DotCovered { time: t(time), covered: t(covered) });
-    assert_eq!(refused(&[], dot("a", 5)), covered(5, 5), "the live dot itself");
-    assert_eq!(refused(&[], dot("a", 3)), covered(3, 5), "before the live dot");
-    assert_eq!(refused(&[], dot("b", 4)), covered(4, 4), "at the discard");
-    assert_eq!(refused(&[("a", t(7))], dot("a", 7)), covered(7, 7), "at the writer's own context");
+    assert_eq!(rejected(&[], dot("a", 5)), covered(5, 5), "the live dot itself");
+    assert_eq!(rejected(&[], dot("a", 3)), covered(3, 5), "before the live dot");
+    assert_eq!(rejected(&[], dot("b", 4)), covered(4, 4), "at the discard");
+    assert_eq!(rejected(&[("a", t(7))], dot("a", 7)), covered(7, 7), "at the writer's own context");
     assert_eq!(
-        refused(&[("a", Timestamp::MAX)], dot("a", 8)),
+        rejected(&[("a", Timestamp::MAX)], dot("a", 8)),
         covered(8, u64::MAX),
         "a forged context"
     );
-    assert_eq!(refused(&[], dot("c", 0)), covered(0, 0), "the minimum timestamp");
+    assert_eq!(rejected(&[], dot("c", 0)), covered(0, 0), "the minimum timestamp");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn the_newest_value_is_the_last_by_time_then_actor() {
 }
 
 #[test]
-fn a_context_from_elsewhere_discards_what_has_not_arrived_yet() {
+fn a_context_supersedes_versions_that_arrive_later() {
     let mut late = Siblings::new();
     late.put(&Context::new(), dot("a", 1), "old").unwrap();
     let mut record = Siblings::new();
@@ -151,7 +151,7 @@ fn a_context_from_elsewhere_discards_what_has_not_arrived_yet() {
 /// first depends on the coordinator's actor id.
 #[test]
 fn a_restarted_coordinator_must_be_a_new_actor_or_its_lost_write_is_erased_unseen() {
-    let story = |actor_after_restart: &'static str| {
+    let scenario = |actor_after_restart: &'static str| {
         let mut own_disk = Siblings::new();
         own_disk.put(&Context::new(), dot("n", 1), "first").unwrap();
         let mut other = own_disk.clone();
@@ -166,12 +166,12 @@ fn a_restarted_coordinator_must_be_a_new_actor_or_its_lost_write_is_erased_unsee
         own_disk.merge(&other);
         alive(&own_disk).into_iter().collect::<BTreeSet<_>>()
     };
-    assert_eq!(story("n, second incarnation"), BTreeSet::from(["third", "unseen"]));
-    assert_eq!(story("n"), BTreeSet::from(["third"]), "this is the loss that the rule prevents");
+    assert_eq!(scenario("n, second incarnation"), BTreeSet::from(["third", "unseen"]));
+    assert_eq!(scenario("n"), BTreeSet::from(["third"]), "this is the loss that the rule prevents");
 }
 
 #[test]
-fn a_dot_is_covered_while_it_is_alive_and_when_it_is_gone() {
+fn live_and_superseded_dots_are_covered() {
     let mut record = Siblings::new();
     record.put(&Context::new(), dot("a", 5), "one").unwrap();
     record.put(&Context::from_iter([("b", t(3))]), dot("a", 7), "two").unwrap();
@@ -185,7 +185,7 @@ fn a_dot_is_covered_while_it_is_alive_and_when_it_is_gone() {
 /// A forged record with the maximum timestamp blocks no other actor, and a write that has read it
 /// replaces it.
 #[test]
-fn a_forged_maximal_time_wedges_nobody_but_the_actor_it_names() {
+fn a_forged_maximum_time_blocks_only_its_own_actor() {
     let mut record = Siblings::new();
     record.put(&Context::new(), dot("forged", u64::MAX), "forged").unwrap();
     record.put(&Context::new(), dot("a", 5), "blind").unwrap();
@@ -193,16 +193,16 @@ fn a_forged_maximal_time_wedges_nobody_but_the_actor_it_names() {
     let seen = record.context();
     record.put(&seen, dot("a", 6), "both seen").unwrap();
     assert_eq!(alive(&record), ["both seen"]);
-    let refused = record.put(&Context::new(), dot("forged", u64::MAX), "again");
+    let rejected = record.put(&Context::new(), dot("forged", u64::MAX), "again");
     assert_eq!(
-        refused,
+        rejected,
         Err(Error::DotCovered { time: Timestamp::MAX, covered: Timestamp::MAX }),
         "the forged actor gets a typed error"
     );
 }
 
 #[test]
-fn the_first_failed_conversion_is_the_answer() {
+fn try_map_returns_the_first_error() {
     let mut record = Siblings::new();
     record.put(&Context::new(), dot("a", 1), "7").unwrap();
     record.put(&Context::new(), dot("b", 1), "x").unwrap();

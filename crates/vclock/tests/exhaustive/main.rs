@@ -49,7 +49,7 @@ fn all_histories_of_seven_steps_agree_with_the_definition() {
 /// The exploration can fail: a replica that loses a write and reuses its actor breaks the prefix
 /// rule. Its next write makes contexts cover the lost one, which another replica still has.
 #[test]
-fn a_restarted_replica_that_reuses_its_actor_is_found_out() {
+fn a_restarted_replica_that_reuses_its_actor_is_detected() {
     let error = explore(World::new(false), 4)
         .expect_err("the lost write is covered by a context that has not seen it");
     assert!(error.contains("a context that is wrong about event 0"), "{error}");
@@ -58,8 +58,8 @@ fn a_restarted_replica_that_reuses_its_actor_is_found_out() {
 
 /// The full scenario of issue 679 of `riak_kv`: a write is lost although no client overwrote it.
 #[test]
-fn a_restarted_replica_that_reuses_its_actor_loses_a_write_that_nobody_saw() {
-    let story = |fresh_actors| {
+fn a_restarted_replica_that_reuses_its_actor_loses_an_unseen_write() {
+    let scenario = |fresh_actors| {
         let mut world = World::new(fresh_actors);
         for step in [
             Step::BlindPut { replica: 0 },
@@ -76,8 +76,8 @@ fn a_restarted_replica_that_reuses_its_actor_loses_a_write_that_nobody_saw() {
         }
         world.check()
     };
-    assert_eq!(story(true), Ok(()));
-    let error = story(false).expect_err("the loss");
+    assert_eq!(scenario(true), Ok(()));
+    let error = scenario(false).expect_err("the loss");
     // Event 0 is the lost write, event 1 the one after the restart, event 2 replaced event 1.
     assert_eq!(error, "replica 1 shows 0b100 and should show 0b101");
 }

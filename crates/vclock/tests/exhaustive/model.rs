@@ -7,7 +7,7 @@ use kvorum_vclock::{Causality, Context, Dot, Siblings, Timestamp};
 pub(crate) const REPLICAS: usize = 3;
 pub(crate) const CLIENTS: usize = 3;
 /// An upper bound on a replica's incarnations in one history.
-const TENURES: u64 = 8;
+const INCARNATIONS: u64 = 8;
 
 /// A set of events, by number.
 type Set = u64;
@@ -85,7 +85,7 @@ impl World {
     pub(crate) fn new(fresh_actors: bool) -> Self {
         let mut replicas: [Replica; REPLICAS] = Default::default();
         for (actor, replica) in (0..).zip(&mut replicas) {
-            replica.actor = actor * TENURES;
+            replica.actor = actor * INCARNATIONS;
         }
         Self { events: Vec::new(), replicas, clients: Default::default(), fresh_actors }
     }
@@ -247,11 +247,11 @@ impl<'a> Naming<'a> {
     }
 
     fn actor(&self, actor: u64) -> u8 {
-        (self.names[(actor / TENURES) as usize] * TENURES + actor % TENURES) as u8
+        (self.names[(actor / INCARNATIONS) as usize] * INCARNATIONS + actor % INCARNATIONS) as u8
     }
 
     fn set(&self, set: Set) -> u8 {
-        (0..).zip(&self.order).map(|(place, number)| ((set >> number & 1) as u8) << place).sum()
+        (0..).zip(&self.order).map(|(index, number)| ((set >> number & 1) as u8) << index).sum()
     }
 
     fn copy(&self, copy: &Copy, key: &mut Vec<u8>) {

@@ -56,7 +56,7 @@ fn bytes(message: &Packet) -> Vec<u8> {
 }
 
 #[test]
-fn the_bytes_of_a_message_are_these() {
+fn the_message_format_is_stable() {
     let digest = |id| [id, 2, 0xac, 2, 4];
     let expected = [
         &[1][..],                  // Ack
@@ -83,7 +83,7 @@ fn the_bytes_of_a_message_are_these() {
 }
 
 #[test]
-fn a_message_comes_back() {
+fn a_message_round_trips() {
     let message = message();
     assert_eq!(Packet::decode(&bytes(&message)), Ok(message.clone()));
     let mut other = message.clone();
@@ -96,7 +96,7 @@ fn a_message_comes_back() {
 }
 
 #[test]
-fn no_beginning_of_a_message_is_one_and_nothing_may_follow() {
+fn truncated_input_and_trailing_bytes_are_rejected() {
     let mut bytes = bytes(&message());
     for len in 0..bytes.len() {
         assert_eq!(Packet::decode(&bytes[..len]), Err(DecodeError::Truncated), "{len}");
@@ -106,7 +106,7 @@ fn no_beginning_of_a_message_is_one_and_nothing_may_follow() {
 }
 
 #[test]
-fn counts_are_not_believed() {
+fn forged_counts_are_rejected() {
     let mut message = message();
     (message.deltas, message.digests, message.range, message.wanted) =
         (vec![], vec![], None, vec![]);
@@ -124,7 +124,7 @@ fn counts_are_not_believed() {
 fn entries_lie_within_their_delta() {
     let forged = |slot: usize, version: u64, upto: u64| {
         let mut record = Record::new(Incarnation(2), String::from("h:1"));
-        record.place(slot, Slot { version, content: Content::Empty });
+        record.set_slot(slot, Slot { version, content: Content::Empty });
         record.version = upto;
         let mut message = message();
         let mut delta = delta(record, 3);
@@ -147,7 +147,7 @@ fn entries_lie_within_their_delta() {
 }
 
 #[test]
-fn a_delta_is_cut_in_the_order_of_versions() {
+fn a_delta_is_split_in_version_order() {
     let mut record = Record::new(Incarnation(1), String::from("h:1"));
     for slot in (0..20).rev() {
         record.put(slot, Content::Meta { key: "key".into(), value: vec![0; 50].into() });

@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::vec::Vec;
 
-use super::{Fate, World};
+use super::{Delivery, World};
 use crate::Kind;
 
 impl World {
@@ -31,12 +31,12 @@ impl World {
         self.dirty.extend(self.hints.take_dirty());
         let mut summaries = BTreeMap::new();
         for ((target, _, seq), row) in &self.rows {
-            let sums = summaries.entry(*target).or_insert((0, 0, 0, *seq));
-            *sums = (
-                sums.0 + 1,
-                sums.1 + u64::from(row.bytes),
-                sums.2 + u64::from(row.kind == Kind::Owed),
-                sums.3.min(*seq),
+            let totals = summaries.entry(*target).or_insert((0, 0, 0, *seq));
+            *totals = (
+                totals.0 + 1,
+                totals.1 + u64::from(row.bytes),
+                totals.2 + u64::from(row.kind == Kind::Owed),
+                totals.3.min(*seq),
             );
         }
         for (target, (count, bytes, owed, oldest)) in &summaries {
@@ -47,13 +47,13 @@ impl World {
                 .expect("the target has hints");
             assert_eq!(summary.count, *count, "hints for {target}");
             assert!(summary.oldest.is_some_and(|it| it <= *oldest), "{summary:?} has {oldest:?}");
-            if self.at_once {
+            if self.visible_immediately {
                 assert_eq!((summary.bytes, summary.owed), (*bytes, *owed), "hints for {target}");
             }
-            let going_on = self.reads.iter().any(|read| read.0 == *target)
-                || self.flights.keys().any(|place| place.0 == *target)
+            let makes_progress = self.reads.iter().any(|read| read.0 == *target)
+                || self.flights.keys().any(|hint_id| hint_id.0 == *target)
                 || self.hints.next_timeout().is_some();
-            assert!(going_on || !self.up.contains(target), "replay to {target} has stalled");
+            assert!(makes_progress || !self.up.contains(target), "replay to {target} has stalled");
         }
         assert_eq!(self.hints.len(), self.rows.len() as u64);
         self.check_kept();
@@ -64,18 +64,20 @@ impl World {
     pub(super) fn check_kept(&self) {
         let promised = |kind: Kind| {
             let of_kind = if kind == Kind::Owed { &self.owed } else { &self.spare };
-            of_kind.iter().map(move |(place, version)| (kind, *place, *version))
+            of_kind.iter().map(move |(hint_id, version)| (kind, *hint_id, *version))
         };
         let stored: BTreeMap<_, _> = self
             .rows
             .iter()
-            .map(|(place, row)| ((place.0, place.1, row.key), row.version))
+            .map(|(hint_id, row)| ((hint_id.0, hint_id.1, row.key), row.version))
             .collect();
-        for (kind, place, version) in promised(Kind::Owed).chain(promised(Kind::Spare)) {
-            let safe =
-                stored.get(&place).max(self.received.get(&place)).is_some_and(|it| *it >= version);
-            let dirty = kind == Kind::Spare && self.dirty.contains(&(place.0, place.1));
-            assert!(safe || dirty, "version {version} of {place:?} is lost ({kind:?})");
+        for (kind, hint_id, version) in promised(Kind::Owed).chain(promised(Kind::Spare)) {
+            let safe = stored
+                .get(&hint_id)
+                .max(self.received.get(&hint_id))
+                .is_some_and(|it| *it >= version);
+            let dirty = kind == Kind::Spare && self.dirty.contains(&(hint_id.0, hint_id.1));
+            assert!(safe || dirty, "version {version} of {hint_id:?} is lost ({kind:?})");
         }
     }
 
@@ -92,8 +94,8 @@ impl World {
                 while !self.reads.is_empty() {
                     self.page(0, false);
                 }
-                for place in self.flights.keys().copied().collect::<Vec<_>>() {
-                    self.arrive(place, Fate::Arrives);
+                for hint_id in self.flights.keys().copied().collect::<Vec<_>>() {
+                    self.arrive(hint_id, Delivery::Arrives);
                 }
                 self.flush(usize::MAX);
             }

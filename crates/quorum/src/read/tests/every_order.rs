@@ -22,15 +22,15 @@ impl Walk<'_> {
         let facts = Facts::after(&self.case, history, None);
         self.check_view(read, &facts);
         if !facts.done.is_empty() {
-            return self.check_silence(read);
+            return self.check_ended(read);
         }
         self.check_time(read, history);
         let replicas = facts.open().into_iter();
         let replicas =
             replicas.flat_map(|replica| [Input::Answer { replica }, Input::Error { replica }]);
-        let stand_in =
+        let fallback =
             |&replica: &usize| [Input::StoodIn { replica }, Input::NoStandIn { replica }];
-        for input in replicas.chain(facts.pending.iter().flat_map(stand_in)) {
+        for input in replicas.chain(facts.pending.iter().flat_map(fallback)) {
             let (mut after, mut effects) = (read.clone(), Vec::new());
             after.handle(START, input, &mut effects);
             judge(&self.case, history, &Call::Heard(Some(input)), &effects);
@@ -87,11 +87,11 @@ impl Walk<'_> {
         assert_eq!(effects, [], "no timer is due yet");
         late.handle_timeout(DEADLINE, &mut HedgeBudget::default(), &mut effects);
         judge(&self.case, history, &Call::Over, &effects);
-        self.check_silence(&late);
+        self.check_ended(&late);
     }
 
     /// After the end, no effects are emitted and only the tallies change.
-    fn check_silence(&self, read: &Read) {
+    fn check_ended(&self, read: &Read) {
         let (mut late, mut effects) = (read.clone(), Vec::new());
         assert_eq!(late.next_timeout(), None);
         for replica in 0..self.case.n {
@@ -129,21 +129,21 @@ fn walk_all(n: usize, stand_ins: usize, hedges: usize, most_down: usize) -> u64 
 }
 
 #[test]
-fn every_order_of_answers_and_errors_of_up_to_five_replicas_is_judged_right() {
+fn every_order_of_responses_and_errors_of_up_to_five_replicas_matches_the_oracle() {
     let steps: u64 = (1..=5).map(|n| walk_all(n, 0, 0, n)).sum();
     std::eprintln!("{steps} states");
     assert!(steps > 20_000, "only {steps} states were visited");
 }
 
 #[test]
-fn every_order_of_answers_errors_and_hedges_is_judged_right() {
+fn every_order_of_responses_errors_and_hedges_matches_the_oracle() {
     let steps: u64 = (1..=5).map(|n| walk_all(n, 0, n, 0)).sum::<u64>() + walk_all(4, 0, 4, 4);
     std::eprintln!("{steps} states");
     assert!(steps > 2_000, "only {steps} states were visited");
 }
 
 #[test]
-fn every_order_with_stand_ins_and_their_failures_is_judged_right() {
+fn every_order_with_fallbacks_and_their_failures_matches_the_oracle() {
     let steps: u64 =
         (1..=4).flat_map(|n| (1..=2).map(move |stand_ins| walk_all(n, stand_ins, 0, n))).sum();
     std::eprintln!("{steps} states");
@@ -151,7 +151,7 @@ fn every_order_with_stand_ins_and_their_failures_is_judged_right() {
 }
 
 #[test]
-fn every_order_with_stand_ins_and_hedges_is_judged_right() {
+fn every_order_with_fallbacks_and_hedges_matches_the_oracle() {
     let steps: u64 =
         (1..=3).flat_map(|n| (1..=2).map(move |stand_ins| walk_all(n, stand_ins, 3, n))).sum();
     std::eprintln!("{steps} states");
@@ -159,7 +159,7 @@ fn every_order_with_stand_ins_and_hedges_is_judged_right() {
 }
 
 #[test]
-fn a_quorum_in_each_centre_and_two_layouts_are_judged_right() {
+fn each_quorum_and_joint_quorums_match_the_oracle() {
     let each: Sets = [([0, 1, 2].into(), 2), ([3, 4].into(), 2)].into();
     let layouts: Sets = [([0, 1, 2].into(), 2), ([2, 3, 4].into(), 2)].into();
     for sets in [&each, &layouts] {
@@ -177,7 +177,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn every_order_with_more_stand_ins_and_hedges_is_judged_right() {
+    fn every_order_with_more_fallbacks_and_hedges_matches_the_oracle() {
         let steps: u64 = (1..=3).map(|n| walk_all(n, 3, 4, n)).sum();
         std::eprintln!("{steps} states");
         assert!(steps > 100_000, "only {steps} states were visited");

@@ -33,9 +33,9 @@ pub(super) fn stand_ins(effects: &[Effect]) -> Vec<usize> {
 }
 
 /// Sorts slots by preference: first those that are not down, each group in position order.
-fn preferred(case: &Case<'_>, places: &[usize]) -> Vec<usize> {
-    let up = without(places, &[case.down]);
-    all(&[&up, &without(places, &[&up])])
+fn preferred(case: &Case<'_>, slots: &[usize]) -> Vec<usize> {
+    let up = without(slots, &[case.down]);
+    all(&[&up, &without(slots, &[&up])])
 }
 
 pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[Effect]) {
@@ -55,7 +55,7 @@ pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[E
     let left = case.stand_ins - facts.covered.len();
     let unsettled = without(&(0..case.n).collect::<Vec<_>>(), &[&facts.answered, &facts.erred]);
     let coming = all(&[&has, &facts.pending]);
-    let hopeful = all(&[&coming, &without(&unsettled, &[case.down])]);
+    let viable = all(&[&coming, &without(&unsettled, &[case.down])]);
     let every = all(&[&coming, &unsettled]);
     let failed = without(&facts.erred, &[&facts.covered]);
     let greedy = case.sets.len() > 2;
@@ -73,21 +73,21 @@ pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[E
     match call {
         Call::Late(awaited) => {
             let late: Vec<usize> =
-                facts.open().into_iter().filter(|place| awaited.contains(place)).collect();
-            judge_late(case, &facts, &hopeful, &late, &missing, left, effects);
+                facts.open().into_iter().filter(|slot| awaited.contains(slot)).collect();
+            judge_late(case, &facts, &viable, &late, &missing, left, effects);
             return;
         }
-        _ => judge_covered(case, &hopeful, &every, &missing, left, &covered),
+        _ => judge_covered(case, &viable, &every, &missing, left, &covered),
     }
 
     // Every contacted replica is useful, and a down replica is contacted only as a last resort.
-    let hopeful = all(&[&hopeful, &covered]);
+    let viable = all(&[&viable, &covered]);
     let taken = all(&[&facts.sent, &coming, &covered]);
     let candidates = without(&unsettled, &[&taken]);
     for &replica in &sent {
         assert!(candidates.contains(&replica), "{}", context());
         assert!(
-            may_ask(case, &has, &hopeful, replica),
+            may_ask(case, &has, &viable, replica),
             "{replica} was contacted needlessly, {}",
             context()
         );
@@ -111,15 +111,15 @@ pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[E
         context()
     );
     if let [(members, need)] = &case.sets[..] {
-        let lacking =
-            need.saturating_sub(members.iter().filter(|place| in_flight.contains(place)).count());
+        let shortfall =
+            need.saturating_sub(members.iter().filter(|slot| in_flight.contains(slot)).count());
         let lost = lost
             && covered.is_empty()
             && matches!(input, Some(Input::Error { replica }) if members.contains(&replica));
-        let want = lacking.max(usize::from(lost));
+        let want = shortfall.max(usize::from(lost));
         let usable: Vec<usize> = candidates
             .into_iter()
-            .filter(|&replica| may_ask(case, &has, &hopeful, replica))
+            .filter(|&replica| may_ask(case, &has, &viable, replica))
             .collect();
         let order = preferred(case, &usable);
         assert_eq!(sent, order[..want.min(order.len())], "{}", context());
@@ -128,10 +128,10 @@ pub(super) fn judge(case: &Case<'_>, history: &[Step], call: &Call, effects: &[E
 
 /// Whether an unmet set contains the replica and, if it is down, cannot be met without down
 /// replicas.
-fn may_ask(case: &Case<'_>, has: &[usize], hopeful: &[usize], replica: usize) -> bool {
+fn may_ask(case: &Case<'_>, has: &[usize], viable: &[usize], replica: usize) -> bool {
     case.sets.iter().any(|set| {
         let alone = [set.clone()].into();
-        let last_resort = !enough(&alone, hopeful);
+        let last_resort = !enough(&alone, viable);
         set.0.contains(&replica)
             && !enough(&alone, has)
             && (!case.down.contains(&replica) || last_resort)
@@ -141,30 +141,30 @@ fn may_ask(case: &Case<'_>, has: &[usize], hopeful: &[usize], replica: usize) ->
 /// Fallbacks are requested only when the replicas are not enough, and then as few as possible.
 fn judge_covered(
     case: &Case<'_>,
-    hopeful: &[usize],
+    viable: &[usize],
     every: &[usize],
     missing: &[usize],
     left: usize,
     covered: &[usize],
 ) {
-    let context = || std::format!("{case:?}: {covered:?} of {missing:?}, hoping for {hopeful:?}");
+    let context = || std::format!("{case:?}: {covered:?} of {missing:?}, hoping for {viable:?}");
     assert!(
-        covered.len() <= left && covered.iter().all(|place| missing.contains(place)),
+        covered.len() <= left && covered.iter().all(|slot| missing.contains(slot)),
         "{}",
         context()
     );
     let greedy = case.sets.len() > 2;
-    match fewest(case.sets, hopeful, missing, left) {
+    match fewest(case.sets, viable, missing, left) {
         Some(0) => assert_eq!(covered, [], "{}", context()),
         Some(needed) if !greedy => {
             assert_eq!(covered.len(), needed, "{}", context());
-            assert!(enough(case.sets, &all(&[hopeful, covered])), "{}", context());
+            assert!(enough(case.sets, &all(&[viable, covered])), "{}", context());
         }
         Some(needed) => assert!(covered.len() >= needed.min(left), "{}", context()),
         None => {
             assert!(enough(case.sets, &all(&[every, covered])), "{}", context());
             if let [(members, _)] = &case.sets[..] {
-                let useful = missing.iter().filter(|place| members.contains(place)).count();
+                let useful = missing.iter().filter(|slot| members.contains(slot)).count();
                 assert_eq!(
                     covered.len(),
                     left.min(useful),
@@ -180,7 +180,7 @@ fn judge_covered(
 fn judge_late(
     case: &Case<'_>,
     facts: &Facts,
-    hopeful: &[usize],
+    viable: &[usize],
     late: &[usize],
     missing: &[usize],
     left: usize,
@@ -192,7 +192,7 @@ fn judge_late(
     let gone = all(&[&facts.answered, &facts.erred, &facts.sent, &facts.stood_in, &facts.pending]);
     let unasked: Vec<usize> = without(&(0..case.n).collect::<Vec<_>>(), &[&gone])
         .into_iter()
-        .filter(|&replica| may_ask(case, &has, hopeful, replica))
+        .filter(|&replica| may_ask(case, &has, viable, replica))
         .collect();
     if let Some(&replica) = preferred(case, &unasked).first() {
         return assert_eq!(effects, [Effect::Send { replica }], "{}", context());
@@ -202,15 +202,14 @@ fn judge_late(
         .sets
         .iter()
         .filter(|set| {
-            !enough(&[(*set).clone()].into(), &has)
-                && set.0.iter().any(|place| late.contains(place))
+            !enough(&[(*set).clone()].into(), &has) && set.0.iter().any(|slot| late.contains(slot))
         })
         .collect();
-    let useful = |places: &[usize]| -> Vec<usize> {
-        let free = without(places, &[&facts.covered, &has]);
-        free.into_iter().filter(|place| waiting.iter().any(|set| set.0.contains(place))).collect()
+    let useful = |slots: &[usize]| -> Vec<usize> {
+        let free = without(slots, &[&facts.covered, &has]);
+        free.into_iter().filter(|slot| waiting.iter().any(|set| set.0.contains(slot))).collect()
     };
     let (first, then) = (useful(&without(missing, &[&facts.open()])), useful(late));
-    let place = first.first().or(then.first()).filter(|_| left > 0);
-    assert_eq!(stand_ins(effects).first(), place, "{}", context());
+    let slot = first.first().or(then.first()).filter(|_| left > 0);
+    assert_eq!(stand_ins(effects).first(), slot, "{}", context());
 }

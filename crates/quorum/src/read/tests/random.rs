@@ -9,16 +9,16 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(2000))]
 
     #[test]
-    fn whatever_happens_a_read_is_judged_right(
+    fn random_reads_match_the_oracle(
         sets in oracle::any_sets(6, 3),
         down in oracle::some_of(6, 0..=6),
-        stand_ins_left in 0usize..=3,
+        fallbacks_left in 0usize..=3,
         events in proptest::collection::vec(
             proptest::option::weighted(0.75, oracle::any_input(6)),
             0..=24,
         ),
     ) {
-        let case = Case { sets: &sets, n: 6, down: &down, stand_ins: stand_ins_left };
+        let case = Case { sets: &sets, n: 6, down: &down, stand_ins: fallbacks_left };
         let (mut read, effects) = start(&case, Some(EACH));
         judge(&case, &[], &Call::Heard(None), &effects);
         let mut history: Vec<Step> = vec![(None, effects)];
@@ -41,7 +41,7 @@ proptest! {
         let all: Vec<Effect> = history.into_iter().flat_map(|(_, effects)| effects).collect();
         prop_assert_eq!(set(&sends(&all)), read.asked());
         prop_assert_eq!(read.asked().len(), sends(&all).len());
-        prop_assert!(stand_ins(&all).len() <= stand_ins_left);
+        prop_assert!(stand_ins(&all).len() <= fallbacks_left);
         let ends = all.iter().filter(|effect| matches!(effect, Effect::Done(_))).count();
         prop_assert_eq!(ends, usize::from(read.outcome().is_some()));
         prop_assert!(ends == 0 || matches!(all.last(), Some(Effect::Done(_))));

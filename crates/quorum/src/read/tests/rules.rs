@@ -20,7 +20,7 @@ fn a_read_asks_the_first_replicas_only() {
 }
 
 #[test]
-fn a_quorum_in_each_centre_asks_a_majority_of_each() {
+fn each_quorum_asks_a_majority_of_each_data_centre() {
     let each = Requirement::resolve(Level::EachQuorum, &[0, 1, 0, 1, 0, 1], 0).unwrap();
     let (mut read, mut effects) = start_of(each, 6, &[], Some(EACH));
     assert_eq!(effects, sends([0, 2, 1, 3]));
@@ -43,7 +43,7 @@ fn a_quorum_in_each_centre_asks_a_majority_of_each() {
 }
 
 #[test]
-fn a_local_quorum_never_asks_another_centre() {
+fn a_local_quorum_never_asks_another_data_centre() {
     let local = Requirement::resolve(Level::LocalQuorum, &[1, 0, 1, 0, 0], 0).unwrap();
     let (mut read, mut effects) = start_of(local, 5, &[], Some(EACH));
     assert_eq!(effects, sends([1, 3]));
@@ -122,7 +122,7 @@ fn a_hedge_wait_of_zero_asks_one_more_at_every_timeout_and_then_stops() {
 }
 
 #[test]
-fn a_hedge_wait_past_all_time_never_comes() {
+fn a_maximum_hedge_delay_never_fires() {
     let (read, _) = start_of(
         requirement(&of_first(3, 1)),
         3,
@@ -200,7 +200,7 @@ fn a_requirement_on_replicas_outside_the_operation_is_impossible() {
 }
 
 #[test]
-fn an_error_at_the_deadline_ends_the_read_and_asks_nobody() {
+fn an_error_at_the_deadline_ends_the_read_without_a_retry() {
     let (mut read, mut effects) = start_of(requirement(&of_first(3, 1)), 3, &[], None);
     effects.clear();
     read.handle(DEADLINE, Input::Error { replica: 0 }, &mut effects);
@@ -208,7 +208,7 @@ fn an_error_at_the_deadline_ends_the_read_and_asks_nobody() {
 }
 
 #[test]
-fn an_answer_after_an_error_counts_and_an_error_after_an_answer_does_not() {
+fn a_success_overrides_an_error_in_either_order() {
     let (mut read, mut effects) = start_of(requirement(&of_first(3, 2)), 3, &[], None);
     effects.clear();
     read.handle(START, Input::Error { replica: 0 }, &mut effects);
@@ -224,7 +224,7 @@ fn an_answer_after_an_error_counts_and_an_error_after_an_answer_does_not() {
 }
 
 #[test]
-fn an_unasked_replica_that_fails_is_skipped_and_one_that_answers_counts() {
+fn unsolicited_errors_and_responses_count() {
     let (mut read, mut effects) = start_of(requirement(&of_first(4, 1)), 4, &[], None);
     read.handle(START, Input::Error { replica: 1 }, &mut effects);
     assert_eq!(effects, sends([0]));

@@ -41,12 +41,12 @@ impl Bench {
     }
 }
 
-fn covers(places: impl IntoIterator<Item = usize>) -> Vec<Effect> {
-    places.into_iter().map(|replica| Effect::StandIn { replica }).collect()
+fn covers(slots: impl IntoIterator<Item = usize>) -> Vec<Effect> {
+    slots.into_iter().map(|replica| Effect::StandIn { replica }).collect()
 }
 
 #[test]
-fn stand_ins_wait_until_the_replicas_that_are_up_are_not_enough() {
+fn fallbacks_wait_until_the_replicas_that_are_up_are_not_enough() {
     let mut bench = Bench::new(2, 4, &[1], 2, None);
     assert_eq!(bench.started, sends([0, 2]));
     assert_eq!(bench.error(0), sends([3]));
@@ -60,13 +60,13 @@ fn stand_ins_wait_until_the_replicas_that_are_up_are_not_enough() {
 }
 
 #[test]
-fn places_that_are_down_from_the_start_are_covered_at_the_start() {
+fn down_replicas_get_fallbacks_at_the_start() {
     let bench = Bench::new(3, 4, &[0, 1, 3], 3, None);
     assert_eq!(bench.started, [covers([0, 1]), sends([2])].concat());
 }
 
 #[test]
-fn replicas_that_are_down_are_asked_when_the_stand_ins_are_not_enough() {
+fn replicas_that_are_down_are_asked_when_the_fallbacks_are_not_enough() {
     let mut bench = Bench::new(3, 4, &[0, 1, 3], 1, None);
     assert_eq!(bench.started, [covers([0]), sends([2, 1])].concat());
     // When the fallback fails, the down replica itself is tried, and then the last down replica.
@@ -76,7 +76,7 @@ fn replicas_that_are_down_are_asked_when_the_stand_ins_are_not_enough() {
 }
 
 #[test]
-fn a_failed_place_is_covered_before_one_that_is_down_and_can_still_be_asked() {
+fn a_failed_replica_gets_a_fallback_before_a_down_one() {
     let mut bench = Bench::new(3, 3, &[0], 1, None);
     assert_eq!(bench.started, [covers([0]), sends([1, 2])].concat());
     assert_eq!(bench.hear(Input::NoStandIn { replica: 0 }), sends([0]));
@@ -87,7 +87,7 @@ fn a_failed_place_is_covered_before_one_that_is_down_and_can_still_be_asked() {
 }
 
 #[test]
-fn the_last_stand_in_goes_where_nobody_can_be_asked_instead() {
+fn the_last_fallback_goes_to_the_set_without_alternatives() {
     // Both sets lose slot 0 permanently. One has a down replica to try, the other only a failed
     // one.
     let sets: Sets = vec![(vec![0, 1, 2], 2), (vec![0, 3, 4], 2)];
@@ -102,7 +102,7 @@ fn the_last_stand_in_goes_where_nobody_can_be_asked_instead() {
 }
 
 #[test]
-fn the_replica_itself_may_answer_while_its_stand_in_is_asked() {
+fn a_replica_may_respond_while_its_fallback_is_pending() {
     let mut bench = Bench::new(2, 2, &[0], 1, None);
     assert_eq!(bench.started, [covers([0]), sends([1])].concat());
     assert_eq!(bench.answer(0), []);
@@ -111,7 +111,7 @@ fn the_replica_itself_may_answer_while_its_stand_in_is_asked() {
 }
 
 #[test]
-fn a_silent_replica_is_covered_only_when_it_is_late_and_nobody_else_is_left() {
+fn a_late_replica_gets_a_fallback_only_when_no_replica_is_left() {
     let mut bench = Bench::new(1, 3, &[2], 1, Some(EARLY_THEN_LATE));
     assert_eq!(bench.started, sends([0]));
     assert_eq!(bench.wake(), (10 * MS, sends([1])));
@@ -129,7 +129,7 @@ fn a_silent_replica_is_covered_only_when_it_is_late_and_nobody_else_is_left() {
 }
 
 #[test]
-fn a_replacement_is_given_its_own_time_before_it_is_covered() {
+fn a_replacement_gets_a_full_interval_before_a_fallback() {
     let mut bench = Bench::new(2, 3, &[], 1, Some(EARLY_THEN_LATE));
     bench.answer(0);
     assert_eq!(bench.error(1), sends([2]));
@@ -149,7 +149,7 @@ fn an_early_hedge_is_paid_for_and_a_late_one_is_free() {
 }
 
 #[test]
-fn an_early_hedge_the_budget_refuses_waits_until_it_is_late() {
+fn a_denied_early_hedge_waits_for_the_late_timer() {
     let mut bench = Bench::new(1, 3, &[], 0, Some(EARLY_THEN_LATE));
     assert!(bench.budget.take());
     assert_eq!(bench.wake(), (10 * MS, vec![]));
@@ -167,7 +167,7 @@ fn a_late_wait_shorter_than_the_early_one_leaves_no_early_hedge() {
 }
 
 #[test]
-fn a_caller_that_comes_when_it_is_late_already_pays_nothing() {
+fn an_overdue_timeout_hedges_without_charge() {
     let (mut bench, mut out) = (Bench::new(1, 3, &[], 0, Some(EARLY_THEN_LATE)), Vec::new());
     bench.read.handle_timeout(START + 50 * MS, &mut bench.budget, &mut out);
     assert_eq!(out, sends([1]));
@@ -180,7 +180,7 @@ fn a_caller_that_comes_when_it_is_late_already_pays_nothing() {
 }
 
 #[test]
-fn an_early_hedge_without_anybody_to_ask_does_not_touch_the_budget() {
+fn an_early_hedge_without_a_candidate_is_not_charged() {
     let mut bench = Bench::new(2, 2, &[], 0, Some(EARLY_THEN_LATE));
     assert_eq!(bench.read.next_timeout(), Some(DEADLINE));
     bench.read.handle_timeout(START + HEDGE, &mut bench.budget, &mut Vec::new());
@@ -195,7 +195,7 @@ fn a_replica_asked_for_a_failure_is_no_hedge() {
 }
 
 #[test]
-fn a_down_replica_outside_the_operation_is_never_covered() {
+fn a_down_replica_outside_the_operation_gets_no_fallback() {
     // The requirement names replica 2, which is not part of this operation.
     let sets = of_first(3, 1);
     let replicas = ReplicaSet::first(2);

@@ -1,6 +1,6 @@
 //! Checks every step of every event order of small writes against the oracle.
 
-use super::judge::{Hour, judge, judge_start};
+use super::judge::{Phase, judge, judge_start};
 use super::*;
 use crate::oracle::{Case, Facts, Step, of_first, subsets};
 use std::vec::Vec;
@@ -21,38 +21,38 @@ impl Walk<'_> {
         let (write, effects) = start(&self.case);
         judge_start(&self.case, &effects);
         assert_eq!(write.is_unsent(), effects.len() == 1 && matches!(effects[0], Effect::Done(_)));
-        self.step(&write, &mut [(None, effects)].into(), Hour::Early, events);
+        self.step(&write, &mut [(None, effects)].into(), Phase::Early, events);
     }
 
-    fn step(&mut self, write: &Write, history: &mut Vec<Step>, hour: Hour, left: usize) {
+    fn step(&mut self, write: &Write, history: &mut Vec<Step>, phase: Phase, left: usize) {
         self.steps += 1;
         let facts = Facts::after(&self.case, history, None);
         self.check_view(write, &facts);
-        self.check_time(write, history, hour, &facts);
+        self.check_time(write, history, phase, &facts);
         if left == 0 {
             return;
         }
-        if self.covering && hour == Hour::Early && write.outcome().is_none() {
+        if self.covering && phase == Phase::Early && write.outcome().is_none() {
             let due = write.next_timeout().unwrap();
             let (mut after, mut effects) = (write.clone(), Vec::new());
             after.handle_timeout(COVER, &mut effects);
-            judge(&self.case, history, None, Hour::Covering, &effects);
+            judge(&self.case, history, None, Phase::Covering, &effects);
             assert_eq!(
                 due == COVER,
                 !effects.is_empty(),
                 "spurious or missing timeout: {history:?}"
             );
             history.push((None, effects));
-            self.step(&after, history, Hour::Covering, left);
+            self.step(&after, history, Phase::Covering, left);
             history.pop();
         }
-        let now = if hour == Hour::Early { EARLY } else { COVER };
+        let now = if phase == Phase::Early { EARLY } else { COVER };
         for input in (self.next)(&self.case, &facts) {
             let (mut after, mut effects) = (write.clone(), Vec::new());
             after.handle(now, input, &mut effects);
-            judge(&self.case, history, Some(input), hour, &effects);
+            judge(&self.case, history, Some(input), phase, &effects);
             history.push((Some(input), effects));
-            self.step(&after, history, hour, left - 1);
+            self.step(&after, history, phase, left - 1);
             history.pop();
         }
     }
@@ -70,20 +70,20 @@ impl Walk<'_> {
         let cared_for = oracle::all(&[&facts.answered, &facts.stood_in, &facts.hinted]);
         let unsent = facts.sent.is_empty() && facts.covered.is_empty();
         let settled = !facts.done.is_empty()
-            && (unsent || (0..self.case.n).all(|place| cared_for.contains(&place)));
+            && (unsent || (0..self.case.n).all(|slot| cared_for.contains(&slot)));
         assert_eq!((write.is_settled(), write.is_unsent()), (settled, unsent));
     }
 
     /// Checks the timers: no early effects, a timeout at the deadline, and hints when the write
     /// settles.
-    fn check_time(&self, write: &Write, history: &[Step], hour: Hour, facts: &Facts) {
+    fn check_time(&self, write: &Write, history: &[Step], phase: Phase, facts: &Facts) {
         let (mut late, mut effects) = (write.clone(), Vec::new());
-        late.handle_timeout(if hour == Hour::Early { EARLY } else { COVER }, &mut effects);
+        late.handle_timeout(if phase == Phase::Early { EARLY } else { COVER }, &mut effects);
         assert_eq!(effects, [], "no timer is due yet, {history:?}");
         let due = if facts.done.is_empty() { DEADLINE } else { COVER + SETTLE };
         if write.next_timeout().is_some() {
             late.handle_timeout(due, &mut effects);
-            judge(&self.case, history, None, Hour::Over, &effects);
+            judge(&self.case, history, None, Phase::Over, &effects);
         }
         assert!(late.is_settled() && late.next_timeout().is_none(), "{history:?}");
         effects.clear();
@@ -103,8 +103,8 @@ fn once(_: &Case<'_>, facts: &Facts) -> Vec<Input> {
         .open()
         .into_iter()
         .flat_map(|replica| [Input::Answer { replica }, Input::Error { replica }]);
-    let stand_in = |&replica: &usize| [Input::StoodIn { replica }, Input::NoStandIn { replica }];
-    replicas.chain(facts.pending.iter().flat_map(stand_in)).collect()
+    let fallback = |&replica: &usize| [Input::StoodIn { replica }, Input::NoStandIn { replica }];
+    replicas.chain(facts.pending.iter().flat_map(fallback)).collect()
 }
 
 /// Any input, including duplicates and contradictions.
@@ -130,14 +130,14 @@ fn walk_all(n: usize, stand_ins: usize, next: Next, covering: bool, events: usiz
 }
 
 #[test]
-fn every_order_of_answers_and_errors_of_up_to_five_replicas_is_judged_right() {
+fn every_order_of_responses_and_errors_of_up_to_five_replicas_matches_the_oracle() {
     let steps: u64 = (1..=5).map(|n| walk_all(n, 0, once, false, usize::MAX)).sum();
     std::eprintln!("{steps} states");
     assert!(steps > 50_000, "only {steps} states were visited");
 }
 
 #[test]
-fn every_order_with_stand_ins_and_their_failures_is_judged_right() {
+fn every_order_with_fallbacks_and_their_failures_matches_the_oracle() {
     let mut steps = 0;
     for n in 1..=3 {
         for stand_ins in 0..=3 {
@@ -149,14 +149,14 @@ fn every_order_with_stand_ins_and_their_failures_is_judged_right() {
 }
 
 #[test]
-fn every_order_of_four_replicas_with_stand_ins_is_judged_right() {
+fn every_order_of_four_replicas_with_fallbacks_matches_the_oracle() {
     let steps: u64 = (1..=2).map(|stand_ins| walk_all(4, stand_ins, once, false, usize::MAX)).sum();
     std::eprintln!("{steps} states");
     assert!(steps > 50_000, "only {steps} states were visited");
 }
 
 #[test]
-fn repeated_and_contradicting_inputs_are_judged_right() {
+fn repeated_and_contradicting_inputs_match_the_oracle() {
     let mut steps = 0;
     for n in 1..=3 {
         for stand_ins in 0..=2 {
@@ -168,7 +168,7 @@ fn repeated_and_contradicting_inputs_are_judged_right() {
 }
 
 #[test]
-fn a_quorum_in_each_centre_and_two_layouts_are_judged_right() {
+fn each_quorum_and_joint_quorums_match_the_oracle() {
     let each: Sets = [([0, 1, 2].into(), 2), ([3, 4].into(), 2)].into();
     let layouts: Sets = [([0, 1, 2].into(), 2), ([2, 3, 4].into(), 2)].into();
     for sets in [&each, &layouts] {
@@ -187,7 +187,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn every_order_of_four_replicas_with_stand_ins_and_silence_is_judged_right() {
+    fn every_order_of_four_replicas_with_fallbacks_and_timeouts_matches_the_oracle() {
         let steps: u64 =
             (1..=2).map(|stand_ins| walk_all(4, stand_ins, once, true, usize::MAX)).sum();
         std::eprintln!("{steps} states");

@@ -9,7 +9,7 @@ use std::vec::Vec;
 
 /// The timer phase at a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Hour {
+pub(super) enum Phase {
     /// Before `cover_after`.
     Early,
     /// `cover_after` has passed.
@@ -18,19 +18,19 @@ pub(super) enum Hour {
     Over,
 }
 
-fn places(effects: &[Effect], which: fn(&Effect) -> Option<usize>) -> Vec<usize> {
+fn slots(effects: &[Effect], which: fn(&Effect) -> Option<usize>) -> Vec<usize> {
     effects.iter().filter_map(which).collect()
 }
 
 pub(super) fn stand_ins(effects: &[Effect]) -> Vec<usize> {
-    places(
+    slots(
         effects,
         |effect| if let Effect::StandIn { replica } = effect { Some(*replica) } else { None },
     )
 }
 
 fn sends(effects: &[Effect]) -> Vec<usize> {
-    places(
+    slots(
         effects,
         |effect| if let Effect::Send { replica } = effect { Some(*replica) } else { None },
     )
@@ -54,7 +54,7 @@ pub(super) fn judge_start(case: &Case<'_>, effects: &[Effect]) {
     if let [(members, _)] = &case.sets[..] {
         assert_eq!(covered, within(case.down, members)[..needed], "the lowest ones, {case:?}");
     }
-    judge_stand_ins(case, &up, case.down, &covered, case.stand_ins);
+    judge_fallbacks(case, &up, case.down, &covered, case.stand_ins);
     let expected = (up.into_iter().map(|replica| Effect::Send { replica }))
         .chain(covered.iter().map(|&replica| Effect::StandIn { replica }))
         .chain(without(case.down, &[&covered]).into_iter().map(|replica| Effect::Hint { replica }));
@@ -66,12 +66,12 @@ pub(super) fn judge(
     case: &Case<'_>,
     history: &[Step],
     input: Option<Input>,
-    hour: Hour,
+    phase: Phase,
     effects: &[Effect],
 ) {
     let facts = Facts::after(case, history, input);
     let context =
-        || std::format!("{case:?}, after {history:?}, at {input:?}, {hour:?}: {effects:?}");
+        || std::format!("{case:?}, after {history:?}, at {input:?}, {phase:?}: {effects:?}");
     assert_eq!(sends(effects), [], "everything was sent at the start, {}", context());
     assert!(facts.done.len() <= 1, "{}", context());
 
@@ -79,9 +79,9 @@ pub(super) fn judge(
     let has = all(&[&facts.answered, &facts.stood_in]);
     let (outcome, covered) = match facts.done.first() {
         Some(outcome) => (Some(*outcome), Vec::new()),
-        None if hour == Hour::Over => (Some(Outcome::TimedOut), Vec::new()),
+        None if phase == Phase::Over => (Some(Outcome::TimedOut), Vec::new()),
         None if enough(case.sets, &has) => (Some(Outcome::Reached), Vec::new()),
-        None => judge_covering(case, &facts, &failed, hour, effects),
+        None => judge_covering(case, &facts, &failed, phase, effects),
     };
     let ended = facts.done.is_empty().then_some(outcome).flatten();
 
@@ -91,11 +91,11 @@ pub(super) fn judge(
         // A write that succeeds in this step settles later; one that succeeded earlier may settle
         // now.
         None => failed,
-        Some(Outcome::Reached) if hour != Hour::Over || ended.is_some() => failed,
+        Some(Outcome::Reached) if phase != Phase::Over || ended.is_some() => failed,
         Some(_) => (0..case.n).collect(),
     };
     let waits = outcome.is_none()
-        || (outcome == Some(Outcome::Reached) && (hour != Hour::Over || ended.is_some()));
+        || (outcome == Some(Outcome::Reached) && (phase != Phase::Over || ended.is_some()));
     let hinted =
         missing.iter().copied().filter(|p| given_up.contains(p) && !(waits && pending.contains(p)));
 
@@ -114,7 +114,7 @@ fn judge_covering(
     case: &Case<'_>,
     facts: &Facts,
     failed: &[usize],
-    hour: Hour,
+    phase: Phase,
     effects: &[Effect],
 ) -> (Option<Outcome>, Vec<usize>) {
     let (left, greedy) = (case.stand_ins - facts.covered.len(), case.sets.len() > 2);
@@ -128,59 +128,59 @@ fn judge_covering(
     }
     let Some(needed) = needed else { return (Some(Outcome::Impossible), Vec::new()) };
 
-    let dead: Vec<usize> = covered.iter().copied().filter(|place| failed.contains(place)).collect();
-    let silent = without(&covered, &[&dead]);
+    let dead: Vec<usize> = covered.iter().copied().filter(|slot| failed.contains(slot)).collect();
+    let unresponsive = without(&covered, &[&dead]);
     assert!(
         if greedy { dead.len() >= needed } else { dead.len() == needed },
         "{case:?} {facts:?}: {effects:?}"
     );
-    judge_stand_ins(case, &all(&[&certain, &open]), &candidates, &dead, left);
+    judge_fallbacks(case, &all(&[&certain, &open]), &candidates, &dead, left);
     if let [(members, need)] = &case.sets[..] {
         // Replicas without a hint come first, then the lowest position.
         let fresh = without(&candidates, &[&facts.hinted]);
         let order = within(&all(&[&fresh, &without(&candidates, &[&fresh])]), members);
-        assert!(dead.iter().all(|place| order[..needed].contains(place)), "{dead:?} of {order:?}");
+        assert!(dead.iter().all(|slot| order[..needed].contains(slot)), "{dead:?} of {order:?}");
         // Unresponsive replicas make up the remainder.
         let certain = all(&[&certain, &dead]);
-        let lacking =
-            need.saturating_sub(members.iter().filter(|place| certain.contains(place)).count());
-        let silent_ones = within(&without(&open, &[&facts.covered]), members);
-        let most = if hour == Hour::Early { 0 } else { lacking.min(left - needed) };
+        let shortfall =
+            need.saturating_sub(members.iter().filter(|slot| certain.contains(slot)).count());
+        let unresponsive_slots = within(&without(&open, &[&facts.covered]), members);
+        let most = if phase == Phase::Early { 0 } else { shortfall.min(left - needed) };
         assert_eq!(
-            silent,
-            silent_ones[..most.min(silent_ones.len())],
+            unresponsive,
+            unresponsive_slots[..most.min(unresponsive_slots.len())],
             "{case:?} {facts:?}: {effects:?}"
         );
     } else {
         let candidates = without(&open, &[&facts.covered]);
-        assert!(hour != Hour::Early || silent.is_empty());
-        assert!(silent.iter().all(|place| candidates.contains(place)));
+        assert!(phase != Phase::Early || unresponsive.is_empty());
+        assert!(unresponsive.iter().all(|slot| candidates.contains(slot)));
         let certain = all(&[&certain, &dead]);
-        if hour != Hour::Early
+        if phase != Phase::Early
             && let Some(needed) = fewest(case.sets, &certain, &candidates, left - dead.len())
             && !greedy
         {
-            assert_eq!(silent.len(), needed, "{case:?} {facts:?}: {effects:?}");
+            assert_eq!(unresponsive.len(), needed, "{case:?} {facts:?}: {effects:?}");
         }
     }
     (None, covered)
 }
 
 /// The slots that are members of a set.
-fn within(places: &[usize], members: &[usize]) -> Vec<usize> {
-    places.iter().copied().filter(|place| members.contains(place)).collect()
+fn within(slots: &[usize], members: &[usize]) -> Vec<usize> {
+    slots.iter().copied().filter(|slot| members.contains(slot)).collect()
 }
 
 /// Checks that the chosen slots are candidates, do not exceed the available fallbacks, and meet the
 /// requirement.
-fn judge_stand_ins(
+fn judge_fallbacks(
     case: &Case<'_>,
     has: &[usize],
     candidates: &[usize],
     covered: &[usize],
     left: usize,
 ) {
-    assert!(covered.len() <= left && covered.iter().all(|place| candidates.contains(place)));
+    assert!(covered.len() <= left && covered.iter().all(|slot| candidates.contains(slot)));
     assert!(
         enough(case.sets, &all(&[has, covered])),
         "{case:?}: {covered:?} do not make {has:?} enough"

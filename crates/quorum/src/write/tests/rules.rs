@@ -45,7 +45,7 @@ impl Bench {
         self.hear(EARLY, Input::StoodIn { replica })
     }
 
-    fn no_stand_in(&mut self, replica: usize) -> Vec<Effect> {
+    fn no_fallback(&mut self, replica: usize) -> Vec<Effect> {
         self.hear(EARLY, Input::NoStandIn { replica })
     }
 
@@ -89,7 +89,7 @@ fn a_write_that_starts_after_its_deadline_is_not_sent() {
 }
 
 #[test]
-fn a_write_that_is_impossible_with_all_stand_ins_is_not_sent_and_hints_nobody() {
+fn an_impossible_write_is_neither_sent_nor_hinted() {
     for stand_ins in 0..=1 {
         let mut bench = Bench::new(3, 3, &[0, 2], stand_ins);
         assert_eq!(bench.started, [IMPOSSIBLE]);
@@ -112,7 +112,7 @@ fn a_write_that_is_impossible_with_all_stand_ins_is_not_sent_and_hints_nobody() 
 }
 
 #[test]
-fn a_start_sends_then_covers_as_few_as_needed_then_hints_the_others() {
+fn a_start_emits_sends_then_minimal_fallbacks_then_hints() {
     let bench = Bench::new(3, 5, &[0, 1, 3], 4);
     assert_eq!(
         bench.started,
@@ -122,7 +122,7 @@ fn a_start_sends_then_covers_as_few_as_needed_then_hints_the_others() {
 }
 
 #[test]
-fn a_write_of_stand_ins_alone_has_been_sent() {
+fn a_write_to_fallbacks_alone_counts_as_sent() {
     let mut bench = Bench::new(1, 2, &[0, 1], 1);
     assert_eq!(bench.started, [Effect::StandIn { replica: 0 }, Effect::Hint { replica: 1 }]);
     assert!(bench.write.asked().is_empty() && !bench.write.is_unsent());
@@ -131,7 +131,7 @@ fn a_write_of_stand_ins_alone_has_been_sent() {
 }
 
 #[test]
-fn a_place_that_serves_two_sets_is_covered_first() {
+fn a_slot_in_two_sets_gets_a_fallback_first() {
     // Replicas are moving from {0, 1, 3} to {1, 2, 3}. One fallback suffices in slot 1, but not in
     // slot 0.
     let sets: Sets = vec![(vec![0, 1, 3], 2), (vec![1, 2, 3], 2)];
@@ -140,7 +140,7 @@ fn a_place_that_serves_two_sets_is_covered_first() {
 }
 
 #[test]
-fn a_failure_that_the_write_can_bear_is_hinted_at_once() {
+fn a_tolerable_failure_is_hinted_immediately() {
     let mut bench = Bench::new(2, 3, &[], 3);
     assert_eq!(bench.error(0), hints([0]));
     assert_eq!(bench.error(0), [], "and only once");
@@ -154,24 +154,24 @@ fn a_failure_that_the_write_can_bear_is_hinted_at_once() {
 }
 
 #[test]
-fn a_stand_in_that_fails_is_hinted_for_and_the_next_place_is_covered() {
+fn a_failed_fallback_leaves_a_hint_and_the_next_slot_gets_one() {
     let mut bench = Bench::new(2, 3, &[0, 1], 2);
     assert_eq!(bench.started[1..], [Effect::StandIn { replica: 0 }, Effect::Hint { replica: 1 }]);
-    assert_eq!(bench.no_stand_in(0), [Effect::StandIn { replica: 1 }, Effect::Hint { replica: 0 }]);
+    assert_eq!(bench.no_fallback(0), [Effect::StandIn { replica: 1 }, Effect::Hint { replica: 0 }]);
     // No fallback is left.
-    assert_eq!(bench.no_stand_in(1), [IMPOSSIBLE, Effect::Hint { replica: 2 }]);
+    assert_eq!(bench.no_fallback(1), [IMPOSSIBLE, Effect::Hint { replica: 2 }]);
     assert!(bench.write.is_settled());
 }
 
 #[test]
-fn a_stand_in_nobody_asked_for_does_not_count() {
+fn an_unsolicited_fallback_does_not_count() {
     let mut bench = Bench::new(1, 2, &[], 2);
-    assert_eq!([bench.stood_in(0), bench.no_stand_in(1)].concat(), []);
+    assert_eq!([bench.stood_in(0), bench.no_fallback(1)].concat(), []);
     assert_eq!((bench.write.stood_in(), bench.write.outcome()), (ReplicaSet::EMPTY, None));
 }
 
 #[test]
-fn a_replica_and_its_stand_in_count_once() {
+fn a_replica_and_its_fallback_count_once() {
     let mut bench = Bench::new(3, 3, &[0], 1);
     assert_eq!([bench.stood_in(0), bench.answer(0), bench.answer(1)].concat(), []);
     assert_eq!(bench.answer(2), [REACHED]);
@@ -179,7 +179,7 @@ fn a_replica_and_its_stand_in_count_once() {
 }
 
 #[test]
-fn silent_places_are_covered_when_their_time_is_up_and_their_answers_still_count() {
+fn unresponsive_replicas_get_fallbacks_and_may_still_respond() {
     let mut bench = Bench::new(2, 3, &[], 3);
     assert_eq!(bench.answer(2), []);
     assert_eq!(bench.write.next_timeout(), Some(COVER));
@@ -192,7 +192,7 @@ fn silent_places_are_covered_when_their_time_is_up_and_their_answers_still_count
 }
 
 #[test]
-fn a_silent_place_whose_stand_in_fails_late_gives_way_to_the_next_silent_one() {
+fn a_failed_fallback_moves_on_to_the_next_unresponsive_replica() {
     let mut bench = Bench::new(2, 3, &[], 2);
     bench.answer(2);
     assert_eq!(bench.timeout(COVER), [Effect::StandIn { replica: 0 }]);
@@ -209,7 +209,7 @@ fn a_silent_place_whose_stand_in_fails_late_gives_way_to_the_next_silent_one() {
 }
 
 #[test]
-fn a_strict_write_never_covers() {
+fn a_strict_write_uses_no_fallbacks() {
     let mut bench = Bench::new(2, 3, &[], 0);
     assert_eq!(bench.write.next_timeout(), Some(DEADLINE));
     assert_eq!(bench.timeout(COVER), []);
@@ -221,7 +221,7 @@ fn a_strict_write_never_covers() {
 }
 
 #[test]
-fn a_silent_replica_is_waited_for_after_the_end_and_then_hinted() {
+fn an_unresponsive_replica_is_waited_for_after_the_end_and_then_hinted() {
     let mut bench = Bench::new(1, 4, &[], 0);
     assert_eq!(bench.answer(0), [REACHED]);
     assert!(!bench.write.is_settled());
@@ -236,7 +236,7 @@ fn a_silent_replica_is_waited_for_after_the_end_and_then_hinted() {
 }
 
 #[test]
-fn a_silent_replica_is_waited_for_no_longer_than_the_deadline() {
+fn an_unresponsive_replica_is_waited_for_no_longer_than_the_deadline() {
     let mut bench = Bench::new(1, 2, &[], 0);
     let late = DEADLINE - Duration::from_millis(1);
     assert_eq!(bench.hear(late, Input::Answer { replica: 0 }), [REACHED]);
@@ -245,7 +245,7 @@ fn a_silent_replica_is_waited_for_no_longer_than_the_deadline() {
 }
 
 #[test]
-fn a_replica_that_answers_as_it_is_given_up_is_not_hinted() {
+fn a_replica_that_responds_at_the_deadline_is_not_hinted() {
     let mut bench = Bench::new(1, 3, &[], 0);
     bench.answer(0);
     assert_eq!(bench.hear(DEADLINE, Input::Answer { replica: 1 }), hints([2]));
@@ -257,7 +257,7 @@ fn a_replica_that_answers_as_it_is_given_up_is_not_hinted() {
 }
 
 #[test]
-fn a_stand_in_that_is_still_silent_when_the_write_settles_is_hinted_for() {
+fn a_fallback_that_is_still_pending_when_the_write_settles_is_hinted_for() {
     let mut bench = Bench::new(2, 4, &[], 2);
     bench.answer(3);
     assert_eq!(bench.timeout(COVER), [Effect::StandIn { replica: 0 }]);
@@ -274,20 +274,20 @@ fn a_stand_in_that_is_still_silent_when_the_write_settles_is_hinted_for() {
 }
 
 #[test]
-fn a_stand_in_that_fails_after_the_end_is_not_replaced_but_hinted_for() {
+fn a_fallback_that_fails_after_the_end_is_not_replaced_but_hinted_for() {
     let mut bench = Bench::new(1, 3, &[0, 1, 2], 2);
-    assert_eq!(bench.no_stand_in(0), [Effect::StandIn { replica: 1 }, Effect::Hint { replica: 0 }]);
+    assert_eq!(bench.no_fallback(0), [Effect::StandIn { replica: 1 }, Effect::Hint { replica: 0 }]);
     assert_eq!(bench.stood_in(1), [REACHED]);
     let mut bench = Bench::new(2, 3, &[0, 1], 3);
     assert_eq!(
         [bench.answer(2), bench.hear(EARLY, Input::Answer { replica: 1 })].concat(),
         [REACHED]
     );
-    assert_eq!(bench.no_stand_in(0), hints([0]));
+    assert_eq!(bench.no_fallback(0), hints([0]));
 }
 
 #[test]
-fn a_write_that_times_out_after_it_was_sent_hints_everyone_without_it() {
+fn a_timed_out_write_hints_every_replica_that_missed_it() {
     let mut bench = Bench::new(4, 5, &[0, 4], 1);
     assert_eq!(bench.started[3..], [Effect::StandIn { replica: 0 }, Effect::Hint { replica: 4 }]);
     bench.answer(1);
@@ -306,7 +306,7 @@ fn a_position_or_a_down_replica_outside_the_operation_is_ignored() {
             bench.answer(replica),
             bench.error(replica),
             bench.stood_in(replica),
-            bench.no_stand_in(replica),
+            bench.no_fallback(replica),
         ];
         assert_eq!(effects.concat(), []);
     }
@@ -314,7 +314,7 @@ fn a_position_or_a_down_replica_outside_the_operation_is_ignored() {
 }
 
 #[test]
-fn waits_past_all_time_end_at_the_deadline() {
+fn maximum_delays_end_at_the_deadline() {
     let case = Case { sets: &of_first(2, 1), n: 2, down: &[], stand_ins: 1 };
     let waits =
         WriteConfig { cover_after: Duration::MAX, settle_after: Duration::MAX, ..config(&case) };
@@ -325,7 +325,7 @@ fn waits_past_all_time_end_at_the_deadline() {
 }
 
 #[test]
-fn waits_of_zero_cover_and_settle_at_once() {
+fn zero_delays_use_fallbacks_and_settle_immediately() {
     let case = Case { sets: &of_first(2, 1), n: 2, down: &[], stand_ins: 1 };
     let waits =
         WriteConfig { cover_after: Duration::ZERO, settle_after: Duration::ZERO, ..config(&case) };
@@ -339,7 +339,7 @@ fn waits_of_zero_cover_and_settle_at_once() {
 }
 
 #[test]
-fn an_answer_that_is_withdrawn_counts_when_it_comes_again() {
+fn a_response_that_is_withdrawn_counts_when_it_comes_again() {
     let mut bench = Bench::new(2, 3, &[], 0);
     assert!(!bench.write.withdraw(0), "the replica has not acknowledged");
     assert_eq!(bench.answer(0), []);

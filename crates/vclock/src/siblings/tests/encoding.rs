@@ -23,7 +23,7 @@ proptest! {
     }
 
     #[test]
-    fn a_view_reads_what_the_record_says(record in records()) {
+    fn a_view_matches_the_record(record in records()) {
         let mut bytes = vec![];
         record.encode(&mut bytes);
         let view = SiblingsView::parse(&bytes).unwrap();

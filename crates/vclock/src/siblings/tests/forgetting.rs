@@ -36,7 +36,7 @@ fn a_discard_stays_until_the_write_that_raised_it_is_stable() {
 
 /// Why contexts have no `forget`: a covered version may be both stable and live.
 #[test]
-fn a_context_without_its_stable_entries_would_leave_the_value_standing() {
+fn a_context_without_its_stable_entries_would_leave_a_false_sibling() {
     let mut record = Siblings::new();
     record.put(&Context::new(), dot("a", 1), "old").unwrap();
     let stable = t(1);
@@ -74,7 +74,7 @@ proptest! {
     /// Replicas collect garbage at different times, each with the current stable time. Each still
     /// shows exactly the maximal writes that it has received, apart from stable tombstones.
     #[test]
-    fn what_is_stable_is_forgotten_without_harm(
+    fn collecting_below_the_stable_time_is_safe(
         steps in prop::collection::vec(steps_that_forget(), 0..80),
     ) {
         let mut world = World::new(3, 3);
@@ -83,14 +83,14 @@ proptest! {
             prop_assert_eq!(world.check_all(), Ok::<(), String>(()));
         }
         let states = world.replicas.clone();
-        for place in 0..world.replicas.len() {
-            states.iter().for_each(|state| world.replicas[place].absorb(state));
+        for index in 0..world.replicas.len() {
+            states.iter().for_each(|state| world.replicas[index].absorb(state));
         }
         prop_assert_eq!(world.check_all(), Ok::<(), String>(()));
     }
 
     #[test]
-    fn forgetting_drops_exactly_what_is_stable_and_absent(
+    fn forgetting_drops_exactly_the_stable_tombstones_and_discards(
         record in records(),
         stable in 0_u64..12,
     ) {

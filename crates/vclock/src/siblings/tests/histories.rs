@@ -49,7 +49,7 @@ pub(super) fn steps() -> impl Strategy<Value = Step> {
 
 proptest! {
     #[test]
-    fn alive_are_exactly_the_maximal_writes_in_random_histories(
+    fn exactly_the_maximal_writes_are_live_in_random_histories(
         steps in prop::collection::vec(steps(), 0..60),
         order in Just((0..40_usize).collect::<Vec<_>>()).prop_shuffle(),
     ) {
@@ -63,8 +63,8 @@ proptest! {
         let mut forward = states[0].clone();
         states.iter().for_each(|state| forward.absorb(state));
         let mut shuffled = states[order[0] % states.len()].clone();
-        for place in order.iter().filter(|place| **place < states.len()) {
-            shuffled.absorb(&states[*place]);
+        for index in order.iter().filter(|index| **index < states.len()) {
+            shuffled.absorb(&states[*index]);
         }
         for state in states.iter().skip(order.len()) {
             shuffled.absorb(state);

@@ -299,8 +299,8 @@ impl World {
     }
 
     fn message(&self, message: usize) -> Option<Replica> {
-        let place = message.checked_rem(self.messages.len())?;
-        Some(self.messages[place].clone())
+        let index = message.checked_rem(self.messages.len())?;
+        Some(self.messages[index].clone())
     }
 }
 

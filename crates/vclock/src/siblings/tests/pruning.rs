@@ -8,18 +8,18 @@ use super::*;
 /// back from a lagging replica.
 #[test]
 fn a_pruned_record_shows_an_overwritten_version_again() {
-    let mut away = Siblings::new();
-    away.put(&Context::new(), dot("a", 1), "old").unwrap();
-    let mut record = away.clone();
-    record.put(&away.context(), dot("b", 2), "new").unwrap();
-    assert_eq!(alive(&merged(&record, &away)), ["new"]);
+    let mut lagging = Siblings::new();
+    lagging.put(&Context::new(), dot("a", 1), "old").unwrap();
+    let mut record = lagging.clone();
+    record.put(&lagging.context(), dot("b", 2), "new").unwrap();
+    assert_eq!(alive(&merged(&record, &lagging)), ["new"]);
     assert_eq!(record.prune(0), 1);
-    assert_eq!(alive(&merged(&record, &away)), ["old", "new"]);
+    assert_eq!(alive(&merged(&record, &lagging)), ["old", "new"]);
 }
 
 /// A write with a pruned context replaces fewer versions than its writer had seen.
 #[test]
-fn a_pruned_context_leaves_an_overwritten_version_standing() {
+fn a_pruned_context_leaves_a_false_sibling() {
     let mut record = Siblings::new();
     record.put(&Context::new(), dot("a", 1), "old").unwrap();
     record.put(&Context::new(), dot("b", 2), "newer").unwrap();
@@ -33,16 +33,16 @@ fn a_pruned_context_leaves_an_overwritten_version_standing() {
 /// superseded versions.
 #[test]
 fn a_discard_below_a_live_dot_of_its_actor_can_be_pruned() {
-    let mut away = Siblings::new();
-    away.put(&Context::new(), dot("a", 1), "old").unwrap();
-    let mut record = away.clone();
-    record.put(&away.context(), dot("a", 2), "new").unwrap();
+    let mut lagging = Siblings::new();
+    lagging.put(&Context::new(), dot("a", 1), "old").unwrap();
+    let mut record = lagging.clone();
+    record.put(&lagging.context(), dot("a", 2), "new").unwrap();
     assert_eq!(record.prune(0), 1);
-    assert_eq!(alive(&merged(&record, &away)), ["old", "new"], "it may return");
-    let mut settled = away.clone();
+    assert_eq!(alive(&merged(&record, &lagging)), ["old", "new"], "it may return");
+    let mut settled = lagging.clone();
     settled.put(&record.context(), dot("b", 3), "newest").unwrap();
     settled.merge(&record);
-    settled.merge(&away);
+    settled.merge(&lagging);
     assert_eq!(
         alive(&settled),
         ["newest"],
@@ -75,8 +75,8 @@ proptest! {
         }
         // No write is lost either when all messages reach all replicas.
         let states: Vec<_> = world.replicas.iter().chain(&world.messages).cloned().collect();
-        for place in 0..world.replicas.len() {
-            states.iter().for_each(|state| world.replicas[place].absorb(state));
+        for index in 0..world.replicas.len() {
+            states.iter().for_each(|state| world.replicas[index].absorb(state));
         }
         prop_assert_eq!(world.check_nothing_lost(), Ok::<(), String>(()));
         let records: Vec<_> = world.replicas.iter().map(|replica| &replica.record).collect();

@@ -7,23 +7,23 @@
 use crate::{Effect, Input, ReplicaSet, Requirement};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct StandIns {
+pub(crate) struct Fallbacks {
     /// Number of fallbacks still available. A failed one stays consumed, since the caller has
     /// already tried all its candidates.
     pub(crate) left: usize,
     /// The slots for which a fallback was requested. The two sets below are disjoint subsets of it.
     pub(crate) asked: ReplicaSet,
     pub(crate) done: ReplicaSet,
-    refused: ReplicaSet,
+    rejected: ReplicaSet,
 }
 
-impl StandIns {
-    pub(crate) fn new(left: usize) -> StandIns {
-        StandIns {
+impl Fallbacks {
+    pub(crate) fn new(left: usize) -> Fallbacks {
+        Fallbacks {
             left,
             asked: ReplicaSet::EMPTY,
             done: ReplicaSet::EMPTY,
-            refused: ReplicaSet::EMPTY,
+            rejected: ReplicaSet::EMPTY,
         }
     }
 
@@ -32,10 +32,10 @@ impl StandIns {
         match input {
             Input::StoodIn { replica } if self.asked.contains(replica) => {
                 self.done.insert(replica);
-                self.refused.remove(replica);
+                self.rejected.remove(replica);
             }
             Input::NoStandIn { replica } if self.pending().contains(replica) => {
-                self.refused.insert(replica);
+                self.rejected.insert(replica);
             }
             Input::Answer { .. }
             | Input::Error { .. }
@@ -46,23 +46,23 @@ impl StandIns {
 
     /// The slots with an outstanding fallback request.
     pub(crate) fn pending(&self) -> ReplicaSet {
-        self.asked.difference(self.done).difference(self.refused)
+        self.asked.difference(self.done).difference(self.rejected)
     }
 
     /// Requests a fallback for each of these slots.
-    pub(crate) fn ask(&mut self, places: ReplicaSet, out: &mut impl Extend<Effect>) {
+    pub(crate) fn ask(&mut self, slots: ReplicaSet, out: &mut impl Extend<Effect>) {
         assert!(
-            places.len() <= self.left,
+            slots.len() <= self.left,
             "an operation requests no more fallbacks than are available"
         );
-        assert!(places.intersection(self.asked).is_empty(), "a slot gets at most one fallback");
-        self.left -= places.len();
-        self.asked = self.asked.union(places);
-        out.extend(places.iter().map(|replica| Effect::StandIn { replica }));
+        assert!(slots.intersection(self.asked).is_empty(), "a slot gets at most one fallback");
+        self.left -= slots.len();
+        self.asked = self.asked.union(slots);
+        out.extend(slots.iter().map(|replica| Effect::StandIn { replica }));
     }
 
-    /// Chooses up to `most` slots that meet the requirement together with `has`, using as few as
-    /// possible. Stops early if more slots would not help, leaving the requirement unmet.
+    /// Chooses up to `most` slots that meet the requirement together with `succeeded`, using as few
+    /// as possible. Stops early if more slots would not help, leaving the requirement unmet.
     ///
     /// The choice is greedy: first the slot in the most unmet sets, then one in `better`, then the
     /// lowest position. This is optimal for one set, for disjoint sets, and for any two sets, since
@@ -71,24 +71,26 @@ impl StandIns {
     pub(crate) fn choose(
         &self,
         requirement: &Requirement,
-        has: ReplicaSet,
+        succeeded: ReplicaSet,
         better: ReplicaSet,
         others: ReplicaSet,
         most: usize,
     ) -> ReplicaSet {
         let mut chosen = ReplicaSet::EMPTY;
-        let candidates = better.union(others).difference(self.asked).difference(has);
+        let candidates = better.union(others).difference(self.asked).difference(succeeded);
         while chosen.len() < most.min(self.left) {
             let left = candidates.difference(chosen);
-            let serves = |place: usize| {
+            let serves = |slot: usize| {
                 let sets = requirement.sets().iter();
-                sets.filter(|set| set.members.contains(place) && !set.is_met(has.union(chosen)))
-                    .count()
+                sets.filter(|set| {
+                    set.members.contains(slot) && !set.is_met(succeeded.union(chosen))
+                })
+                .count()
             };
             // The largest wins, so the lowest position has to rank highest.
             let rank =
-                |&place: &usize| (serves(place), better.contains(place), core::cmp::Reverse(place));
-            let Some(best) = left.iter().max_by_key(rank).filter(|&place| serves(place) > 0) else {
+                |&slot: &usize| (serves(slot), better.contains(slot), core::cmp::Reverse(slot));
+            let Some(best) = left.iter().max_by_key(rank).filter(|&slot| serves(slot) > 0) else {
                 break;
             };
             chosen.insert(best);

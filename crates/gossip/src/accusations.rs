@@ -10,13 +10,13 @@ use crate::watch::SLACK;
 
 /// One member's suspicion of another.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Charge<I> {
+pub(crate) struct Accusation<I> {
     pub(crate) witness: I,
     pub(crate) incarnation: Incarnation,
     pub(crate) heartbeat: u64,
 }
 
-impl<I> Charge<I> {
+impl<I> Accusation<I> {
     /// Whether the suspicion is about this incarnation and is not refuted by this heartbeat.
     pub(crate) fn holds(&self, incarnation: Incarnation, heartbeat: u64) -> bool {
         self.incarnation == incarnation && heartbeat <= self.heartbeat.saturating_add(SLACK)
@@ -25,11 +25,11 @@ impl<I> Charge<I> {
 
 /// All accusations, keyed by the suspected member.
 #[derive(Clone, Debug)]
-pub(crate) struct Charges<I> {
-    against: BTreeMap<I, Vec<Charge<I>>>,
+pub(crate) struct Accusations<I> {
+    against: BTreeMap<I, Vec<Accusation<I>>>,
 }
 
-impl<I: Ord + Clone> Charges<I> {
+impl<I: Ord + Clone> Accusations<I> {
     pub(crate) fn new() -> Self {
         Self { against: BTreeMap::new() }
     }
@@ -50,40 +50,40 @@ impl<I: Ord + Clone> Charges<I> {
             return false;
         }
         for suspicion in before {
-            if let Some(charges) = self.against.get_mut(&suspicion.target) {
-                charges.retain(|charge| charge.witness != *witness);
-                if charges.is_empty() {
+            if let Some(accusations) = self.against.get_mut(&suspicion.target) {
+                accusations.retain(|accusation| accusation.witness != *witness);
+                if accusations.is_empty() {
                     self.against.remove(&suspicion.target);
                 }
             }
         }
         for Suspicion { target, incarnation, heartbeat } in after {
-            let charges = self.against.entry(target.clone()).or_default();
+            let accusations = self.against.entry(target.clone()).or_default();
             // A witness counts once per target, even if its record has duplicates. Keep the latest
             // incarnation and heartbeat.
-            let charge = Charge {
+            let accusation = Accusation {
                 witness: witness.clone(),
                 incarnation: *incarnation,
                 heartbeat: *heartbeat,
             };
-            match charges.iter_mut().find(|it| it.witness == *witness) {
+            match accusations.iter_mut().find(|it| it.witness == *witness) {
                 Some(held) if (held.incarnation, held.heartbeat) < (*incarnation, *heartbeat) => {
-                    *held = charge;
+                    *held = accusation;
                 }
                 Some(_) => {}
-                None => charges.push(charge),
+                None => accusations.push(accusation),
             }
         }
         true
     }
 
-    pub(crate) fn against(&self, target: &I) -> &[Charge<I>] {
+    pub(crate) fn against(&self, target: &I) -> &[Accusation<I>] {
         self.against.get(target).map_or(&[], Vec::as_slice)
     }
 
     /// Iterates over all suspected members.
-    pub(crate) fn targets(&self) -> impl ExactSizeIterator<Item = (&I, &[Charge<I>])> {
-        self.against.iter().map(|(target, charges)| (target, charges.as_slice()))
+    pub(crate) fn targets(&self) -> impl ExactSizeIterator<Item = (&I, &[Accusation<I>])> {
+        self.against.iter().map(|(target, accusations)| (target, accusations.as_slice()))
     }
 }
 
@@ -97,36 +97,36 @@ mod tests {
     }
 
     #[test]
-    fn a_member_has_one_voice_against_each_other() {
-        let mut charges = Charges::new();
-        let said = [
+    fn a_witness_counts_once_per_target() {
+        let mut accusations = Accusations::new();
+        let published = [
             suspicion('x', 1, 9),
             suspicion('x', 2, 3),
             suspicion('x', 2, 1),
             suspicion('y', 1, 1),
         ];
-        assert!(charges.replace(&'a', [].iter(), said.iter()));
-        let latest = Charge { witness: 'a', incarnation: Incarnation(2), heartbeat: 3 };
-        assert!(charges.against(&'x').iter().eq([&latest]));
-        assert!(!charges.replace(&'a', said.iter(), said.iter()));
+        assert!(accusations.replace(&'a', [].iter(), published.iter()));
+        let latest = Accusation { witness: 'a', incarnation: Incarnation(2), heartbeat: 3 };
+        assert!(accusations.against(&'x').iter().eq([&latest]));
+        assert!(!accusations.replace(&'a', published.iter(), published.iter()));
         let other = [suspicion('x', 2, 4)];
-        assert!(charges.replace(&'b', [].iter(), other.iter()));
+        assert!(accusations.replace(&'b', [].iter(), other.iter()));
         assert_eq!(
-            charges.targets().map(|(target, it)| (*target, it.len())).collect::<vec::Vec<_>>(),
+            accusations.targets().map(|(target, it)| (*target, it.len())).collect::<vec::Vec<_>>(),
             [('x', 2), ('y', 1)]
         );
-        assert!(charges.replace(&'a', said.iter(), [].iter()));
-        assert_eq!(charges.against(&'x').len(), 1);
-        assert!(charges.against(&'y').is_empty());
+        assert!(accusations.replace(&'a', published.iter(), [].iter()));
+        assert_eq!(accusations.against(&'x').len(), 1);
+        assert!(accusations.against(&'y').is_empty());
     }
 
     #[test]
-    fn a_counter_well_above_the_one_it_names_contradicts_a_charge() {
-        let charge = Charge { witness: 'a', incarnation: Incarnation(2), heartbeat: 10 };
-        assert!(charge.holds(Incarnation(2), 10) && charge.holds(Incarnation(2), 14));
-        assert!(!charge.holds(Incarnation(2), 15));
-        assert!(!charge.holds(Incarnation(1), 10) && !charge.holds(Incarnation(3), 10));
-        let forgotten = Charge { heartbeat: u64::MAX, ..charge };
+    fn a_much_higher_heartbeat_refutes_an_accusation() {
+        let accusation = Accusation { witness: 'a', incarnation: Incarnation(2), heartbeat: 10 };
+        assert!(accusation.holds(Incarnation(2), 10) && accusation.holds(Incarnation(2), 14));
+        assert!(!accusation.holds(Incarnation(2), 15));
+        assert!(!accusation.holds(Incarnation(1), 10) && !accusation.holds(Incarnation(3), 10));
+        let forgotten = Accusation { heartbeat: u64::MAX, ..accusation };
         assert!(forgotten.holds(Incarnation(2), u64::MAX));
     }
 }

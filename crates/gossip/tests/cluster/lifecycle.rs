@@ -41,7 +41,7 @@ fn clusters_of_any_size_form_from_one_seed() {
 }
 
 #[test]
-fn a_change_reaches_everybody_once() {
+fn an_update_reaches_all_members() {
     let mut network = Network::settled(3, 100, Config::default());
     network.loss_percent = 20;
     network.duplicate_percent = 20;
@@ -80,7 +80,7 @@ fn a_record_longer_than_a_message_travels_in_pieces() {
 }
 
 #[test]
-fn who_leaves_has_left_everywhere_and_did_not_fail() {
+fn a_leave_is_seen_everywhere_and_never_as_a_failure() {
     for (seed, n, loss) in [(12, 3, 0), (13, 20, 0), (14, 20, 20), (15, 200, 20)] {
         let mut network = Network::settled(seed, n, Config::default());
         network.loss_percent = loss;
@@ -100,7 +100,7 @@ fn who_leaves_has_left_everywhere_and_did_not_fail() {
 }
 
 #[test]
-fn a_restarted_node_is_up_at_once() {
+fn a_restarted_node_is_up_immediately() {
     for pause in [100, 10_000] {
         let mut network = Network::settled(9, 30, Config::default());
         network.kill(1);
@@ -134,7 +134,7 @@ fn a_mass_restart_with_stale_incarnations_settles() {
     for node in 10..40 {
         network.kill(node);
         if node % 2 == 1 {
-            network.lives[node] = 0;
+            network.starts[node] = 0;
         }
     }
     network.run_for(ms(1000));
@@ -154,27 +154,28 @@ fn a_mass_restart_with_stale_incarnations_settles() {
 }
 
 #[test]
-fn two_processes_with_one_id_are_both_told() {
+fn a_duplicate_node_is_reported_and_superseded() {
     let mut network = Network::settled(24, 3, Config::default());
     // A duplicate of node 1, at another address, contacts node 0.
-    let mut twin = kvorum_gossip::Setup::new(id(1), address(7));
-    twin.incarnation = Incarnation(500);
-    let mut twin = kvorum_gossip::Gossip::new(Config::default(), twin, network.now).unwrap();
-    twin.set("name", *b"twin").unwrap();
+    let mut duplicate = kvorum_gossip::Setup::new(id(1), address(7));
+    duplicate.incarnation = Incarnation(500);
+    let mut duplicate =
+        kvorum_gossip::Gossip::new(Config::default(), duplicate, network.now).unwrap();
+    duplicate.set("name", *b"twin").unwrap();
     let mut out = Vec::new();
-    twin.handle(network.now, Input::Contact(address(0)), &mut out);
+    duplicate.handle(network.now, Input::Contact(address(0)), &mut out);
     let Some(kvorum_gossip::Effect::Send { message, .. }) = out.pop() else { panic!("a message") };
     // No node listens at the duplicate's address, so send an `Ack2`, which needs no response.
     let message = kvorum_gossip::Message { kind: kvorum_gossip::MessageKind::Ack2, ..message };
     network.input(0, Input::Message(message));
     network.run_for(ms(1000));
-    let told = network.log.iter().find_map(|(_, at, event)| match event {
+    let superseded = network.log.iter().find_map(|(_, at, event)| match event {
         Event::Superseded { incarnation, record } if *at == 1 => {
             Some((*incarnation, record.clone()))
         }
         _ => None,
     });
-    let (incarnation, record) = told.expect("node 1 reports `Superseded`");
+    let (incarnation, record) = superseded.expect("node 1 reports `Superseded`");
     assert_eq!(incarnation, Incarnation(500));
     assert_eq!(record.and_then(|it| it.get("name").cloned()).as_deref(), Some(&b"twin"[..]));
     assert!(network.node(1).incarnation() > Incarnation(500));
@@ -183,8 +184,8 @@ fn two_processes_with_one_id_are_both_told() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_course_and_another_a_different_one() {
-    let course = |seed| {
+fn a_run_is_determined_by_its_seed() {
+    let run = |seed| {
         let mut network = Network::new(seed, Config::default());
         network.loss_percent = 10;
         (0..12).for_each(|node| network.start(node, &[0]));
@@ -195,8 +196,8 @@ fn the_same_seed_gives_the_same_course_and_another_a_different_one() {
         network.run_for(ms(4000));
         (network.log, network.traffic)
     };
-    let first = course(16);
+    let first = run(16);
     assert!(first.0.len() > 100);
-    assert_eq!(first, course(16));
-    assert_ne!(first, course(17));
+    assert_eq!(first, run(16));
+    assert_ne!(first, run(17));
 }
