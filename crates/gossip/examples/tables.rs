@@ -157,7 +157,7 @@ fn false_alarms(n: usize, loss: u64, rounds: u64) {
 fn pauses(n: usize, loss: u64, minutes: u64) {
     let plain = Config { witnesses: 1, lifeguard: false, ..Config::default() };
     let variants = [
-        ("defaults", Config::default()),
+        ("everything", Config::default()),
         ("without Lifeguard", Config { lifeguard: false, ..Config::default() }),
         ("one witness", Config { witnesses: 1, ..Config::default() }),
         ("neither", plain),
