@@ -106,9 +106,9 @@ mod tests {
                 budget.earn();
                 wants && budget.take()
             }).collect();
-            let window = &hedged[from.index(hedged.len())..];
-            let made = window.iter().filter(|&&hedged| hedged).count();
-            prop_assert!(made * 100 <= usize::from(burst) * 100 + window.len() * usize::from(percent));
+            let run = &hedged[from.index(hedged.len())..];
+            let made = run.iter().filter(|&&hedged| hedged).count();
+            prop_assert!(made * 100 <= usize::from(burst) * 100 + run.len() * usize::from(percent));
         }
     }
 }

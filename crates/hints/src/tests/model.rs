@@ -6,7 +6,7 @@ use std::vec::Vec;
 
 use proptest::prelude::*;
 
-use super::world::{Delivery, World};
+use super::world::{Fate, World};
 use crate::{Config, Kind};
 
 #[derive(Clone, Debug)]
@@ -18,7 +18,7 @@ enum Step {
         kind: Kind,
     },
     Up(u8),
-    Down(u8, Delivery),
+    Down(u8, Fate),
     Forget(u8),
     Page {
         which: usize,
@@ -26,7 +26,7 @@ enum Step {
     },
     Arrive {
         which: usize,
-        delivery: Delivery,
+        fate: Fate,
     },
     /// This many successful responses.
     Responses(usize),
@@ -37,8 +37,8 @@ enum Step {
 
 const TARGETS: u8 = 3;
 
-fn delivery() -> impl Strategy<Value = Delivery> {
-    prop_oneof![4 => Just(Delivery::Arrives), 1 => Just(Delivery::ResponseLost), 2 => Just(Delivery::Lost)]
+fn fate() -> impl Strategy<Value = Fate> {
+    prop_oneof![4 => Just(Fate::Arrives), 1 => Just(Fate::ResponseLost), 2 => Just(Fate::Lost)]
 }
 
 fn write() -> impl Strategy<Value = Step> {
@@ -53,16 +53,16 @@ fn steps(faults: u32) -> impl Strategy<Value = Vec<Step>> {
         10 => write(),
         3 => (0..TARGETS).prop_map(Step::Up),
         5 => any::<usize>().prop_map(|which| Step::Page { which, fails: false }),
-        5 => any::<usize>().prop_map(|which| Step::Arrive { which, delivery: Delivery::Arrives }),
+        5 => any::<usize>().prop_map(|which| Step::Arrive { which, fate: Fate::Arrives }),
         2 => (1..20_usize).prop_map(Step::Responses),
         4 => (1..20_usize).prop_map(Step::Flush),
         4 => advance.prop_map(Step::Advance),
     ];
     let faulty = prop_oneof![
-        3 => (0..TARGETS, delivery()).prop_map(|(target, delivery)| Step::Down(target, delivery)),
+        3 => (0..TARGETS, fate()).prop_map(|(target, fate)| Step::Down(target, fate)),
         1 => (0..TARGETS).prop_map(Step::Forget),
         1 => any::<usize>().prop_map(|which| Step::Page { which, fails: true }),
-        6 => (any::<usize>(), delivery()).prop_map(|(which, delivery)| Step::Arrive { which, delivery }),
+        6 => (any::<usize>(), fate()).prop_map(|(which, fate)| Step::Arrive { which, fate }),
         1 => Just(Step::Crash),
     ];
     let step = prop_oneof![33 => well, faults => faulty];
@@ -88,20 +88,20 @@ fn run(world: &mut World, steps: Vec<Step>) {
         match step {
             Step::Write { target, key, bytes, kind } => world.write(target, key, bytes, kind),
             Step::Up(target) => world.up(target),
-            Step::Down(target, delivery) => world.down(target, delivery),
+            Step::Down(target, fate) => world.down(target, fate),
             Step::Forget(target) => world.forget(target),
             Step::Page { which, fails } => {
                 if let Some(index) = which.checked_rem(world.reads.len()) {
                     world.page(index, fails);
                 }
             }
-            Step::Arrive { which, delivery } => arrive(world, which, delivery),
+            Step::Arrive { which, fate } => arrive(world, which, fate),
             Step::Responses(count) => {
                 for _ in 0..count {
                     if !world.reads.is_empty() {
                         world.page(0, false);
                     }
-                    arrive(world, 0, Delivery::Arrives);
+                    arrive(world, 0, Fate::Arrives);
                 }
             }
             Step::Flush(entries) => world.flush(entries),
@@ -117,12 +117,12 @@ fn run(world: &mut World, steps: Vec<Step>) {
     }
 }
 
-fn arrive(world: &mut World, which: usize, delivery: Delivery) {
+fn arrive(world: &mut World, which: usize, fate: Fate) {
     let hint_id = which
         .checked_rem(world.flights.len())
         .and_then(|index| world.flights.keys().nth(index).copied());
     if let Some(hint_id) = hint_id {
-        world.arrive(hint_id, delivery);
+        world.arrive(hint_id, fate);
     }
 }
 
@@ -134,7 +134,7 @@ proptest! {
 
     /// Totals are exact, limits hold, and no counted hint is lost.
     #[test]
-    fn with_faults_and_entries_that_are_visible_immediately(config in config(), steps in steps(10)) {
+    fn with_faults_and_immediately_visible_entries(config in config(), steps in steps(10)) {
         let mut world = World::new(config, true);
         run(&mut world, steps);
         world.settle(TARGETS);

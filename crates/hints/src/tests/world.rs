@@ -23,7 +23,7 @@ pub(super) struct Row {
 
 /// The outcome of a send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Delivery {
+pub(super) enum Fate {
     Arrives,
     /// The hint arrives, but the response is lost.
     ResponseLost,
@@ -147,17 +147,14 @@ impl World {
     }
 
     /// The connection breaks.
-    pub(super) fn down(&mut self, target: u8, delivery: Delivery) {
+    pub(super) fn down(&mut self, target: u8, fate: Fate) {
         self.up.remove(&target);
         self.order = None;
         self.input(Input::Down(target));
         let flights: Vec<HintId> =
             self.flights.keys().filter(|hint_id| hint_id.0 == target).copied().collect();
         for hint_id in flights {
-            self.arrive(
-                hint_id,
-                if delivery == Delivery::Arrives { Delivery::ResponseLost } else { delivery },
-            );
+            self.arrive(hint_id, if fate == Fate::Arrives { Fate::ResponseLost } else { fate });
         }
     }
 
@@ -239,34 +236,34 @@ impl World {
     }
 
     /// Completes a send or a drop with the given outcome, and responds.
-    pub(super) fn arrive(&mut self, hint_id: HintId, delivery: Delivery) {
+    pub(super) fn arrive(&mut self, hint_id: HintId, fate: Fate) {
         let Some(version) = self.flights.remove(&hint_id) else { return };
         let (target, partition, seq) = hint_id;
         let row = self.rows.get(&hint_id).cloned();
         let failed = Input::Failed { target, partition, seq };
-        if delivery != Delivery::Arrives {
+        if fate != Fate::Arrives {
             self.order = None;
         }
         let Some(row) = row else { return self.input(Input::Delivered { target, partition, seq }) };
         let Some(version) = version else {
-            return match (row.kind, delivery) {
+            return match (row.kind, fate) {
                 (Kind::Owed, _) => {
                     self.order = None;
                     self.input(Input::Changed { target, partition, seq });
                 }
-                (Kind::Spare, Delivery::Lost) => self.input(failed),
+                (Kind::Spare, Fate::Lost) => self.input(failed),
                 (Kind::Spare, _) => {
                     self.append(hint_id, None);
                     self.input(Input::Delivered { target, partition, seq });
                 }
             };
         };
-        if delivery == Delivery::Lost {
+        if fate == Fate::Lost {
             return self.input(failed);
         }
         let received = self.received.entry((target, partition, row.key)).or_default();
         *received = version.max(*received);
-        if delivery == Delivery::ResponseLost {
+        if fate == Fate::ResponseLost {
             return self.input(failed);
         }
         if version == row.version {

@@ -33,12 +33,8 @@ fn a_table_never_changes() {
         PartitionTable::compute(partitions(16), &"dc1=2,dc2=1".parse().unwrap(), &members).unwrap();
     let shown: Vec<String> = table
         .rows()
-        .map(|(partition, replica_set)| {
-            format!(
-                "{partition} {} | {}",
-                replica_set.concat(),
-                table.fallbacks(partition).concat()
-            )
+        .map(|(partition, replicas)| {
+            format!("{partition} {} | {}", replicas.concat(), table.fallbacks(partition).concat())
         })
         .collect();
     let expected = [
@@ -67,9 +63,9 @@ fn a_replica_set_follows_the_walk_from_the_start_of_its_partition() {
     let members: Vec<_> = (0..7).map(|id| member(id, 1)).collect();
     let ring = VirtualNodeRing::new(&members).unwrap();
     let table = compute(64, "3", &members);
-    for (partition, replica_set) in table.rows() {
+    for (partition, replicas) in table.rows() {
         let walk = ring.walk(table.partitions().start(partition));
-        assert_eq!(replica_set, &walk[..3]);
+        assert_eq!(replicas, &walk[..3]);
         assert_eq!(table.fallbacks(partition), &walk[3..]);
     }
 }
@@ -98,9 +94,9 @@ fn a_table_needs_a_weight_and_a_replication_factor() {
 #[test]
 fn a_member_of_weight_zero_is_neither_replica_nor_fallback() {
     let table = compute(64, "2", &[member(1, 1), member(2, 0), member(3, 1), member(4, 1)]);
-    for (partition, replica_set) in table.rows() {
-        assert!(!replica_set.contains(&2) && !table.fallbacks(partition).contains(&2));
-        assert_eq!((replica_set.len(), table.fallbacks(partition).len()), (2, 1));
+    for (partition, replicas) in table.rows() {
+        assert!(!replicas.contains(&2) && !table.fallbacks(partition).contains(&2));
+        assert_eq!((replicas.len(), table.fallbacks(partition).len()), (2, 1));
     }
     assert_eq!(table.share(&2), 0);
     assert_eq!(table.share(&1) + table.share(&3) + table.share(&4), 2 * 64);
@@ -133,9 +129,9 @@ fn every_rack_and_every_data_centre_holds_every_partition() {
         })
         .collect();
     let table = compute(256, "dc0=3,dc1=2", &members);
-    for (_, replica_set) in table.rows() {
+    for (_, replicas) in table.rows() {
         let racks_of = |dc: &str| -> Vec<&str> {
-            let mut racks: Vec<_> = replica_set
+            let mut racks: Vec<_> = replicas
                 .iter()
                 .map(|&id| &members[id as usize])
                 .filter(|m| m.dc == dc)
@@ -190,14 +186,14 @@ fn a_joining_node_takes_its_part_of_primary_ownership_and_nothing_else_moves() {
             let members: Vec<_> = ids.chain([joining]).map(|id| member(id, 1)).collect();
             let before = compute(1024, "3", &members[..members.len() - 1]);
             let after = compute(1024, "3", &members);
-            for (partition, replica_set) in after.rows() {
-                if replica_set[0] != before.replicas(partition)[0] {
-                    assert_eq!(replica_set[0], joining);
+            for (partition, replicas) in after.rows() {
+                if replicas[0] != before.replicas(partition)[0] {
+                    assert_eq!(replicas[0], joining);
                     moved += 1;
                 }
                 let old = before.replicas(partition);
                 assert!(
-                    replica_set.iter().all(|id| old.contains(id) || *id == joining),
+                    replicas.iter().all(|id| old.contains(id) || *id == joining),
                     "only the new node joins a replica set"
                 );
             }
@@ -244,27 +240,28 @@ proptest! {
     ) {
         let table = PartitionTable::compute(partitions(16), &replication, &members).unwrap();
         prop_assert_eq!(table.check(), Ok(()));
-        let weighted_members: BTreeMap<u64, &Member<u64>> =
+        let weighted: BTreeMap<u64, &Member<u64>> =
             members.iter().filter(|m| m.weight > 0).map(|m| (m.id, m)).collect();
-        let centres: BTreeSet<&str> = weighted_members.values().map(|m| m.dc.as_str()).collect();
-        for (partition, replica_set) in table.rows() {
+        let centres: BTreeSet<&str> = weighted.values().map(|m| m.dc.as_str()).collect();
+        for (partition, replicas) in table.rows() {
             let fallbacks = table.fallbacks(partition);
-            prop_assert_eq!(fallbacks.len(), (weighted_members.len() - replica_set.len()).min(MAX_FALLBACKS));
-            prop_assert!(replica_set.iter().chain(fallbacks).all(|id| weighted_members.contains_key(id)));
+            prop_assert_eq!(fallbacks.len(), (weighted.len() - replicas.len()).min(MAX_FALLBACKS));
+            prop_assert!(replicas.iter().chain(fallbacks).all(|id| weighted.contains_key(id)));
             let mut copies = 0;
             for &dc in &centres {
                 let there = |m: &&&Member<u64>| m.dc == dc;
                 let racks: BTreeSet<&str> =
-                    weighted_members.values().filter(there).map(|m| m.rack.as_str()).collect();
+                    weighted.values().filter(there).map(|m| m.rack.as_str()).collect();
                 let factor = usize::from(replication.factor(dc));
-                let possible = weighted_members.values().filter(there).count().min(factor);
-                let chosen: Vec<_> = replica_set.iter().map(|id| &weighted_members[id]).filter(there).collect();
+                let possible = weighted.values().filter(there).count().min(factor);
+                let chosen: Vec<_> =
+                    replicas.iter().map(|id| &weighted[id]).filter(there).collect();
                 let touched: BTreeSet<&str> = chosen.iter().map(|m| m.rack.as_str()).collect();
                 prop_assert_eq!(chosen.len(), possible);
                 prop_assert_eq!(touched.len(), possible.min(racks.len()));
                 copies += possible;
             }
-            prop_assert_eq!(replica_set.len(), copies);
+            prop_assert_eq!(replicas.len(), copies);
         }
     }
 
@@ -285,7 +282,7 @@ proptest! {
         replication in any_replication(),
     ) {
         let table = PartitionTable::compute(partitions(8), &replication, &members).unwrap();
-        let rows = table.rows().map(|(_, replica_set)| replica_set.to_vec()).collect();
+        let rows = table.rows().map(|(_, replicas)| replicas.to_vec()).collect();
         let partitions = table.partitions();
         let fallbacks = partitions.iter().map(|id| table.fallbacks(id).to_vec()).collect();
         prop_assert_eq!(PartitionTable::from_rows(partitions, rows, fallbacks), Ok(table));

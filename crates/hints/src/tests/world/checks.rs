@@ -5,7 +5,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::vec::Vec;
 
-use super::{Delivery, World};
+use super::{Fate, World};
 use crate::Kind;
 
 impl World {
@@ -95,7 +95,7 @@ impl World {
                     self.page(0, false);
                 }
                 for hint_id in self.flights.keys().copied().collect::<Vec<_>>() {
-                    self.arrive(hint_id, Delivery::Arrives);
+                    self.arrive(hint_id, Fate::Arrives);
                 }
                 self.flush(usize::MAX);
             }

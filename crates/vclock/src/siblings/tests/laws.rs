@@ -49,7 +49,7 @@ proptest! {
         prop_assert_eq!(to_naive(&merged(&a, &b)), naive_merge(&to_naive(&a), &to_naive(&b)));
         let mut both = a.context();
         both.merge(&b.context());
-        prop_assert_eq!(merged(&a, &b).context(), both, "merging sees what either side has seen");
+        prop_assert_eq!(merged(&a, &b).context(), both, "merging unites the contexts");
     }
 
     /// The law stated in the documentation of `compare`.
