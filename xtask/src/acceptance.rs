@@ -37,7 +37,7 @@ enum Part {
     Upgrade,
 }
 
-/// What a part works with.
+/// The inputs of a part.
 struct Context<'a> {
     root: &'a Path,
     args: &'a Args,

@@ -1,18 +1,18 @@
-//! Lines of pages, code and comments: none is longer than 100 characters, so that all of it reads
-//! well in an editor, a terminal and a diff.
+//! Checks that no line of Markdown, code or comments is longer than 100 characters, so that it
+//! reads well in an editor, a terminal and a diff.
 //!
-//! What cannot be broken may be longer, in pages and in comments: a row of a table, a line of a
-//! fenced code block, and a single word such as a link's address, if it has a line of its own. A
-//! heading can be made shorter, and code can be broken by hand where `rustfmt` leaves it alone.
+//! In Markdown and comments, lines that cannot be wrapped are exempt: table rows, fenced code, and
+//! a single word such as a URL on its own line. Headings can be shortened, and code that `rustfmt`
+//! leaves alone can be wrapped manually, so neither is exempt.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-/// How many characters a line may have.
+/// The maximum line length, in characters.
 const LONGEST: usize = 100;
-/// Where texts are, besides the root itself.
+/// The folders to check, in addition to the files in the root.
 const FOLDERS: [&str; 7] = ["docs", "crates", "bin", "benches", "examples", "tests", "xtask"];
 
 pub(crate) fn check(root: &Path) -> Result<()> {
@@ -70,7 +70,7 @@ fn is_text(path: &Path) -> bool {
     matches!(extension, Some("md" | "rs" | "proto")) && path.is_file()
 }
 
-/// The numbers of lines that are too long, and how many characters they have.
+/// The line number and length of each line that is too long.
 fn too_long(text: &str, is_page: bool) -> impl Iterator<Item = (usize, usize)> {
     let mut fence: Option<&str> = None;
     (1..).zip(text.lines()).filter_map(move |(number, line)| {
@@ -92,7 +92,7 @@ fn too_long(text: &str, is_page: bool) -> impl Iterator<Item = (usize, usize)> {
     })
 }
 
-/// What a line says, if it is of a page or a comment.
+/// The text of a Markdown or comment line, without its prefix. `None` for code.
 fn content(line: &str, is_page: bool) -> Option<&str> {
     let line = line.trim_start();
     if is_page {

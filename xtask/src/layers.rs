@@ -1,5 +1,5 @@
-//! The layer table: which crate of the workspace may import which. Imports point down and only
-//! down. `server` checks the same inside that crate, and `folders` limits the size of folders.
+//! The layer table: the workspace crates that each crate may import. Dependencies only point down.
+//! `server` checks the same rule inside that crate, and `folders` limits the size of folders.
 
 mod folders;
 mod imports;
@@ -11,9 +11,9 @@ use anyhow::{Result, bail};
 
 use crate::cargo::{self, Package};
 
-/// A crate, and the crates of the workspace it may import; tests may import what they like.
+/// Each crate and the workspace crates that it may import. Dev-dependencies are unrestricted.
 const TABLE: &[(&str, &[&str])] = &[
-    // Concepts know no other crate.
+    // The concept crates depend on no other workspace crate.
     ("kvorum-ring", &[]),
     ("kvorum-vclock", &[]),
     ("kvorum-quorum", &[]),
@@ -23,9 +23,9 @@ const TABLE: &[(&str, &[&str])] = &[
     ("kvorum-paxos", &[]),
     ("kvorum-history", &[]),
     ("kvorum-lsm", &[]),
-    // Files as people save them.
+    // Text file encodings and compression.
     ("kvorum-textfile", &[]),
-    // Plain protobuf types; conversions live in the shells.
+    // Plain protobuf types; conversions live in the I/O layers.
     ("kvorum-wire", &[]),
     // One node without I/O: storage is an effect.
     ("kvorum-node", CONCEPTS),
@@ -45,7 +45,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-history",
         ],
     ),
-    // The shells. `server` also imports the concepts whose types stand in `node`'s interface.
+    // The I/O layers. `server` also imports the concept crates whose types appear in `node`'s API.
     (
         "kvorum-server",
         &[
@@ -61,9 +61,9 @@ const TABLE: &[(&str, &[&str])] = &[
             "kvorum-paxos",
         ],
     ),
-    // `quorum` for `Level`: the same names, parsed and shown in one place.
+    // `quorum` provides `Level`, so that consistency levels are parsed and printed in one place.
     ("kvorum-client", &["kvorum-wire", "kvorum-ring", "kvorum-quorum"]),
-    // What the programs' command lines have in common.
+    // Command-line code shared by the programs.
     ("kvorum-cli", &["kvorum-client"]),
     // Local clusters, and load tests, which inject faults into them.
     ("kvorum-devcluster", &["kvorum-client", "kvorum-textfile"]),

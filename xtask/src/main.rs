@@ -1,4 +1,4 @@
-//! The build's own checks: `cargo xtask ci` is what CI runs.
+//! Project checks. CI runs `cargo xtask ci`.
 
 mod acceptance;
 mod api;
@@ -14,17 +14,17 @@ use std::time::Instant;
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 
-/// The build's own checks.
+/// Runs the project's checks.
 #[derive(Debug, Parser)]
 #[command(
     name = "cargo xtask",
     after_help = "\
 Examples:
-  cargo xtask ci          everything that CI runs
-  cargo xtask layers      only the layers and the size of folders
-  cargo xtask api         only the public API of the libraries
-  cargo xtask columns     only the length of lines
-  cargo xtask acceptance  the checks that are too slow for CI"
+  cargo xtask ci          run all CI checks
+  cargo xtask layers      check dependencies and folder sizes
+  cargo xtask api         check the public API of the libraries
+  cargo xtask columns     check line lengths
+  cargo xtask acceptance  run the checks that are too slow for CI"
 )]
 struct Args {
     #[command(subcommand)]
@@ -33,15 +33,15 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Everything: format, layers, purity, columns, clippy, docs, API, tests with doc tests.
+    /// Run all CI checks: format, layers, purity, columns, clippy, docs, API, tests and doc tests.
     Ci,
-    /// Imports point down between crates and inside the server, and no folder is crowded.
+    /// Check the dependency layers between crates and inside the server, and folder sizes.
     Layers,
-    /// Pure crates ban clocks, threads and sockets, and forbid unsafe code.
+    /// Check that pure crates ban clocks, threads and sockets, and forbid unsafe code.
     Purity,
-    /// No line is longer than 100 characters, unless it cannot be broken.
+    /// Check that no line is longer than 100 characters, unless it cannot be wrapped.
     Columns,
-    /// The library crates still offer the public API of every release in tests/released.
+    /// Check that the libraries still offer the public API of every release in tests/released.
     Api {
         /// Check this commit instead of the working tree.
         #[arg(long, value_name = "COMMIT")]
@@ -50,14 +50,14 @@ enum Task {
         #[arg(long, value_name = "COMMIT", conflicts_with = "of")]
         record: Option<String>,
     },
-    /// Checks that are too slow for CI, such as a rolling upgrade from a released commit.
+    /// Run the checks that are too slow for CI, such as a rolling upgrade from a released commit.
     Acceptance(acceptance::Args),
-    /// Every publishable crate packages, and builds from its package.
+    /// Check that every standalone crate can be packaged and built from its package.
     PublishCheck,
 }
 
-/// The publishable crates that stand alone, and so build from their package before anything is
-/// published.
+/// The publishable crates without workspace dependencies, which build from their package before any
+/// other crate is published.
 const STANDALONE: [&str; 10] = [
     "kvorum-ring",
     "kvorum-vclock",
@@ -90,7 +90,7 @@ fn main() -> Result<()> {
 
 fn root() -> Result<PathBuf> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.parent().map(Path::to_owned).context("xtask stands in the workspace's root")
+    here.parent().map(Path::to_owned).context("xtask must be in the workspace root")
 }
 
 fn ci(root: &Path) -> Result<()> {
@@ -115,8 +115,8 @@ fn ci(root: &Path) -> Result<()> {
     // After the docs, whose checked dependencies it reuses.
     step("api", || api::check(root, None))?;
     step("tests", || cargo(root, &["test", "--workspace", "--locked"], &[]))?;
-    // Those that stand in modules called so, which `cargo test` leaves out. They keep processors
-    // busy, so no more of them run at a time than there are.
+    // Tests in modules named `long`, which `cargo test` skips. They are CPU-bound, so run at most
+    // one per CPU.
     let processors = std::thread::available_parallelism().map_or(1, usize::from).to_string();
     step("long tests", || {
         cargo(

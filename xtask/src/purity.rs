@@ -23,7 +23,7 @@ pub(crate) fn check(root: &Path) -> Result<()> {
             );
         }
         if !read(name, "src/lib.rs")?.contains("#![forbid(unsafe_code)]") {
-            bail!("crates/{name}/src/lib.rs lacks #![forbid(unsafe_code)]");
+            bail!("crates/{name}/src/lib.rs is missing #![forbid(unsafe_code)]");
         }
     }
     Ok(())

@@ -1,14 +1,14 @@
-//! Boundedness: do queues, hints, contexts and memory stay within their limits at every moment of a
-//! run? It measures nothing itself: it is told each value with its limit and remembers the worst.
+//! Boundedness: checks that queues, hints, contexts and memory stay within their limits throughout
+//! a run. The caller reports each value with its limit, and the checker records the worst.
 
 use core::fmt;
 use std::collections::BTreeMap;
 
 use crate::Moment;
 
-/// Remembers, for each place and each quantity there, the peak and the first time that it was over
-/// its limit. The place is a node, a shard or whatever has limits. Its size is that of the set of
-/// places and quantities.
+/// Records the peak and the first limit violation of each quantity at each location. A location
+/// (`place`) is a node, a shard or any other component with limits. Memory use is proportional to
+/// the number of distinct (location, quantity) pairs.
 ///
 /// ```
 /// use kvorum_history::{Moment, boundedness::Meter};
@@ -24,10 +24,10 @@ pub struct Meter<P> {
     places: BTreeMap<P, BTreeMap<&'static str, Record>>,
 }
 
-/// A value seen at some moment, and the limit that held then: both in the unit of the quantity.
+/// A sample and the limit that applied to it, both in the unit of the quantity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reading {
-    /// When it was seen.
+    /// Time of the sample.
     pub now: Moment,
     /// The value.
     pub value: u64,
@@ -41,27 +41,27 @@ struct Record {
     exceeded: Option<Reading>,
 }
 
-/// The largest value of a quantity at a place.
+/// The largest value of a quantity at one location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peak<P> {
-    /// The place that was measured.
+    /// The location that was measured.
     pub place: P,
     /// The quantity.
     pub what: &'static str,
-    /// The largest value, when it was first seen.
+    /// The first sample with the largest value.
     pub peak: Reading,
 }
 
-/// A quantity that was over its limit.
+/// A quantity that exceeded its limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exceeded<P> {
-    /// The place that was measured.
+    /// The location that was measured.
     pub place: P,
     /// The quantity that grew.
     pub what: &'static str,
-    /// The first value over its limit.
+    /// The first sample over its limit.
     pub first: Reading,
-    /// The largest value of all, which need not be over its own limit if the limits change.
+    /// The largest sample. It may be within its own limit if limits change.
     pub peak: Reading,
 }
 
@@ -72,14 +72,14 @@ impl<P> Default for Meter<P> {
 }
 
 impl<P: Ord + Clone> Meter<P> {
-    /// Takes note of a value: up to `limit` it is fine. O(log(places) + log(quantities)), without
-    /// an allocation once the place and the quantity are known.
+    /// Records a sample. Values up to and including `limit` are allowed. O(log(locations) +
+    /// log(quantities)); does not allocate for a known location and quantity.
     pub fn observe(&mut self, now: Moment, place: &P, what: &'static str, value: u64, limit: u64) {
         let reading = Reading { now, value, limit };
         if !self.places.contains_key(place) {
             self.places.insert(place.clone(), BTreeMap::new());
         }
-        let place = self.places.get_mut(place).expect("it was put there just now");
+        let place = self.places.get_mut(place).expect("inserted above");
         let record = place.entry(what).or_insert(Record { peak: reading, exceeded: None });
         if value > record.peak.value {
             record.peak = reading;
@@ -89,7 +89,7 @@ impl<P: Ord + Clone> Meter<P> {
         }
     }
 
-    /// The peak of everything that was ever observed, by place, then by name.
+    /// Returns the peak of every observed quantity, sorted by location and name.
     #[must_use]
     pub fn peaks(&self) -> Vec<Peak<P>> {
         self.records()
@@ -97,7 +97,7 @@ impl<P: Ord + Clone> Meter<P> {
             .collect()
     }
 
-    /// What was ever over its limit, by place, then by name.
+    /// Returns the quantities that exceeded their limit, sorted by location and name.
     #[must_use]
     pub fn exceeded(&self) -> Vec<Exceeded<P>> {
         let exceeded = |(place, what, record): (&P, _, &Record)| {

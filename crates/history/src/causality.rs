@@ -1,15 +1,14 @@
-//! Causality of keys that keep concurrent values: does a read return the siblings that it must, and
-//! nothing that was replaced? It owns histories of siblings and contexts, and [`ExplicitRegister`],
-//! the oracle of such a store. It does not check in which order versions win (see
-//! [`crate::durability`]).
+//! Causal consistency for keys with siblings: checks that a read returns every sibling that it
+//! must, and no superseded value. Also provides [`ExplicitRegister`], a reference model of such a
+//! store. For last-writer-wins ordering, see [`crate::durability`].
 //!
 //! # The rule
 //!
-//! The *past* of a write is what the read whose context it carried had returned, and the pasts of
-//! those. (A context may stand for more, tombstones for example, which no client sees; so this is
-//! the least that it stands for. Values of other keys, and puts that come after the write itself by
-//! (invocation, number), are not in its past.) A read returns the maximal writes, those that lie in
-//! no other's past, except tombstones:
+//! The causal *past* of a write consists of the values returned by the read whose context it
+//! carried, and transitively their pasts. This is a lower bound: a context may also cover versions
+//! that clients never see, such as tombstones. Values of other keys, and puts that follow the write
+//! in (invocation, ID) order, are not in its past. A read must return the maximal writes (those in
+//! no other write's past), except tombstones:
 //!
 //! 1. every value was put to that key before the read completed, was not rejected and had not
 //!    expired before the read was invoked; none is returned twice;
@@ -20,16 +19,16 @@
 //!    tombstone. Here a tombstone is a delete invoked, or a put that may have expired, before the
 //!    read completed.
 //!
-//! Comparisons are strict: what touches counts as concurrent. The rules hold for reads and writes
-//! at levels that overlap (R + W > N). The session guarantees follow from them: the last rule, for
-//! a write of the reading process, is *read your writes*, and for a write that the process has
-//! seen, *monotonic reads*. A write that was seen but never acknowledged binds nobody, until one
-//! that carried the context of that read is acknowledged: then it is in the past of that one, which
-//! rules 3 and 4 hold fast.
+//! Comparisons are strict: operations that share an endpoint are concurrent. The rules hold for
+//! intersecting read and write quorums (R + W > N). They imply the session guarantees: rule 4 is
+//! *read your writes* for a write by the reading process, and *monotonic reads* for a write that
+//! the process has seen. An observed but unacknowledged write constrains no later read until a
+//! write that carried the observing read's context is acknowledged. It is then in that write's
+//! past, and rules 3 and 4 apply.
 //!
-//! A store that keeps its contexts short by pruning may show a replaced value again, never lose
-//! one: so a number of breaches of rules 2 and 3 can be excused. Who knows what was pruned excuses
-//! them one by one instead (see [`Anomaly::replaced_value`]).
+//! A store that prunes its contexts may resurrect a superseded value, but must never lose one. The
+//! caller can therefore excuse a number of violations of rules 2 and 3. A caller that knows which
+//! entries were pruned can excuse them individually instead (see [`Anomaly::replaced_value`]).
 //!
 //! Sources: Schwarz and Mattern, "Detecting Causal Relationships in Distributed Computations"
 //! (1994) for causal histories; Terry et al., "Session Guarantees for Weakly Consistent Replicated
@@ -47,18 +46,16 @@ pub use crate::contradiction::Impossible;
 use crate::contradiction::{by_key, judged_reads};
 use crate::{History, Operation};
 
-/// What a history shows.
+/// The result of checking a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Findings<K> {
-    /// What nothing excuses, by the numbers of the reads.
+    /// Unexcused anomalies, sorted by read ID.
     pub anomalies: Vec<Anomaly<K>>,
-    /// Replaced values that were seen again, as often as pruned contexts excuse it, by the numbers
-    /// of the reads.
+    /// Resurrected values that are attributed to context pruning, sorted by read ID.
     pub excused: Vec<Anomaly<K>>,
 }
 
-/// Finds every anomaly among the reads to be judged that nothing excuses: [`examine`] without what
-/// is excused.
+/// Like [`examine`], but returns only the unexcused anomalies.
 ///
 /// ```
 /// use kvorum_history::causality::{Kind, anomalies};
@@ -90,16 +87,16 @@ pub fn anomalies<K: Ord + Clone>(
     examine(history, judged, pruned).anomalies
 }
 
-/// Finds every anomaly among the reads to be judged: those at a level that overlaps all
-/// acknowledged writes. A write that is missing, and a replaced value that is back, are each found
-/// once, in the first read that shows it.
+/// Finds every anomaly in the reads selected by `judged`, which should be those whose quorum
+/// intersects every write quorum. Each lost write and each resurrected value is reported once, at
+/// the first read that exposes it.
 ///
-/// `pruned` counts what the store dropped from contexts to keep them short, in entries that can
-/// each bring one replaced value back. So many replaced values, in the order of the reads, are
-/// excused.
+/// `pruned` is the number of entries that the store pruned from contexts. Each can resurrect one
+/// superseded value, so the first `pruned` such anomalies, in read order, are excused.
 ///
-/// O(n log n) for n operations and values returned, and for each read the siblings that must be
-/// there and the open and concurrent writes of the key from the oldest of these on.
+/// O(n log n) for n operations and returned values. Each read also costs time linear in its
+/// required siblings, and in the key's indeterminate and concurrent writes since the oldest of
+/// those siblings.
 #[must_use]
 pub fn examine<K: Ord + Clone>(
     history: &History<K>,

@@ -1,7 +1,6 @@
-//! When a read of a key that holds one value contradicts the writes of that key: the rule that
-//! [`crate::quorum`] and [`crate::durability`] share. Which reads are judged, and in what order
-//! writes supersede each other, is theirs to say. Keys that keep concurrent values side by side
-//! belong to [`crate::causality`].
+//! Detects reads of a single-valued key that contradict its writes. [`crate::quorum`] and
+//! [`crate::durability`] share this rule; each selects the reads to check and the order in which
+//! writes supersede each other. For keys with siblings, see [`crate::causality`].
 
 mod supersession;
 
@@ -13,15 +12,15 @@ use supersession::Writes;
 use crate::durability::Order;
 use crate::{Action, History, Moment, OpId, Operation, Outcome};
 
-/// A read that contradicts an acknowledgement, or that nothing can explain.
+/// A read that contradicts an acknowledged write, or returns an impossible value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contradiction<K> {
     /// The read.
     pub read: Operation<K>,
-    /// What it returned, or the one impossible value among what it returned. None, if it said that
-    /// the key is absent, and if no operation has the number it returned.
+    /// The put that the read returned, or the impossible one if it returned several. `None` if the
+    /// read found the key absent, or if no operation has the returned ID.
     pub returned: Option<Operation<K>>,
-    /// Why that cannot be.
+    /// Why the result is invalid.
     pub reason: Reason<K>,
 }
 
@@ -29,31 +28,31 @@ pub struct Contradiction<K> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Reason<K> {
-    /// This write was acknowledged before the read began, it supersedes what was read, and the read
-    /// missed it.
+    /// The read missed this write, which supersedes the result and was acknowledged before the read
+    /// was invoked.
     Lost(Operation<K>),
-    /// The write that the read missed is a delete: a value that was deleted has come back.
+    /// The read missed this delete, and returned the deleted value.
     Resurrected(Operation<K>),
     /// No order of the writes explains the value.
     Impossible(Impossible),
 }
 
-/// Why a read cannot have returned a value, whatever else was written.
+/// Why a read cannot have returned a value, regardless of the other writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Impossible {
-    /// No put of the history wrote it.
+    /// No put in the history wrote the value.
     Unknown,
-    /// It was written to another key, or its put began after the read had ended.
+    /// The value was written to another key, or its put was invoked after the read completed.
     NotWrittenYet,
-    /// Its put was said to be certainly not applied: an aborted read (G1a in Adya's terms).
+    /// The put was rejected, so this is an aborted read (Adya's G1a).
     Rejected,
-    /// It had certainly expired before the read began.
+    /// The value had definitely expired before the read was invoked.
     Expired,
 }
 
 impl Impossible {
-    /// Judges a value by its put, if there is one, and the read alone. O(1).
+    /// Checks a value using only its put, if any, and the read. O(1).
     pub(crate) fn of<K: Eq>(put: Option<&Operation<K>>, read: Read<'_, K>) -> Option<Self> {
         let Some(Operation { action: Action::Put { expiry }, key, invoked, outcome, .. }) = put
         else {
@@ -71,11 +70,12 @@ impl Impossible {
     }
 }
 
-/// A read that ended and returned something.
+/// A read that completed with a result.
 pub(crate) struct Read<'a, K> {
     pub(crate) operation: &'a Operation<K>,
     pub(crate) completed: Moment,
-    /// The values, by the numbers of their puts. None, if it saw what nobody wrote.
+    /// IDs of the puts that the read returned. `None` if it returned a value that was never
+    /// written.
     pub(crate) seen: Option<&'a [OpId]>,
 }
 
@@ -99,8 +99,8 @@ impl<'a, K> Read<'a, K> {
     }
 }
 
-/// From when on a write may make its key absent: a delete as soon as it is asked for, a put once it
-/// may have expired. Other puts, and what was rejected, never do.
+/// The time from which a write may make its key absent: a delete's invocation, or a put's earliest
+/// expiry. `None` for other puts and for rejected writes.
 pub(crate) fn absent_from<K>(write: &Operation<K>) -> Option<Moment> {
     match write.action {
         _ if write.outcome == Outcome::Rejected => None,
@@ -110,7 +110,7 @@ pub(crate) fn absent_from<K>(write: &Operation<K>) -> Option<Moment> {
     }
 }
 
-/// The operations of each key, by number.
+/// Groups the operations by key, in ID order.
 pub(crate) fn by_key<K: Ord>(history: &History<K>) -> BTreeMap<&K, Vec<&Operation<K>>> {
     let mut keys: BTreeMap<&K, Vec<&Operation<K>>> = BTreeMap::new();
     for operation in history.operations() {
@@ -119,7 +119,7 @@ pub(crate) fn by_key<K: Ord>(history: &History<K>) -> BTreeMap<&K, Vec<&Operatio
     keys
 }
 
-/// The reads to judge among the operations of a key, by invocation.
+/// The reads of one key that `judged` selects, in invocation order.
 pub(crate) fn judged_reads<'a, K>(
     operations: &[&'a Operation<K>],
     judged: &impl Fn(&Operation<K>) -> bool,
@@ -130,7 +130,7 @@ pub(crate) fn judged_reads<'a, K>(
     reads
 }
 
-/// All contradictions among the judged reads, by the numbers of the reads. O(n log n).
+/// Finds all contradictions in the selected reads, sorted by read ID. O(n log n).
 pub(crate) fn contradictions<K: Ord + Clone>(
     history: &History<K>,
     order: Order,
@@ -191,7 +191,8 @@ fn judge<K: Ord + Clone>(
 }
 
 impl<K> Contradiction<K> {
-    /// The operations that show it: the read, what it returned, what it missed.
+    /// The operations that demonstrate the contradiction: the read, the put that it returned, and
+    /// the write that it missed.
     #[must_use]
     pub fn witnesses(&self) -> Vec<OpId> {
         let by = match &self.reason {
@@ -210,7 +211,7 @@ impl<K: fmt::Display> fmt::Display for Contradiction<K> {
         writeln!(f, "the read      {}", self.read)?;
         match &self.returned {
             Some(put) => writeln!(f, "  returned    {put}")?,
-            None => f.write_str("  returned    nothing that was put\n")?,
+            None => f.write_str("  returned    no written value\n")?,
         }
         match &self.reason {
             Reason::Lost(by) => write!(f, "  and lost    {by}"),
@@ -223,7 +224,7 @@ impl<K: fmt::Display> fmt::Display for Contradiction<K> {
 impl fmt::Display for Impossible {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Unknown => "which nobody wrote",
+            Self::Unknown => "which was never written",
             Self::NotWrittenYet => "which had not been written to that key",
             Self::Rejected => "which was rejected",
             Self::Expired => "which had expired",

@@ -1,6 +1,6 @@
-//! Convergence: once the faults are over and anti-entropy has run, do all replicas of a key hold
-//! the same? It compares copies and never looks at histories: whether what they hold is right is
-//! asked by the other checkers.
+//! Convergence: checks that all replicas of a key are identical after the faults have ended and
+//! anti-entropy has run. It compares replica contents, not histories; the other checkers decide
+//! whether those contents are correct.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -10,8 +10,7 @@ use std::collections::BTreeMap;
 pub struct Divergence<K, R> {
     /// The key.
     pub key: K,
-    /// The replicas that agree with each other, the largest group first; groups of one size by the
-    /// first replica given.
+    /// Groups of agreeing replicas, largest first. Ties keep the input order.
     pub groups: Vec<Group<R>>,
 }
 
@@ -20,21 +19,21 @@ pub struct Divergence<K, R> {
 pub struct Group<R> {
     /// The replicas, in the order given.
     pub replicas: Vec<R>,
-    /// Whether what they agree on is that they hold nothing.
+    /// Whether the key is missing from these replicas.
     pub missing: bool,
 }
 
-/// A copy, and who holds it.
+/// A copy and the replicas that hold it.
 struct Held<R, B> {
     copy: Option<B>,
     by: Group<R>,
 }
 
-/// Finds every key of which not all copies are equal, by key. A copy is what one replica holds of
-/// one key: None, if it holds nothing, which differs from any copy. Every replica of a key must be
-/// given, those that hold nothing too.
+/// Finds every key whose copies differ, sorted by key. Each item is a key, a replica and that
+/// replica's copy, or `None` if the key is missing there. Pass every replica of a key, including
+/// those without a copy.
 ///
-/// O(n log n) for n copies of which few differ; it keeps one copy of each group, not all.
+/// O(n log n) for n copies of which few differ. Only one copy per group is kept in memory.
 ///
 /// ```
 /// use kvorum_history::convergence::divergences;
@@ -74,7 +73,7 @@ impl<K: fmt::Debug, R: fmt::Debug> fmt::Display for Divergence<K, R> {
         write!(f, "the replicas of {:?} disagree", self.key)?;
         for (at, group) in self.groups.iter().enumerate() {
             match group.missing {
-                true => write!(f, "\n  nothing     {:?}", group.replicas)?,
+                true => write!(f, "\n  missing     {:?}", group.replicas)?,
                 false => write!(f, "\n  copy {:<6} {:?}", at + 1, group.replicas)?,
             }
         }
@@ -96,7 +95,11 @@ mod tests {
             ("c", 1, Some(6)),
         ];
         assert_eq!(divergences(copies), []);
-        assert_eq!(divergences([("a", 1, None::<u8>), ("a", 2, None)]), [], "nobody holds it");
+        assert_eq!(
+            divergences([("a", 1, None::<u8>), ("a", 2, None)]),
+            [],
+            "missing from all replicas"
+        );
     }
 
     #[test]
@@ -122,7 +125,7 @@ mod tests {
         assert_eq!(divergence.groups[1], Group { replicas: vec![2], missing: true });
         assert_eq!(
             divergence.to_string(),
-            "the replicas of \"a\" disagree\n  copy 1      [1, 3]\n  nothing     [2]"
+            "the replicas of \"a\" disagree\n  copy 1      [1, 3]\n  missing     [2]"
         );
     }
 }

@@ -1,42 +1,40 @@
-//! Lost and resurrected writes: is every acknowledged write still there, or replaced by another,
-//! once the faults are over? It owns the question for keys of one value; see [`crate::causality`]
-//! for siblings. It does not ask whether replicas agree: that is [`crate::convergence`].
+//! Lost and resurrected writes: checks that every acknowledged write is still present, or
+//! superseded, after the faults have ended. It covers single-valued keys; see [`crate::causality`]
+//! for siblings, and [`crate::convergence`] for agreement between replicas.
 //!
 //! # The rule
 //!
-//! That of [`crate::quorum`], for the reads of the calm after the faults, which see what all
-//! replicas together hold. What supersedes what depends on the store's [`Order`]. In
-//! [`Order::Versions`]
+//! The rule of [`crate::quorum`], applied to the final reads after the faults, which see the merged
+//! state of all replicas. The store's [`Order`] determines which writes supersede which. Under
+//! [`Order::Versions`]:
 //!
-//! * a value is lost if a write with a larger version was acknowledged before the read began,
-//!   whenever the two were written; and
-//! * a key may be absent unless there is a put, acknowledged before the read began, that is not
-//!   itself a possible absence (expired), and that supersedes every delete and every possibly
-//!   expired put.
+//! * a value is stale if a write with a larger version was acknowledged before the read was
+//!   invoked, regardless of when the two were written; and
+//! * a key may be absent unless some put, acknowledged before the read was invoked, cannot have
+//!   expired and supersedes every delete and every possibly expired put.
 //!
-//! Open writes have no version that anyone knows; they may win, or not, at any time. But where the
-//! store tells as which version it returned one ([`Operation::saw`](crate::Operation::saw)), that
-//! version counts as any other.
+//! Indeterminate writes have no known version, so they may or may not win at any time. If the store
+//! reports the version of such a write to a read ([`Operation::saw`](crate::Operation::saw)), that
+//! version is compared like any other.
 
 pub use crate::contradiction::{Contradiction as LostWrite, Impossible, Reason};
 use crate::{History, Moment};
 
-/// What decides between two acknowledged writes of a key.
+/// How conflicts between two acknowledged writes of a key are resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// A write supersedes those that were acknowledged before it was invoked; concurrent ones may
-    /// win in either order. For stores whose writes overlap (W + W > N).
+    /// A write supersedes those acknowledged before it was invoked; concurrent writes may win in
+    /// either order. For stores whose write quorums intersect (W + W > N).
     RealTime,
-    /// A write supersedes those of smaller [`Version`](crate::Version), whatever the times: a later
-    /// write may lose to an earlier one. For last-writer-wins stores whose blind writes need not
-    /// overlap (W + W <= N). A pair of writes of which one was acknowledged without a version is
-    /// ordered by real time.
+    /// A write supersedes those with a smaller [`Version`](crate::Version), regardless of real
+    /// time, so a later write may lose to an earlier one. For last-writer-wins stores whose blind
+    /// writes need not intersect (W + W <= N). If either write was acknowledged without a version,
+    /// the two are ordered by real time.
     Versions,
 }
 
-/// Finds every acknowledged write that is lost, and every deleted value that has come back,
-/// according to the reads invoked at or after `since`; impossible values too. In the order of the
-/// reads' numbers. O(n log n).
+/// Finds lost writes, resurrected values and impossible values in the reads invoked at or after
+/// `since`, sorted by read ID. O(n log n).
 ///
 /// ```
 /// use kvorum_history::durability::{Order, Reason, lost_writes};

@@ -1,8 +1,8 @@
-//! Histories as lines of JSON: one event on each line, in the order in which they happened.
+//! Jepsen-style histories in JSON Lines: one event per line, in real-time order.
 //!
-//! It owns the format and the way from lines to [calls](crate::linearizability::Call), one history
-//! for each key; the verdict on them is [`linearizability`](crate::linearizability)'s. Input comes
-//! through [`BufRead`]: opening files is the caller's.
+//! This module parses the format into one history of [calls](crate::linearizability::Call) per key,
+//! for [`linearizability`](crate::linearizability) to check. It reads from a [`BufRead`] and opens
+//! no files.
 //!
 //! # The format
 //!
@@ -13,33 +13,32 @@
 //! {"process":4,"type":"ok","f":"read","value":7}
 //! ```
 //!
-//! - `process`: a number from 0. A process does one thing at a time.
-//! - `type`: `invoke`, and how it ended: `ok`; `fail`, certainly without effect; `info`, nobody
-//!   knows. An operation without such an end is of unknown outcome too, and so is, for good, one
-//!   whose process invokes the next before it ended.
-//! - `f`: what the [`Object`] can do.
-//!   - A *register* holds `null` at first. `write` a `value`, `read`, `cas` a `value` that is
-//!     `[old, new]`; its `ok` has `"swapped": true`, or false if the register did not hold `old`.
-//!   - A *set* is empty at first. `add` an element, `read` an array of all, in any order. An array
-//!     that shows an element twice fits no set.
-//!   - A *string* is `""` at first. `write` it, `append` to it, `read` all of it.
-//! - `key`: a string or a number; `"1"` and `1` are different keys. The end of an operation may
-//!   leave it out.
-//! - `value`: what is written, in `invoke`; what was read, in `ok`. The `invoke` of a read may
-//!   leave it out or give `null`. The end of anything but a read may leave it out or repeat it;
-//!   `fail` and `info` may also give `null`. What a read gives with `fail` or `info` is ignored.
-//! - Other fields are ignored, and so are blank lines. The words of `type` and `f` may be in any
-//!   letter case.
+//! - `process`: a non-negative integer. A process runs one operation at a time.
+//! - `type`: `invoke`, or a completion: `ok`; `fail` (definitely had no effect); `info`
+//!   (indeterminate). An operation without a completion is indeterminate too. If a process invokes
+//!   another operation first, the earlier one stays indeterminate permanently.
+//! - `f`: an operation of the [`Object`].
+//!   - A *register* starts as `null`. It has `write` of a `value`, `read`, and `cas` of a `value`
+//!     `[old, new]`. The `ok` of a `cas` has `"swapped": true`, or `false` if the register did not
+//!     hold `old`.
+//!   - A *set* starts empty. It has `add` of an element, and `read`, which returns an array of all
+//!     elements in any order. An array with a duplicate is never a valid result.
+//!   - A *string* starts as `""`. It has `write`, `append` and `read`.
+//! - `key`: a string or a number; `"1"` and `1` are different keys. Completions may omit it.
+//! - `value`: the argument in `invoke`, or the result in the `ok` of a read. The `invoke` of a read
+//!   may omit it or give `null`. Completions of other operations may omit or repeat it; `fail` and
+//!   `info` may also give `null`. It is ignored in the `fail` or `info` of a read.
+//! - Other fields and blank lines are ignored. `type` and `f` are case-insensitive.
 //!
-//! The order of the lines is the order in time: an operation that ended on one line precedes what
-//! is invoked on the next.
+//! Line order is real-time order: an operation that completes on one line precedes any operation
+//! invoked on a later line.
 //!
-//! # What counts as equal
+//! # Equality of values
 //!
-//! The values of a register and the elements of a set are any JSON, and equal if they are written
-//! alike, apart from blanks and from the ways to escape a character. So `1`, `1.0` and `1e0` are
-//! three values, and so are two objects with their members in different order: numbers of any size
-//! keep their digits, and nothing is rounded.
+//! Register values and set elements can be any JSON. They are compared as text, ignoring whitespace
+//! between tokens and differences in string escaping. So `1`, `1.0` and `1e0` are distinct, as are
+//! objects whose members are in a different order. Numbers of any size keep their digits and are
+//! never rounded.
 
 mod event;
 mod recording;
@@ -49,43 +48,43 @@ use std::io::BufRead;
 
 pub use recording::{KeyHistory, Line, Recording};
 
-/// The longest line, in bytes.
+/// The maximum line length, in bytes.
 pub const LONGEST_LINE: usize = 16 * 1024 * 1024;
 
-/// What each key holds.
+/// The data type of each key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Object {
-    /// A [`Register`](crate::model::Register) of any JSON.
+    /// A [`Register`](crate::model::Register) of JSON values.
     Register,
-    /// A [`Set`](crate::model::Set) of any JSON.
+    /// A [`Set`](crate::model::Set) of JSON values.
     Set,
     /// A [`Text`](crate::model::Text).
     String,
 }
 
-/// Why lines are no history.
+/// An error reading or parsing a history.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The source failed.
+    /// Reading from the source failed.
     #[error("cannot read line {line}: {source}")]
     Io {
-        /// On which line, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What the reader said.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// A line is not what it should be.
+    /// A line is malformed.
     #[error("line {line}: {problem}")]
     Line {
-        /// Which, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// What is wrong, and what was expected.
+        /// A description of the problem and of the expected input.
         problem: String,
     },
 }
 
-/// Reads a history, line by line, to its end.
+/// Reads a complete history from `source`.
 ///
 /// ```
 /// use kvorum_history::jsonl::{Object, read};
@@ -103,13 +102,13 @@ pub enum Error {
 /// ```
 ///
 /// # Errors
-/// If the source fails, or a line is not as the [format](self) says.
+/// If reading fails, or a line does not follow the [format](self).
 pub fn read(mut source: impl BufRead, object: Object) -> Result<Recording, Error> {
     let mut recording = recording::Recorder::new(object);
     let mut line = Vec::new();
     for number in 1.. {
         line.clear();
-        // One more than a line may have, and its end.
+        // Allow for the newline after a line of maximum length.
         let mut limited = std::io::Read::take(&mut source, LONGEST_LINE as u64 + 1);
         if limited
             .read_until(b'\n', &mut line)

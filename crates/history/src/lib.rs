@@ -1,15 +1,15 @@
-//! Checkers of recorded histories.
+//! Consistency checkers for recorded histories.
 //!
 //! | question | checker |
 //! |---|---|
-//! | Do all operations fit one order, true to real time? | [`linearizability`], for a [`model`] |
-//! | Does every read at overlapping levels see the last acknowledged write? | [`quorum`] |
-//! | Is every acknowledged write still there, and everything deleted still gone? | [`durability`] |
-//! | Are siblings the concurrent writes, and do contexts replace what they cover? | [`causality`] |
-//! | Does a write take effect once, however often it was asked for? | [`repetition`] |
-//! | Do all replicas hold the same in the end? | [`convergence`] |
+//! | Is there a sequential order of all operations that respects real time? | [`linearizability`], for a [`model`] |
+//! | With intersecting quorums, does every read see the last acknowledged write? | [`quorum`] |
+//! | Was an acknowledged write lost, or a deleted value resurrected? | [`durability`] |
+//! | Are the siblings exactly the concurrent writes? | [`causality`] |
+//! | Does a retried write take effect at most once? | [`repetition`] |
+//! | Do the replicas converge? | [`convergence`] |
 //! | Do queues and memory stay within their limits? | [`boundedness`] |
-//! | Does every actor remember what it minted? | [`tenure`] |
+//! | Does every actor remember the dots that it issued? | [`tenure`] |
 //!
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]

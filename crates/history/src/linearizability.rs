@@ -1,28 +1,26 @@
 //! Linearizability (Herlihy & Wing, *Linearizability: A Correctness Condition for Concurrent
-//! Objects*, 1990): do the calls of one object, some of them concurrent, look as if each had taken
-//! effect at one moment between its invocation and its return?
+//! Objects*, 1990): checks that each call on an object appears to take effect atomically between
+//! its invocation and its return.
 //!
-//! It owns the calls, the verdict and the shortest beginning of a history that has no explanation.
-//! What an object may answer is its [`Model`]'s matter. Objects are judged one at a time: a history
-//! of many is linearizable if and only if that of each is (locality, section 3.1 of that paper), so
-//! split by key first, as [`check_history`] does.
+//! The result is a linearization, or the shortest prefix of the history that has none. A [`Model`]
+//! gives the sequential specification. Objects are checked one at a time: a history is linearizable
+//! if and only if each object's subhistory is (locality, section 3.1 of the paper). So partition by
+//! key first, as [`check_history`] does.
 //!
-//! # How
+//! # Algorithm
 //!
-//! The search goes back to Wing & Gong (*Testing and Verifying Concurrent Objects*, 1993), with
-//! Lowe's two ideas (*Testing for Linearizability*, 2017): calls take effect just in time, that is
-//! only on the way to a call that is about to return, and a configuration (which calls have taken
-//! effect, what the object holds) is examined once. What else keeps it small stands, with the
-//! reasons, in `search.rs` and with each model's abstraction.
+//! The search is that of Wing & Gong (*Testing and Verifying Concurrent Objects*, 1993), with two
+//! improvements by Lowe (*Testing for Linearizability*, 2017). Calls are linearized just in time,
+//! only when a call is about to return. Configurations (the set of linearized calls and the model
+//! state) are memoised. `search.rs` and each model's abstraction explain further pruning rules.
 //!
-//! # What it costs
+//! # Complexity
 //!
 //! The problem is NP-complete (Gibbons & Korach, *Testing Shared Memories*, 1997). The number of
-//! configurations can grow exponentially with the number of calls under way at a time, and with the
-//! number of those whose outcome is unknown; it grows linearly with the rest. Usual histories of
-//! thousands of calls take milliseconds. At most some 8 million configurations are kept, gigabytes
-//! in the worst case, and some 30 million examined; when these do not do, the check gives up as
-//! [`Undecided`]. It never guesses.
+//! configurations can grow exponentially with the number of concurrent calls and of indeterminate
+//! calls, and grows linearly with the rest. Typical histories of thousands of calls take
+//! milliseconds. The search stores at most about 8 million configurations (gigabytes in the worst
+//! case) and examines about 30 million. Beyond that it returns [`Undecided`]; it never guesses.
 
 mod history;
 mod search;
@@ -38,40 +36,39 @@ use timeline::Timeline;
 /// One operation of one process on the object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call<I, O> {
-    /// Who asked; told in violations only, since the moments say what precedes what.
+    /// The calling process. Used only in reports: the timestamps determine the order.
     pub process: u64,
-    /// What was asked.
+    /// The operation and its arguments.
     pub input: I,
-    /// When it was asked for.
+    /// Invocation time.
     pub invoked: Moment,
-    /// When the answer came, and what it was. None if nobody knows: then it takes effect once, at
-    /// any later time, or never. An operation that certainly had no effect is no call.
+    /// Return time and result. `None` if the call is indeterminate: it takes effect once at any
+    /// later time, or never. Omit operations that definitely had no effect.
     pub returned: Option<(Moment, O)>,
 }
 
-/// Why calls have no explanation: the shortest beginning of their history that has none. It ends
-/// with a return, and all calls that have not returned by then count as of unknown outcome. `T`
-/// names a call: its index, unless said otherwise.
+/// A counterexample: the shortest non-linearizable prefix of a history. The prefix ends with a
+/// return, and calls still in flight at that point count as indeterminate. `T` identifies a call,
+/// by default by its index.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "not linearizable: after {} calls the return of {call:?} has no explanation",
+    "not linearizable: after {} calls, no order allows the result of {call:?}",
     .prefix.len()
 )]
 pub struct Stuck<T = usize> {
-    /// The call whose return cannot be passed.
+    /// The call whose result cannot be linearized.
     pub call: T,
-    /// The calls invoked before that, in the order of their invocation.
+    /// The calls invoked before `call` returned, in invocation order.
     pub prefix: Vec<T>,
-    /// An order that explains everything before that return.
+    /// A linearization of the history up to, but excluding, that return.
     pub linearized: Vec<T>,
-    /// Whether no shorter beginning lacks an explanation. Almost always; otherwise the search for a
-    /// shorter one was [`Undecided`], and the order explains a shorter beginning than that before
-    /// the return.
+    /// Whether the prefix is minimal, as it almost always is. If `false`, the search for a shorter
+    /// one was [`Undecided`], and `linearized` covers only part of the history before the return.
     pub is_shortest: bool,
 }
 
 impl<T> Stuck<T> {
-    /// Gives the calls other names.
+    /// Maps the call identifiers.
     pub fn map<U>(self, mut name: impl FnMut(T) -> U) -> Stuck<U> {
         Stuck {
             call: name(self.call),
@@ -82,32 +79,32 @@ impl<T> Stuck<T> {
     }
 }
 
-/// The search outgrew its memory, or took too long. Neither is the history known to be linearizable
-/// nor not to be.
+/// The search exceeded its memory or work limit, so it is unknown whether the history is
+/// linearizable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "undecided after {configurations} configurations: too many operations are concurrent or of \
      unknown outcome"
 )]
 pub struct Undecided {
-    /// How many configurations were examined.
+    /// The number of configurations examined.
     pub configurations: usize,
 }
 
-/// Why [`check`] has no order to show.
+/// Why [`check`] found no linearization.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unexplained<T = usize> {
-    /// There is none: the history is not linearizable.
+    /// The history is not linearizable.
     #[error("{0}")]
     Stuck(Stuck<T>),
-    /// Nobody knows whether there is one.
+    /// The search was inconclusive.
     #[error(transparent)]
     Undecided(#[from] Undecided),
 }
 
 impl<T> Unexplained<T> {
-    /// Why there is no order, if that is known.
+    /// The counterexample, if one was found.
     #[must_use]
     pub fn stuck(&self) -> Option<&Stuck<T>> {
         match self {
@@ -117,14 +114,14 @@ impl<T> Unexplained<T> {
     }
 }
 
-/// An order (of indices) that explains the calls, if there is one: all calls that returned, and
-/// some of the others.
+/// Returns a linearization, if there is one, as indices into `calls`. It contains every call that
+/// returned, and some of the indeterminate ones.
 ///
-/// Comparisons are strict: a call that returns at the moment at which another is invoked is
-/// concurrent with it. See the [module](self) for what it costs.
+/// Comparisons are strict: a call that returns at the moment when another is invoked is concurrent
+/// with it. See the [module documentation](self) for complexity.
 ///
 /// # Errors
-/// If the search outgrew its memory.
+/// If the search exceeded its limits.
 ///
 /// # Panics
 /// If a call returned before it was invoked.
@@ -139,10 +136,9 @@ pub fn linearize<M: Model>(
     }
 }
 
-/// An order (of indices) that explains the calls, or the shortest beginning that has none.
+/// Returns a linearization as indices into `calls`, or the shortest non-linearizable prefix.
 ///
-/// It takes as long as [`linearize`] if there is an order, and a few times as long if there is
-/// none.
+/// Takes as long as [`linearize`] for a linearizable history, and a few times as long otherwise.
 ///
 /// ```
 /// use kvorum_history::Moment;
@@ -155,18 +151,18 @@ pub fn linearize<M: Model>(
 /// };
 /// let mut calls = vec![
 ///     call(1, Input::Write(7), 0, 5, Output::Written),
-///     call(2, Input::Read, 1, 2, Output::Value(7)), // the write is still under way: it may see it
+///     call(2, Input::Read, 1, 2, Output::Value(7)), // may see the concurrent write
 /// ];
 /// assert_eq!(check(&Register { initial: 0 }, &calls), Ok(vec![0, 1]));
 ///
-/// // But then nobody may see what was before.
+/// But then no later read may see the old value.
 /// calls.push(call(3, Input::Read, 3, 4, Output::Value(0)));
 /// let Err(Unexplained::Stuck(stuck)) = check(&Register { initial: 0 }, &calls) else { panic!() };
 /// assert_eq!((stuck.call, stuck.prefix, stuck.linearized), (2, vec![0, 1, 2], vec![0, 1]));
 /// ```
 ///
 /// # Errors
-/// If there is no order, or the search for one outgrew its memory.
+/// If the history is not linearizable, or the search exceeded its limits.
 ///
 /// # Panics
 /// If a call returned before it was invoked.
@@ -184,7 +180,7 @@ pub fn check<M: Model>(
     }
 }
 
-/// Judges the calls of a timeline: with little effort if that does, then with more.
+/// Checks a timeline, trying cheap searches before the exhaustive one.
 fn decide<M: Model>(
     model: &M,
     calls: &[Call<M::Input, M::Output>],
@@ -196,15 +192,15 @@ fn decide<M: Model>(
     }
     match solve(model, calls, timeline, search::LENIENT) {
         Verdict::Stuck { after } => Verdict::Stuck { after },
-        // An order that spends open calls twice is none.
+        // The lenient search may use an indeterminate call twice, so its order proves nothing.
         Verdict::Linearized(_) | Verdict::Undecided(_) => {
             solve(model, calls, timeline, search::LONG)
         }
     }
 }
 
-/// One search among the calls of a timeline, which may be the beginning of one. The order names the
-/// calls by index in `calls`.
+/// Runs one search over a timeline, which may be a prefix. The resulting order holds indices into
+/// `calls`.
 fn solve<M: Model>(
     model: &M,
     calls: &[Call<M::Input, M::Output>],
@@ -216,7 +212,7 @@ fn solve<M: Model>(
         .iter()
         .map(|span| {
             let Call { input, returned, .. } = &calls[span.call];
-            // An answer that is yet to come is not known.
+            // Results that return after the prefix ends are unknown within it.
             Asked { input, output: span.returned.and(returned.as_ref()).map(|(_, output)| output) }
         })
         .collect();
@@ -228,10 +224,9 @@ fn solve<M: Model>(
     }
 }
 
-/// The shortest beginning that has no explanation. A beginning of one that has an explanation has
-/// one too, so bisection finds it. It begins where the search got stuck, with steps that grow:
-/// rarely is it far from there. (The search knew the answers that were still to come, which a
-/// beginning does not, and so may have got stuck earlier.)
+/// Finds the shortest non-linearizable prefix. Linearizability is prefix-closed, so binary search
+/// applies. It gallops from `guess`, where the full search got stuck, which is usually close. The
+/// full search can get stuck earlier because it knows future results, which a prefix does not.
 fn shortest<M: Model>(
     model: &M,
     calls: &[Call<M::Input, M::Output>],
@@ -239,7 +234,8 @@ fn shortest<M: Model>(
     guess: usize,
 ) -> Stuck {
     let mut is_shortest = true;
-    // So many returns can be passed, in this order; and so many cannot.
+    // The prefix of `good` returns has the linearization `order`; the prefix of `bad` returns has
+    // none.
     let (mut good, mut bad) = (0, timeline.returns());
     let mut order = Vec::new();
     let mut next = guess;
@@ -260,7 +256,8 @@ fn shortest<M: Model>(
     }
     let beginning = timeline.beginning(bad);
     let ends = |span: &&timeline::Span| span.returned == Some(bad - 1);
-    let last = beginning.spans().iter().find(ends).expect("a stuck beginning ends with a return");
+    let last =
+        beginning.spans().iter().find(ends).expect("a non-linearizable prefix ends with a return");
     Stuck {
         call: last.call,
         prefix: beginning.spans().iter().map(|span| span.call).collect(),

@@ -1,11 +1,10 @@
-//! What an object promises when one operation follows another: the sequential specification against
-//! which [linearizability](crate::linearizability) is judged. It knows nothing of time or
-//! concurrency.
+//! Sequential specifications, against which [linearizability](crate::linearizability) is checked.
+//! Models do not deal with time or concurrency.
 //!
-//! A [`Model`] is the definition, as plain as it can be. An [`Abstraction`] is the same object seen
-//! through the calls of one history: states that no call of it could tell apart are one state
-//! there, and calls that need not be tried in every order say so. The search works on abstractions
-//! only; a model without one of its own gets [`Plain`].
+//! A [`Model`] is the simplest possible definition of an object. An [`Abstraction`] specialises it
+//! to one history: it merges states that no call can distinguish, and marks calls that need not be
+//! tried in every order. The search works only on abstractions; a model that does not provide one
+//! gets [`Plain`].
 
 pub mod register;
 pub mod set;
@@ -18,14 +17,14 @@ pub use register::Register;
 pub use set::Set;
 pub use text::Text;
 
-/// An object, by what it answers when its operations come one after the other.
+/// The sequential specification of an object, as an initial state and a step function.
 ///
 /// ```
 /// use kvorum_history::linearizability::{Call, check};
 /// use kvorum_history::model::Model;
 /// use kvorum_history::Moment;
 ///
-/// /// Counts; each operation answers the count after it.
+/// /// Each operation increments the counter and returns the new count.
 /// struct Counter;
 ///
 /// impl Model for Counter {
@@ -50,18 +49,18 @@ pub use text::Text;
 /// assert!(check(&Counter, &[call(0, 0, 2, 2), call(1, 3, 4, 1)]).is_err());
 /// ```
 pub trait Model {
-    /// What the object holds.
+    /// The state of the object.
     type State: Clone + Eq + Hash;
-    /// What is asked of it.
+    /// An operation and its arguments.
     type Input;
-    /// What it answers.
+    /// The result of an operation.
     type Output;
 
-    /// What it holds before anything is asked.
+    /// Returns the initial state.
     fn initial(&self) -> Self::State;
 
-    /// The state after the operation, if it may answer `output` in `state`; nothing, if it may not.
-    /// No `output` means that the answer is not known.
+    /// Returns the state after the operation, or `None` if the operation cannot return `output` in
+    /// `state`. An `output` of `None` means that the result is unknown.
     fn step(
         &self,
         state: &Self::State,
@@ -69,8 +68,8 @@ pub trait Model {
         output: Option<&Self::Output>,
     ) -> Option<Self::State>;
 
-    /// The object as these calls see it. An abstraction of its own makes a model fast; it never
-    /// changes a verdict.
+    /// Specialises the model to these calls. Override it to speed up the search; it must not change
+    /// the verdict.
     fn abstraction<'a>(
         &'a self,
         calls: &[Asked<'a, Self::Input, Self::Output>],
@@ -82,13 +81,13 @@ pub trait Model {
     }
 }
 
-/// A call without its times.
+/// A call without its timestamps.
 #[derive(Debug)]
 pub struct Asked<'a, I, O> {
-    /// What was asked.
+    /// The operation and its arguments.
     pub input: &'a I,
-    /// What was answered, if that is known. A call whose answer is not known is *open*: it takes
-    /// effect once or never.
+    /// The result, if known. A call with an unknown result is indeterminate, or *open*: it takes
+    /// effect at most once.
     pub output: Option<&'a O>,
 }
 
@@ -100,36 +99,35 @@ impl<I, O> Clone for Asked<'_, I, O> {
 
 impl<I, O> Copy for Asked<'_, I, O> {}
 
-/// An object as the calls of one history see it. Calls go by their number among those that it was
-/// made of.
+/// A model specialised to the calls of one history. Calls are identified by their index in the
+/// slice that the abstraction was built from.
 ///
-/// It explains the same histories as its model, and no others, where a history is explained by an
-/// order of all calls whose answers are known, and of some that are open, in which each fits the
-/// state that those before it leave.
+/// It must accept exactly the same histories as its model. A history is accepted if there is an
+/// order of all calls with known results, and some open calls, in which every step is legal.
 pub trait Abstraction {
-    /// As much of the object's state as these calls can tell.
+    /// The part of the object's state that these calls can observe.
     type State: Clone + Eq + Hash;
 
     /// The state before all calls.
     fn initial(&self) -> Self::State;
 
-    /// The state after the call, if it fits. For an open call, nothing may also mean that it is of
-    /// no use to any other call if it takes effect here.
+    /// Returns the state after the call, or `None` if the step is illegal. For an open call, `None`
+    /// may also mean that taking effect here helps no other call.
     fn step(&self, state: &Self::State, call: usize) -> Option<Self::State>;
 
-    /// Calls of one class are interchangeable: they fit the same states and leave the same states.
-    /// None for an open call that is of no use wherever it takes effect.
+    /// Returns the call's equivalence class. Calls in one class are legal in the same states and
+    /// produce the same states. `None` for an open call that never helps another call.
     fn class(&self, call: usize) -> Option<usize>;
 
-    /// Whether the call, if it fits this state, may as well take effect now: whatever could be
-    /// explained without, can be explained after it.
+    /// Whether the call, if legal in this state, can be linearized immediately without losing any
+    /// linearization.
     fn is_eager(&self, state: &Self::State, call: usize) -> bool;
 
-    /// Whether the call fits every state and leaves the same state behind whatever it finds.
+    /// Whether the call is legal in every state and always produces the same state.
     fn is_blind(&self, call: usize) -> bool;
 }
 
-/// The abstraction that tells all states apart.
+/// The default abstraction, which distinguishes all states.
 pub struct Plain<'a, M: Model> {
     model: &'a M,
     calls: Vec<Asked<'a, M::Input, M::Output>>,
@@ -166,7 +164,7 @@ impl<M: Model> Abstraction for Plain<'_, M> {
     }
 }
 
-/// Numbers for things that are equal or not, in the order in which they come.
+/// Interns values, numbering them in order of first appearance.
 #[derive(Debug)]
 struct Numbering<T>(std::collections::BTreeMap<T, usize>);
 

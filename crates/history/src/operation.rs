@@ -1,39 +1,37 @@
-//! A history of reads and writes of keys, as clients saw it: what they asked, when, and what they
-//! were told. The checkers of replicated stores share it; none of them changes it. It judges
-//! nothing.
+//! A history of key-value operations as clients observed them: invocations, completions and
+//! outcomes. It is the read-only input of the checkers for replicated stores.
 
 use core::fmt;
 
-/// A point in real time that all processes agree on: nanoseconds of a common clock, or just the
-/// number of an event in the order of events.
+/// A point in global real time: nanoseconds on a common clock, or simply an event's sequence
+/// number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Moment(pub u64);
 
-/// The number of an operation in its [`History`], from 0.
+/// The ID of an operation: its index in its [`History`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OpId(pub usize);
 
-/// What a store says about the order of a version among those of its key, such as (timestamp,
-/// actor): the larger wins.
+/// The store's ordering of a key's versions, such as (timestamp, actor). The larger version wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub u128);
 
-/// Between when and when a value ends by itself. Clocks disagree, so it is known only so far.
+/// The interval within which a value expires. Clock skew makes the exact time uncertain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expiry {
-    /// Before this the value has certainly not expired.
+    /// Before this time, the value has definitely not expired.
     pub earliest: Moment,
-    /// From then on it certainly has.
+    /// After this time, the value has definitely expired.
     pub latest: Moment,
 }
 
-/// What a client asked of one key. Every write has a number, that of its operation, and the value
-/// it writes names it: a read tells which writes it saw.
+/// An operation on one key. Every put writes a unique value that encodes its [`OpId`], so a read
+/// identifies the writes that it saw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// Write a value that names this operation.
+    /// Write a value that identifies this operation.
     Put {
-        /// When it ends by itself; never, if none is given.
+        /// When the value expires, if it has a TTL.
         expiry: Option<Expiry>,
     },
     /// Delete: write a tombstone.
@@ -42,23 +40,24 @@ pub enum Action {
     Get,
 }
 
-/// What became of an operation, as far as its client knows.
+/// The outcome of an operation, as its client observed it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// No word yet: a write may take effect at any later time, or never.
+    /// No response yet. A write may take effect at any later time, or never.
     Pending,
     /// The write was acknowledged.
     Written {
-        /// As which version, if the store says so.
+        /// The version of the write, if the store reports it.
         version: Option<Version>,
     },
-    /// The read saw what these puts wrote: none if the key is absent, several if they are siblings.
+    /// The read returned the values of these puts: none if the key is absent, several if it has
+    /// siblings.
     Read(Vec<OpId>),
-    /// The read returned a value that no put of the history wrote.
+    /// The read returned a value that no put in the history wrote.
     ReadUnknown,
-    /// The write was certainly not applied.
+    /// The write was definitely not applied (Jepsen's `fail`).
     Rejected,
-    /// The write may or may not have been applied, and may still be.
+    /// The write may have been applied, or may be applied later (Jepsen's `info`).
     Indeterminate,
     /// The read failed.
     Failed,
@@ -67,40 +66,41 @@ pub enum Outcome {
 /// One operation of one process on one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation<K> {
-    /// Its number in the history.
+    /// The operation's ID.
     pub id: OpId,
-    /// Who asked; a process does one thing at a time.
+    /// The invoking process. A process runs one operation at a time.
     pub process: u64,
-    /// Of which key.
+    /// The key.
     pub key: K,
-    /// What was asked.
+    /// The kind of operation.
     pub action: Action,
-    /// For a write: the read whose context it carried, and so all that that read knew of.
+    /// For a write: the read whose causal context it carried.
     pub context: Option<OpId>,
-    /// When it was asked.
+    /// Invocation time.
     pub invoked: Moment,
-    /// When the outcome was known.
+    /// Completion time, if the operation has completed.
     pub completed: Option<Moment>,
-    /// What came of it.
+    /// The outcome that the client observed.
     pub outcome: Outcome,
-    /// For a read of one value: as which version the store returned it, if the store says so.
+    /// For a read of one value: the version that the store returned, if it reports one.
     pub saw: Option<Version>,
 }
 
 impl<K> Operation<K> {
-    /// Whether it is a put or a delete.
+    /// Whether this is a put or a delete.
     #[must_use]
     pub fn is_write(&self) -> bool {
         !matches!(self.action, Action::Get)
     }
 
-    /// Whether it is a write that was acknowledged.
+    /// Whether this is an acknowledged write.
     #[must_use]
     pub fn is_acknowledged(&self) -> bool {
         matches!(self.outcome, Outcome::Written { .. })
     }
 
-    /// Whether it is a write of which nobody can say when, or whether, it takes effect.
+    /// Whether this is a pending or indeterminate write, which may take effect at any time or
+    /// never.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.is_write() && matches!(self.outcome, Outcome::Pending | Outcome::Indeterminate)
@@ -131,7 +131,7 @@ impl<K: fmt::Display> fmt::Display for Operation<K> {
                 f.write_str(": read")?;
                 seen.iter().try_for_each(|id| write!(f, " #{}", id.0))
             }
-            Outcome::ReadUnknown => f.write_str(": read what nobody wrote"),
+            Outcome::ReadUnknown => f.write_str(": read a value that was never written"),
             Outcome::Rejected => f.write_str(": rejected"),
             Outcome::Indeterminate => f.write_str(": indeterminate"),
             Outcome::Failed => f.write_str(": failed"),
@@ -139,7 +139,7 @@ impl<K: fmt::Display> fmt::Display for Operation<K> {
     }
 }
 
-/// All operations of a run, by number.
+/// All operations of a run, indexed by ID.
 #[derive(Clone, Debug)]
 pub struct History<K> {
     operations: Vec<Operation<K>>,
@@ -152,10 +152,11 @@ impl<K> Default for History<K> {
 }
 
 impl<K> History<K> {
-    /// A process asks something. A write names the read whose context it carries, if any.
+    /// Records an invocation. For a write, `context` is the read whose causal context it carries,
+    /// if any.
     ///
     /// # Panics
-    /// If that is no read of this history.
+    /// If `context` is not a read in this history.
     pub fn begin(
         &mut self,
         process: u64,
@@ -184,10 +185,10 @@ impl<K> History<K> {
         id
     }
 
-    /// A process knows what came of it.
+    /// Records a completion.
     ///
     /// # Panics
-    /// If it has ended already, or no such operation was begun.
+    /// If the operation has already completed, or does not exist.
     pub fn end(&mut self, id: OpId, outcome: Outcome, now: Moment) {
         let operation = &mut self.operations[id.0];
         assert!(operation.completed.is_none(), "an operation ends once");
@@ -195,36 +196,35 @@ impl<K> History<K> {
         operation.outcome = outcome;
     }
 
-    /// The store has told as which version it returned what a read saw: so it is known even of a
-    /// write whose own outcome is not.
+    /// Records the version that a read returned. This reveals the version even of an indeterminate
+    /// write.
     ///
     /// # Panics
-    /// If the operation is no read.
+    /// If the operation is not a read.
     pub fn saw(&mut self, id: OpId, version: Version) {
         let operation = &mut self.operations[id.0];
         assert!(!operation.is_write(), "only a read sees a version");
         operation.saw = Some(version);
     }
 
-    /// The store has told when the value of a put ends, so that is known better than when it was
-    /// begun.
+    /// Replaces a put's expiry interval with the narrower one derived from the store's response.
     ///
     /// # Panics
-    /// If the operation is no put with an expiry.
+    /// If the operation is not a put with an expiry.
     pub fn narrow_expiry(&mut self, id: OpId, told: Expiry) {
         let Action::Put { expiry: Some(expiry) } = &mut self.operations[id.0].action else {
-            panic!("only a put that was begun with an expiry has one");
+            panic!("the operation must be a put with an expiry");
         };
         *expiry = told;
     }
 
-    /// The operations, by number.
+    /// The operations, in ID order.
     #[must_use]
     pub fn operations(&self) -> &[Operation<K>] {
         &self.operations
     }
 
-    /// The operation of that number.
+    /// Looks up an operation by ID.
     #[must_use]
     pub fn get(&self, id: OpId) -> Option<&Operation<K>> {
         self.operations.get(id.0)

@@ -1,36 +1,34 @@
-//! Stale reads: does a read at a level that overlaps every acknowledged write see the last of them?
-//! It owns the question for keys of one value; what concurrent values may stand side by side is
-//! asked in [`crate::causality`], and whether all operations together fit one order in
-//! [`crate::linearizability`].
+//! Stale reads: checks that a read whose quorum intersects every write quorum sees the last
+//! acknowledged write. It covers single-valued keys. See [`crate::causality`] for siblings, and
+//! [`crate::linearizability`] for a single order of all operations.
 //!
 //! # The rule
 //!
-//! A key is absent by its initial state, which counts as acknowledged before everything, by a
-//! delete, or by a put that may have expired when the read completed. A read returns the value of
-//! some put, or nothing. The write `w` it returns is *legal* if
+//! A read returns the value of some put, or finds the key absent. Absence can come from the initial
+//! state (treated as acknowledged before all operations), from a delete, or from a put that may
+//! have expired when the read completed. The write `w` that a read returns is *legal* if:
 //!
-//! 1. `w` was invoked before the read completed, on the same key, was not rejected, and, if it is
-//!    read as a value, had not certainly expired before the read was invoked; and
-//! 2. `w` is *open* (indeterminate, or still under way: it may take effect at any later time, even
-//!    after it was given up), or there is no acknowledged write `x` of the key such that `w`
-//!    completed before `x` was invoked and `x` completed before the read was invoked.
+//! 1. `w` is on the same key, was invoked before the read completed, was not rejected and, if it is
+//!    read as a value, had not definitely expired before the read was invoked; and
+//! 2. `w` is indeterminate or pending (it may take effect at any later time, even after a client
+//!    timeout), or the key has no acknowledged write `x` such that `w` completed before `x` was
+//!    invoked and `x` completed before the read was invoked.
 //!
-//! An absent key is legal if any of the writes that could have made it absent is. Comparisons are
-//! strict, so what touches counts as concurrent. If a read returns several values, each is judged
-//! by the first part alone.
+//! An absent result is legal if any write that could have made the key absent is legal. Comparisons
+//! are strict: operations that share an endpoint are concurrent. If a read returns several values,
+//! only condition 1 applies to each.
 //!
-//! Reads of open writes bind nobody: one read may see a write that is open and a later read may
-//! not. So the rule is weaker than linearizability. It is what a quorum system promises with R +
-//! W > N and W + W > N (Gifford, "Weighted Voting for Replicated Data", 1979), and what it breaks
-//! with R + W <= N.
+//! Reading an indeterminate write does not constrain later reads, which may miss it. The rule is
+//! therefore weaker than linearizability. Quorum systems guarantee it with R + W > N and W + W > N
+//! (Gifford, "Weighted Voting for Replicated Data", 1979), and violate it with R + W <= N.
 
 pub use crate::contradiction::{Contradiction as StaleRead, Impossible, Reason};
 use crate::durability::Order;
 use crate::{History, Operation};
 
-/// Finds every stale or impossible read among those to be judged, which are the reads at a level
-/// that overlaps all acknowledged writes. In the order of their numbers; one finding for each value
-/// that has no explanation. O(n log n).
+/// Finds stale and impossible results in the reads selected by `judged`, which should be those
+/// whose quorum intersects every write quorum. Returns one finding per illegal value, sorted by
+/// read ID. O(n log n).
 ///
 /// ```
 /// use kvorum_history::{Action, History, Moment, Outcome, quorum};

@@ -1,19 +1,17 @@
-//! Repetition: does a write take effect once? A client that does not know what became of its write
-//! may ask for it again; if each of its requests is carried out, the value comes back after others
-//! have replaced it. It owns that question alone: whether a read misses an acknowledged write is
-//! that of [`crate::quorum`] and [`crate::causality`].
+//! At-most-once writes. A client may retry an indeterminate write. If each attempt is applied, the
+//! value reappears after other writes have superseded it. For reads that miss acknowledged writes,
+//! see [`crate::quorum`] and [`crate::causality`].
 //!
 //! # The rule
 //!
-//! A write `v` has taken effect twice if three reads of its key, each begun after the one before
-//! had ended, returned `v`, then another write `w` that replaced it, and then `v` again. Since each
-//! write has its own value, only `v` itself can bring it back. Which `w` replaces `v` depends on
-//! what the store keeps ([`Keeps`]).
+//! A write `v` took effect twice if three sequential reads of its key returned `v`, then a write
+//! `w` that superseded it, and then `v` again. Values are unique, so only `v` itself can bring its
+//! value back. Which writes supersede `v` depends on the store's conflict resolution ([`Keeps`]).
 //!
-//! It holds for reads that leave what they return in so many replicas that every later read and
-//! every later write meet it. Comparisons are strict: what touches counts as concurrent. A store
-//! whose coordinators may give a write a second version by themselves breaks the rule without any
-//! request that came twice; such writes are for the caller to leave out.
+//! The rule applies to reads that write their result back to enough replicas to intersect every
+//! later read and write. Comparisons are strict: operations that share an endpoint are concurrent.
+//! A store whose coordinators can assign a write a second version violates the rule even without
+//! client retries; the caller must exclude such writes.
 
 use core::fmt;
 use std::collections::BTreeMap;
@@ -21,12 +19,12 @@ use std::collections::BTreeMap;
 use crate::contradiction::{Read, by_key, judged_reads};
 use crate::{History, Moment, OpId, Operation};
 
-/// What a store keeps of the writes of a key.
+/// The conflict resolution of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keeps {
-    /// One version: a write replaces what had been read before it was invoked.
+    /// One version per key: a write supersedes every value read before it was invoked.
     One,
-    /// Concurrent versions: a write replaces what the read had returned whose context it carries.
+    /// Siblings: a write supersedes the values returned by the read whose context it carries.
     Siblings,
 }
 
@@ -35,18 +33,19 @@ pub enum Keeps {
 pub struct Repetition<K> {
     /// The write that took effect more than once.
     pub write: Operation<K>,
-    /// A read that returned it.
+    /// A read that returned `write`.
     pub first: Operation<K>,
-    /// What replaced it.
+    /// The write that superseded `write`.
     pub by: Operation<K>,
-    /// A later read, which returned that.
+    /// A later read that returned `by`.
     pub between: Operation<K>,
-    /// A read later still, which returned it again: the first that did.
+    /// The first read after `between` that returned `write` again.
     pub again: Operation<K>,
 }
 
-/// Finds the writes that took effect twice, according to the reads to be judged: each once, by the
-/// numbers of the reads that show it. O(n log n) for n operations and values returned.
+/// Finds the writes that took effect twice, according to the reads selected by `judged`. Each is
+/// reported once, sorted by the ID of the read that exposes it. O(n log n) for n operations and
+/// returned values.
 ///
 /// ```
 /// use kvorum_history::repetition::{Keeps, repetitions};
@@ -86,9 +85,9 @@ pub fn repetitions<K: Ord + Clone>(
     found
 }
 
-/// The judged reads of a key, by what they returned.
+/// The selected reads of a key, indexed by returned value.
 struct Reads<'a, K> {
-    /// Of each value, those that returned it, by invocation.
+    /// For each value, the reads that returned it, in invocation order.
     of: BTreeMap<OpId, Vec<Read<'a, K>>>,
 }
 
@@ -103,12 +102,12 @@ impl<'a, K> Reads<'a, K> {
         Self { of }
     }
 
-    /// The one of a value that ended first.
+    /// The first read of `value` to complete.
     fn first(&self, value: OpId) -> Option<Read<'a, K>> {
         self.of.get(&value)?.iter().min_by_key(|read| read.completed).copied()
     }
 
-    /// The first of a value that began after that.
+    /// The first read of `value` invoked after `moment`.
     fn begun_after(&self, value: OpId, moment: Moment) -> Option<Read<'a, K>> {
         let reads = self.of.get(&value)?;
         reads.get(reads.partition_point(|read| read.operation.invoked <= moment)).copied()
@@ -120,8 +119,8 @@ fn replaced_by_later_ones<K: Clone>(
     reads: &Reads<'_, K>,
     found: &mut Vec<Repetition<K>>,
 ) {
-    // A read of a later write, by the earlier of when it and that write began; and from there on,
-    // the one that ended first.
+    // Sort the reads by the earlier of their own and their write's invocation. For each suffix,
+    // find the read that completed first.
     let mut shown: Vec<(Moment, OpId, Read<'_, K>)> = Vec::new();
     for (value, reads) in &reads.of {
         let Some(write) = history.get(*value).filter(|write| write.is_write()) else { continue };
@@ -155,8 +154,8 @@ fn replaced_by_contexts<K: Clone>(
     reads: &Reads<'_, K>,
     found: &mut Vec<Repetition<K>>,
 ) {
-    // What lies deeper in a past needs no look: whoever replaced it was seen as well, and by an
-    // earlier read.
+    // Direct predecessors suffice: for a value deeper in the past, an earlier read already saw the
+    // write that superseded it.
     let mut shown: BTreeMap<OpId, (Read<'_, K>, OpId, Read<'_, K>)> = BTreeMap::new();
     for write in operations.iter().filter(|operation| operation.is_write()) {
         let context = write.context.and_then(|read| Read::of(history.get(read)?));
@@ -190,7 +189,8 @@ fn report<K: Clone>(
 }
 
 impl<K> Repetition<K> {
-    /// The operations that show it: what came back, what had replaced it, and the three reads.
+    /// The operations that demonstrate the anomaly: the repeated write, the superseding write and
+    /// the three reads.
     #[must_use]
     pub fn witnesses(&self) -> Vec<OpId> {
         [&self.write, &self.by, &self.first, &self.between, &self.again]

@@ -1,22 +1,23 @@
-//! Tenure: the rule by which an actor mints dots. It is told of every dot when it is minted and
-//! asks about the state that it is minted upon; it keeps no state of the store itself.
+//! Actor incarnations ("tenures"): checks the rules by which an actor issues dots. The caller
+//! reports each new dot and answers a query about the state that it is based on. The checker keeps
+//! none of the store's state.
 //!
-//! A context names, for each actor, one dot, and stands for all earlier dots of that actor on the
-//! key. So a record that holds a dot must have absorbed, that is hold or have superseded, every
-//! earlier dot of the same actor on the key (the prefix rule). An actor that forgets breaks it: a
-//! coordinator that restarts, and whose last write reached other replicas but not its own disk,
-//! mints a later dot upon a state without the earlier one, and a context with the later dot then
-//! erases a write that nobody saw. Therefore an actor is one tenure, with a new id at every start
-//! of a process and whenever state may have been lost.
+//! A context holds one dot per actor, which covers all of that actor's earlier dots on the key. So
+//! a record with a dot must have absorbed (hold or supersede) every earlier dot of the same actor
+//! on that key: the prefix rule. An actor that loses state breaks this rule. Suppose that a
+//! coordinator's last write reached other replicas but not its own disk. After a restart it issues
+//! a later dot on a state without the earlier one, and a context with the later dot then erases a
+//! write that no client saw. An actor must therefore be a single incarnation, with a new ID at
+//! every process start and whenever state may have been lost.
 //!
 //! Sources: Preguiça, Baquero, Almeida, Fonte, Gonçalves, "Dotted Version Vectors: Logical Clocks
-//! for Optimistic Replication" (2010), for dots and what a context stands for; issue 679 of Riak's
-//! `riak_kv` for the trace above and per-key actor epochs, the cure.
+//! for Optimistic Replication" (2010), for dots and contexts; issue 679 of Riak's `riak_kv` for the
+//! scenario above and its fix, per-key actor epochs.
 
 use core::fmt;
 use std::collections::BTreeMap;
 
-/// Watches the dots that each actor mints on each key, and remembers the last of each pair.
+/// Checks the dots that actors issue, keeping the latest dot per actor and key.
 ///
 /// ```
 /// use kvorum_history::tenure::{Rule, Tenures};
@@ -35,28 +36,28 @@ pub struct Tenures<A, K, T> {
     broken: Vec<Broken<A, K, T>>,
 }
 
-/// A dot that should not have been minted.
+/// A dot that violates a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken<A, K, T> {
-    /// Which rule it breaks.
+    /// The violated rule.
     pub rule: Rule,
-    /// Whose dot it is.
+    /// The actor that issued the dot.
     pub actor: A,
-    /// On which key.
+    /// The key.
     pub key: K,
-    /// The actor's latest dot on the key before.
+    /// The actor's previous latest dot on the key.
     pub earlier: T,
-    /// The dot minted.
+    /// The new dot.
     pub time: T,
 }
 
-/// A rule for minting dots.
+/// A rule for issuing dots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Rule {
-    /// An actor's dots on a key increase strictly: a dot names one write.
+    /// An actor's dots on a key strictly increase, so each dot identifies one write.
     Increasing,
-    /// The state that a dot is minted upon has absorbed the actor's earlier dots on the key.
+    /// The state that a dot is based on has absorbed the actor's earlier dots on the key.
     Prefix,
 }
 
@@ -67,17 +68,16 @@ impl<A, K, T> Default for Tenures<A, K, T> {
 }
 
 impl<A: Ord + Clone, K: Ord + Clone, T: Ord + Clone> Tenures<A, K, T> {
-    /// A coordinator mints the dot (`actor`, `time`) on a key. `has_absorbed` tells whether the
-    /// state that it is minted upon holds or has superseded the earlier dot it is asked about; it
-    /// is asked if there is an earlier one. That is enough: what has absorbed the last dot has, by
-    /// the same rule, absorbed those before it.
+    /// Records that a coordinator issued the dot (`actor`, `time`) on a key. If the actor has an
+    /// earlier dot, `has_absorbed` must return whether the underlying state holds or supersedes it.
+    /// Checking the latest dot suffices, by induction.
     ///
     /// O(log(actors) + log(keys)) and one call of `has_absorbed` at most.
     pub fn minted(&mut self, actor: &A, key: &K, time: T, has_absorbed: impl FnOnce(&T) -> bool) {
         if !self.last.contains_key(actor) {
             self.last.insert(actor.clone(), BTreeMap::new());
         }
-        let keys = self.last.get_mut(actor).expect("it was put there just now");
+        let keys = self.last.get_mut(actor).expect("inserted above");
         let Some(earlier) = keys.get_mut(key) else {
             keys.insert(key.clone(), time);
             return;
@@ -114,10 +114,10 @@ impl<A: fmt::Debug, K: fmt::Debug, T: fmt::Debug> fmt::Display for Broken<A, K, 
         let Self { rule, actor, key, earlier, time } = self;
         writeln!(f, "actor {actor:?} minted a dot on {key:?}")?;
         writeln!(f, "  at          {time:?}")?;
-        writeln!(f, "  and before  {earlier:?}")?;
+        writeln!(f, "  previous    {earlier:?}")?;
         f.write_str(match rule {
             Rule::Increasing => "  which is not earlier",
-            Rule::Prefix => "  which the state under it had not absorbed",
+            Rule::Prefix => "  which the underlying state had not absorbed",
         })
     }
 }
@@ -134,7 +134,7 @@ mod tests {
         }
         tenures.minted(&'b', &"k", 1, |_| false);
         tenures.minted(&'a', &"l", 1, |_| false);
-        assert_eq!(tenures.broken(), [], "another actor and another key start anew");
+        assert_eq!(tenures.broken(), [], "other actors and keys are independent");
     }
 
     #[test]
@@ -146,8 +146,8 @@ mod tests {
         assert_eq!(tenures.broken(), [broken]);
         assert_eq!(
             tenures.broken()[0].to_string(),
-            "actor 'a' minted a dot on \"k\"\n  at          2\n  and before  1\n  which the state \
-             under it had not absorbed"
+            "actor 'a' minted a dot on \"k\"\n  at          2\n  previous    1\n  which the \
+             underlying state had not absorbed"
         );
     }
 
@@ -165,8 +165,8 @@ mod tests {
         assert_eq!(times, [5, 3, 4].map(|time| (Rule::Increasing, 5, time)));
     }
 
-    /// Coordinators with a disk that may lose the last write before a restart: with a new actor at
-    /// each start the rules hold, with one actor for ever they do not.
+    /// Models a coordinator whose disk loses the last write at each restart. The rules hold with a
+    /// new actor per start, and fail with a permanent one.
     #[test]
     fn a_new_actor_at_every_start_keeps_the_prefix_rule_and_an_old_one_breaks_it() {
         for new_at_every_start in [true, false] {
@@ -174,7 +174,7 @@ mod tests {
             let (mut state, mut actor) = (Vec::new(), 0);
             for time in 0..40_u64 {
                 if time % 5 == 4 {
-                    // The state on disk lacks the last dot, which is at another replica by now.
+                    // The disk loses the last dot, which another replica already has.
                     state.pop();
                     actor += u64::from(new_at_every_start);
                 }

@@ -1,6 +1,5 @@
-//! The clients: what they ask, of whom, how long they wait, what they try again, and what they
-//! write down. They know a node only by its answers. Whether those fit together is for the checkers
-//! to say.
+//! Simulated clients: they issue requests, time out, retry, and record the history. They see nodes
+//! only through responses, which the checkers validate later.
 
 mod again;
 mod outcome;
@@ -31,61 +30,61 @@ use again::Named;
 pub(crate) use outcome::knows;
 use outcome::{outcome_of_read, outcome_of_write, refused};
 
-/// After how long a connection is found broken when its node dies. What that node sent before
-/// arrives earlier.
+/// Delay until a client notices that its node has died. Responses that the node had already sent
+/// arrive first.
 const UNTIL_DISCONNECTED: Duration = Duration::from_millis(1);
-/// How much longer than the node a client waits for its answer.
+/// How long a client waits for a response beyond the request's timeout.
 const PATIENCE: Duration = Duration::from_millis(100);
 
 pub(crate) struct Clients {
     random: Random,
     sessions: Vec<Session>,
     history: History<Arc<str>>,
-    /// The node that each operation of the history was asked of first.
+    /// The node that each operation in the history was first sent to.
     asked: Vec<HostIndex>,
-    /// How many nodes there are; those that are asked first are the first of them.
+    /// The number of nodes. First attempts go to the first `asked_first` of them.
     hosts: usize,
     asked_first: usize,
     keys: Keys,
     partitions: Partitions,
     keyspace: KeyspaceId,
     mode: Mode,
-    /// Of the last read of each key in all replicas, and what it handed out.
+    /// For each key, the last read at level `all` and the context that it returned.
     last_reads: BTreeMap<KeyIndex, (OpId, Bytes)>,
     mix: Mix,
-    /// Whether writes have names, by which they are asked for again.
+    /// If set, writes carry a write ID and are retried when indeterminate.
     retries: Option<Retries>,
-    /// Whether what they write has no name but is a copy, which may be written again.
+    /// Whether puts are idempotent copies, which are retried without a write ID.
     copies: bool,
     names: Random,
-    /// The reads of the history that are keys of pages.
+    /// The reads in the history that come from scan pages.
     scanned: BTreeSet<OpId>,
-    /// Writes that may be asked for again.
+    /// The writes that may be retried.
     has_names: BTreeSet<OpId>,
     levels: Levels,
     consistency: Consistency,
-    /// How many replicas each data centre has at least.
+    /// The minimum number of replicas in each data centre.
     replicas: Vec<u8>,
-    /// Whether nobody can rely on what stand-ins have acknowledged.
+    /// Whether writes acknowledged by fallback nodes may be lost in this run.
     distrusts_stand_ins: bool,
     /// Whether some values are long.
     padded: bool,
-    /// No clock is off by more.
+    /// The maximum clock offset.
     max_offset: Duration,
     at_work: bool,
 }
 
-/// One client, with at most one request under way.
+/// One client, with at most one request in flight.
 #[derive(Default)]
 struct Session {
-    /// How many requests it has made.
+    /// The number of requests sent.
     requests: u64,
     waiting: Option<Waiting>,
-    /// It asks again and again; others ask once.
+    /// Whether this is a workload client that loops, as opposed to a one-shot client.
     works: bool,
-    /// Whether its last scan succeeded, when it has ended.
+    /// Whether the last scan succeeded, once it has ended.
     scanned: Option<bool>,
-    /// The last read of each key, and the context it handed out.
+    /// The last read of each key, and the context that it returned.
     contexts: BTreeMap<KeyIndex, (OpId, Bytes)>,
 }
 
@@ -101,16 +100,16 @@ enum Question {
     Scan {
         scan: Scan,
         invoked: Moment,
-        /// All pages, or only this.
+        /// Whether to fetch all pages, or only one.
         to_the_end: bool,
     },
 }
 
-/// What is asked of one key.
+/// A single-key operation.
 struct One {
     id: OpId,
     operation: Operation,
-    /// How often it may be tried elsewhere when it was refused.
+    /// Remaining retries on another node after a rejection.
     retries: u8,
     named: Option<Named>,
 }
@@ -164,7 +163,7 @@ impl Clients {
         &self.asked
     }
 
-    /// Whether a write has a name, by which it may be asked for again.
+    /// Whether a write may be retried after an indeterminate outcome.
     pub(crate) fn has_name(&self, write: OpId) -> bool {
         self.has_names.contains(&write)
     }
@@ -173,7 +172,7 @@ impl Clients {
         self.scanned.contains(&read)
     }
 
-    /// Whether nobody waits for an answer.
+    /// Whether no client is waiting for a response.
     pub(crate) fn are_idle(&self) -> bool {
         self.sessions.iter().all(|session| session.waiting.is_none())
     }
@@ -182,7 +181,7 @@ impl Clients {
         self.keys.names()
     }
 
-    /// From now on the clients keep asking.
+    /// Starts the workload.
     pub(crate) fn start(&mut self, env: &mut Environment) {
         self.at_work = true;
         for session in 0..self.sessions.len() {
@@ -190,12 +189,12 @@ impl Clients {
         }
     }
 
-    /// What is under way ends, and nothing new begins.
+    /// Stops issuing new operations. Those in flight still complete.
     pub(crate) fn stop(&mut self) {
         self.at_work = false;
     }
 
-    /// A client thinks before it asks again.
+    /// Schedules a client's next operation after a random think time.
     fn rest(&mut self, session: usize, env: &mut Environment) {
         if self.at_work && self.sessions[session].works {
             let thinks = self.random.micros(0, 30_000);
@@ -203,7 +202,7 @@ impl Clients {
         }
     }
 
-    /// A client has thought of something.
+    /// Issues a client's next operation once its think time has passed.
     pub(crate) fn think(&mut self, session: usize, env: &mut Environment) {
         if !self.at_work {
             return;
@@ -219,8 +218,8 @@ impl Clients {
                 self.put(session, host, key, ttl, seen, write, consistency, timeout, env);
             }
             Task::Delete(key) => match (self.mode, self.seen(session, key)) {
-                // A blind deletion deletes what its coordinator holds, and nobody outside can say
-                // what that was.
+                // A blind delete removes the versions on its coordinator, which the checker cannot
+                // know.
                 (Mode::Causal, None) => {
                     self.get(session, host, key, read, consistency, timeout, env);
                 }
@@ -233,8 +232,7 @@ impl Clients {
         }
     }
 
-    /// Somebody who asks only this: reads a key through a node. The outcome is the operation's in
-    /// the history.
+    /// Reads a key through `host` with a one-shot client. The outcome is recorded in the history.
     pub(crate) fn read_once(
         &mut self,
         host: HostIndex,
@@ -248,7 +246,7 @@ impl Clients {
         self.get(session, host, key, level, consistency, timeout, env)
     }
 
-    /// Somebody who asks only this: overwrites a key through a node, in replicas.
+    /// Overwrites a key through `host` with a one-shot client, without a sloppy quorum.
     pub(crate) fn write_once(
         &mut self,
         host: HostIndex,
@@ -258,7 +256,7 @@ impl Clients {
         env: &mut Environment,
     ) -> OpId {
         let session = self.newcomer();
-        // Where siblings are kept, only who has seen all of them makes an end of them.
+        // In a causal keyspace, only a context that covers all siblings supersedes them.
         let seen = self.last_reads.get(&key).filter(|_| self.mode == Mode::Causal).cloned();
         if self.random.permille(200) && (self.mode == Mode::Lww || seen.is_some()) {
             self.delete(session, host, key, seen, level, Consistency::Strict, timeout, env)
@@ -291,8 +289,8 @@ impl Clients {
         )
     }
 
-    /// What a client's next write of a key rests on: its last read or nothing, mostly the one where
-    /// siblings are kept.
+    /// Picks the context of a client's next write: its last read of the key, or none. Causal
+    /// keyspaces mostly use the read.
     fn seen(&mut self, session: usize, key: KeyIndex) -> Option<(OpId, Bytes)> {
         let blind = if self.mode == Mode::Lww { 700 } else { 200 };
         if self.random.permille(blind) {
@@ -301,7 +299,7 @@ impl Clients {
         self.sessions[session].contexts.get(&key).cloned()
     }
 
-    #[expect(clippy::too_many_arguments, reason = "who asks whom for what, and how")]
+    #[expect(clippy::too_many_arguments, reason = "the parameters of one request")]
     fn get(
         &mut self,
         session: usize,
@@ -321,7 +319,7 @@ impl Clients {
         self.ask_one(session, host, id, operation, timeout, env)
     }
 
-    #[expect(clippy::too_many_arguments, reason = "who asks whom for what, and how")]
+    #[expect(clippy::too_many_arguments, reason = "the parameters of one request")]
     fn put(
         &mut self,
         session: usize,
@@ -334,9 +332,9 @@ impl Clients {
         timeout: Duration,
         env: &mut Environment,
     ) -> OpId {
-        // Until the node has told when the value ends, that is all that is known.
+        // Until the node reports the expiry time, only a lower bound is known.
         let ttl = ttl.map(|ttl| Duration::from_millis(ttl.as_millis() as u64));
-        // Nodes reckon in milliseconds, and round down.
+        // Nodes work in milliseconds and round down.
         let most_early = 2 * self.max_offset + Duration::from_millis(1);
         let earliest = ttl.map(|ttl| moment((env.now + ttl).saturating_sub(most_early)));
         let expiry = earliest.map(|earliest| Expiry { earliest, latest: Moment(u64::MAX) });
@@ -360,7 +358,7 @@ impl Clients {
         self.ask_one(session, host, id, operation, timeout, env)
     }
 
-    #[expect(clippy::too_many_arguments, reason = "who asks whom for what, and how")]
+    #[expect(clippy::too_many_arguments, reason = "the parameters of one request")]
     fn delete(
         &mut self,
         session: usize,
@@ -422,7 +420,7 @@ impl Clients {
         env: &mut Environment,
     ) {
         let client = &mut self.sessions[session];
-        assert!(client.waiting.is_none(), "a client asks one thing at a time");
+        assert!(client.waiting.is_none(), "a client has one request in flight at a time");
         client.requests += 1;
         client.waiting = Some(Waiting { request: client.requests, host, timeout, asked });
         if let Some(Waiting { asked: Question::One(One { id, .. }), .. }) = &client.waiting {
@@ -442,13 +440,13 @@ impl Clients {
         env.after(timeout + PATIENCE, Event::GiveUp { to });
     }
 
-    /// A request found no process: the connection broke, perhaps behind a request that was read.
-    /// Only a connection that was never made is certain.
+    /// Handles a request that found no process. The connection breaks, and the client cannot know
+    /// whether the request was read. Only a refused connection is a definite failure.
     pub(crate) fn bounced(&mut self, to: ClientRef, env: &mut Environment) {
         env.after(UNTIL_DISCONNECTED, Event::Disconnected { to });
     }
 
-    /// A node died: whoever waits for it will find its connection broken.
+    /// Breaks the connections of the clients that are waiting for a node that has died.
     pub(crate) fn disconnect(&mut self, host: HostIndex, env: &mut Environment) {
         for (session, client) in (0..).zip(&self.sessions) {
             if let Some(waiting) = client.waiting.as_ref().filter(|waiting| waiting.host == host) {
@@ -462,7 +460,7 @@ impl Clients {
         self.sessions[to.session as usize].waiting.take_if(|waiting| waiting.request == to.request)
     }
 
-    /// No answer will be waited for any longer.
+    /// Stops waiting for a response.
     pub(crate) fn give_up(&mut self, to: ClientRef, env: &mut Environment) {
         let Some(waiting) = self.take_waiting(to) else { return };
         let Some(waiting) = self.ask_again(to.session as usize, waiting, env) else { return };
@@ -478,14 +476,14 @@ impl Clients {
         !self.history.operations()[id.0].is_write()
     }
 
-    /// An answer came.
+    /// Handles a response.
     pub(crate) fn answered(&mut self, to: ClientRef, response: Response, env: &mut Environment) {
         let Some(Waiting { request, host, timeout, asked }) = self.take_waiting(to) else { return };
         let session = to.session as usize;
         match asked {
             Question::One(one) => {
                 let One { id, retries, .. } = one;
-                // Of several requests each may have given it another end.
+                // Each attempt may have set a different expiry time.
                 if one.is_in_doubt() {
                     env.stats.confirmed += u64::from(matches!(response, Response::Written { .. }));
                 } else {
@@ -506,8 +504,7 @@ impl Clients {
                     self.history.saw(id, saw);
                 }
                 if retries > 0 && matches!(outcome, Outcome::Rejected | Outcome::Failed) {
-                    // What certainly did nothing may be asked of another node, as the same
-                    // operation.
+                    // An operation that definitely had no effect can be retried on another node.
                     let another = (host + 1 + self.random.index(self.hosts)) % self.hosts;
                     let operation = one.operation.clone();
                     let asked = Question::One(one.elsewhere(another, env));
@@ -537,8 +534,8 @@ impl Clients {
         self.rest(session, env);
     }
 
-    /// A write that has seen a version wins over it, whatever the clocks say and whichever replicas
-    /// were asked.
+    /// Asserts that a write supersedes the version in its context, regardless of clocks and of the
+    /// replicas involved.
     fn expect_newer_than_seen(&self, id: OpId, outcome: &Outcome) {
         let seen = self.history.operations()[id.0]
             .context
@@ -551,7 +548,7 @@ impl Clients {
         }
     }
 
-    /// A read has handed out a context.
+    /// Stores the context that a read returned.
     fn remember(&mut self, session: usize, id: OpId, context: Bytes, in_all: bool) {
         let name = &self.history.operations()[id.0].key;
         let Some(key) = self.keys.names().iter().position(|known| known == name) else { return };
@@ -561,7 +558,7 @@ impl Clients {
         self.sessions[session].contexts.insert(key, (id, context));
     }
 
-    /// How many replicas a request wants; any number will do where a lie says so.
+    /// The number of replicas that a request requires. Sabotages that shrink quorums lower it to 1.
     fn wanted(&self, operation: &Operation, env: &Environment) -> u8 {
         match operation {
             Operation::Put { .. } | Operation::Delete { .. }
@@ -572,16 +569,17 @@ impl Clients {
             Operation::Get { .. } if env.sabotage == Some(Sabotage::SurvivorsCounted) => 1,
             Operation::Get { level, .. }
             | Operation::Put { level, .. }
-            | Operation::Delete { level, .. } => {
-                Levels::count(level.expect("clients name their levels"), &self.replicas) as u8
-            }
-            Operation::Why { .. } => unreachable!("clients do not ask why"),
+            | Operation::Delete { level, .. } => Levels::count(
+                level.expect("clients always set a consistency level"),
+                &self.replicas,
+            ) as u8,
+            Operation::Why { .. } => unreachable!("clients do not send `Why` requests"),
             Operation::Scan(_) => Levels::count(self.levels.read, &self.replicas) as u8,
         }
     }
 
-    /// The node has told when the value ends, by a clock that is off by no more than all are; who
-    /// reads it judges by another.
+    /// Narrows a put's expiry interval to the reported time, plus or minus the maximum clock
+    /// offset, since readers evaluate it with other clocks.
     fn narrow_expiry(&mut self, id: OpId, response: &Response) {
         let Response::Written { expires_at_ms: Some(at), .. } = response else { return };
         let at = virtual_time_of(*at);

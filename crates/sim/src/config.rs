@@ -1,9 +1,8 @@
-//! What one run looks like: sizes, levels, limits, how bad things get. Everything that a seed draws
-//! about the shape of a run is drawn here. It holds no behaviour.
+//! The configuration of a run: cluster size, consistency levels, limits and fault rates, all
+//! derived from the seed.
 //!
-//! Seeds draw in a swarm: each leaves out about half of what can go wrong and much of what clients
-//! can do, so that some are heavy in one thing and silent in another (Groce and others, "Swarm
-//! Testing", ISSTA 2012).
+//! Seeds use swarm testing: each disables about half of the fault types and many operation types,
+//! so different seeds stress different features (Groce et al., "Swarm Testing", ISSTA 2012).
 
 pub(crate) mod retries;
 pub(crate) mod sabotage;
@@ -24,117 +23,114 @@ use crate::faults::{FaultRates, LosableDisks};
 use crate::random::{Purpose, Random};
 use crate::workload::Mix;
 
-/// The most nodes a simulated cluster has.
+/// The maximum number of nodes in a simulated cluster.
 pub const MOST_NODES: usize = 128;
 
-/// How often partitions are compared: so often that it happens during a run.
+/// The anti-entropy interval, short enough for repairs to happen during a run.
 const REPAIR_EVERY: Duration = Duration::from_secs(3);
 
-/// One run of the simulation. [`SimConfig::from_seed`] draws one; every field may be changed before
-/// it runs.
+/// The configuration of one run. [`SimConfig::from_seed`] generates one, and any field can be
+/// changed before the run.
 #[derive(Clone, Debug)]
 pub struct SimConfig {
-    /// What everything is drawn from.
+    /// The seed of all random choices.
     pub seed: u64,
-    /// How many nodes, 1 to [`MOST_NODES`].
+    /// Number of nodes, from 1 to [`MOST_NODES`].
     pub nodes: usize,
-    /// How many racks they stand in, in turn.
+    /// Number of racks. Nodes are assigned round-robin.
     pub racks: usize,
-    /// How many data centres: 1, or 2 in which the nodes stand in turn, and the replicas, too. A
-    /// fifth of the seeds have 2.
+    /// Number of data centres, 1 or 2. Nodes and replicas are assigned round-robin. A fifth of the
+    /// seeds have 2.
     pub centres: usize,
-    /// How many replicas each key has in all, at most `nodes`.
+    /// The replication factor across all data centres, at most `nodes`.
     pub replication: u8,
-    /// How many data shards each node has.
+    /// Number of shards per node.
     pub shards: u16,
-    /// How many partitions the cluster has: a power of two.
+    /// Number of partitions, a power of two.
     pub partitions: u32,
-    /// How long faults go on, in virtual milliseconds.
+    /// Duration of the fault phase, in virtual milliseconds.
     pub ticks: u64,
-    /// How many clients work at once.
+    /// Number of concurrent clients.
     pub clients: usize,
-    /// How many keys they share; few, so that they collide.
+    /// Number of shared keys. It is small, so that operations conflict.
     pub keys: usize,
-    /// What becomes of concurrent versions of a key.
+    /// The keyspace's conflict resolution mode.
     pub mode: Mode,
-    /// What clients do, and how often.
+    /// The workload mix.
     pub mix: Mix,
-    /// What clients ask for when they read and when they write.
+    /// The consistency levels of reads and writes.
     pub levels: Levels,
-    /// Whose answers count for them.
+    /// Whether clients use strict or sloppy quorums.
     pub consistency: Consistency,
-    /// How clients ask again, by name, for writes of which they do not know what became; only where
-    /// they are strict, and both reads and writes overlap writes. A quarter of the seeds draw it;
-    /// `--scenario retried-writes` always has it.
+    /// If set, clients retry indeterminate writes by write ID. A quarter of the seeds enable it,
+    /// and `--scenario retried-writes` always does.
     pub retries: Option<Retries>,
-    /// What bounds each shard; narrow on some seeds, so that they are reached.
+    /// Per-shard resource limits. Some seeds use tight limits, so that they are reached.
     pub limits: Limits,
-    /// Whether replicas are compared with each other, and what one lacks is fetched; on every other
-    /// seed.
+    /// Whether anti-entropy repair runs. Enabled for even seeds.
     pub repairs: bool,
-    /// How far a node's wall clock may be off, either way, in milliseconds, and jump besides.
+    /// Bounds on wall clock skew and jumps.
     pub clocks: Clocks,
-    /// By how much the clock of each node is off all the time, in milliseconds, instead of what is
-    /// drawn; 0 where none is named.
+    /// Fixed clock skew of each node in milliseconds, overriding the random one. Nodes beyond the
+    /// end of the list have none.
     pub skews: Option<Vec<i64>>,
-    /// How the storage engine of each node is set up: small, so that everything it does it does
-    /// often.
+    /// Storage engine options. Sizes are small, so that flushes and compactions are frequent.
     pub engine: Options,
-    /// Whether a log takes tens of milliseconds to write a group, so that much is under way when a
-    /// node dies.
+    /// Whether a WAL group commit takes tens of milliseconds, so that many writes are in flight
+    /// when a node crashes.
     pub slow_disks: bool,
-    /// Whether the log is synced only now and then: a machine that goes down loses what was
-    /// acknowledged last, and its node knows that. They go down only where that can be spared, but
-    /// for [`Scenario::Blackout`].
+    /// Whether the WAL is synced only periodically. A power loss then discards the latest
+    /// acknowledged writes, and the node detects that. Power losses are limited to those that the
+    /// cluster can tolerate, except in [`Scenario::Blackout`].
     pub syncs_late: bool,
-    /// Whether faults begin at once, and not only when the cluster has been founded.
+    /// Whether faults start immediately instead of after bootstrap.
     pub rough_start: bool,
-    /// What happens to the cluster.
+    /// Fault rates.
     pub faults: FaultRates,
-    /// Of the fault schedule only these happen, by number; all, if none is given.
+    /// If set, only the scheduled faults with these IDs are injected.
     pub only_faults: Option<Vec<u32>>,
-    /// What happens in particular.
+    /// A scripted scenario to add to the run.
     pub scenario: Option<Scenario>,
-    /// What the shell does wrong on purpose.
+    /// A bug to inject into the simulated I/O layer.
     pub sabotage: Option<Sabotage>,
-    /// Whether the run keeps the digest of its trace, by which two runs are compared. It costs half
-    /// of the time.
+    /// Whether to compute the trace digest, for comparing runs. It doubles the run time.
     pub traced: bool,
 }
 
-/// What clients ask for.
+/// The consistency levels that clients use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Levels {
-    /// The level of reads.
+    /// The consistency level of reads.
     pub read: Level,
-    /// The level of writes.
+    /// The consistency level of writes.
     pub write: Level,
 }
 
-/// How wrong wall clocks are.
+/// Bounds on wall clock errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Clocks {
-    /// Each is off by up to this, either way, all the time.
+    /// Maximum permanent skew of a clock, in either direction.
     pub max_skew_ms: u64,
-    /// Each may jump by up to this, either way, for a while.
+    /// Maximum temporary jump of a clock, in either direction.
     pub max_jump_ms: u64,
 }
 
 impl Clocks {
-    /// No clock is off by more than this from real time.
+    /// The maximum offset of any clock from real time.
     pub(crate) fn max_offset(self) -> Duration {
         Duration::from_millis(self.max_skew_ms + self.max_jump_ms)
     }
 }
 
 impl Levels {
-    /// Both a majority.
+    /// Quorum reads and quorum writes.
     pub const QUORUM: Self = Self { read: Level::Quorum, write: Level::Quorum };
 
-    /// A majority in each data centre, of which reads ask one.
+    /// `local_quorum` reads and `each_quorum` writes.
     pub const BY_CENTRE: Self = Self { read: Level::LocalQuorum, write: Level::EachQuorum };
 
-    /// How many replicas a level means at least, where data centres have so many each.
+    /// The minimum number of replicas that `level` requires, given the replica count of each data
+    /// centre.
     pub(crate) fn count(level: Level, replicas: &[u8]) -> i32 {
         let all: i32 = replicas.iter().copied().map(i32::from).sum();
         let majority = |all: i32| all / 2 + 1;
@@ -151,11 +147,11 @@ impl Levels {
         }
     }
 
-    /// By how many replicas every read overlaps every write, and by how many every write every
-    /// other, less the one that is needed. Negative where they need not overlap at all.
+    /// The minimum read/write and write/write quorum intersections, each minus the one replica that
+    /// is required. Negative if the quorums need not intersect.
     ///
-    /// R + W > N lets a read meet each acknowledged write; W + W > N lets a blind write find the
-    /// newest acknowledged one and mint above it. Without both, reads may be stale and clocks
+    /// R + W > N lets a read see every acknowledged write. W + W > N lets a blind write find the
+    /// newest acknowledged version and supersede it. Without both, reads may be stale and clocks
     /// decide.
     fn spare_overlaps(self, replicas: &[u8]) -> (i32, i32) {
         let count = |level| Self::count(level, replicas);
@@ -169,13 +165,14 @@ impl Levels {
         (read + write - all - 1, writes_meet)
     }
 
-    /// How many nodes at a time may lack what their disks have lost, or what came after an old copy
-    /// of them, so that still no acknowledged write is lost, and no read misses one that must not.
+    /// The number of nodes that can simultaneously be missing data (from a lost disk or a restored
+    /// backup) without losing an acknowledged write or causing a forbidden stale read.
     ///
-    /// One of the W replicas of a write must be left to pull from. A node that knows what happened
-    /// is in doubt and answers no reads; so reads still meet each write, in one of the others. A
-    /// node that does not know answers them, and tells coordinators which version is the newest:
-    /// reads and, where one version wins, writes must overlap in so many more.
+    /// One of a write's W replicas must survive as a resync source. A node that detects its data
+    /// loss is recovering and serves no reads, so reads still see each write on another replica. A
+    /// node that does not detect it serves reads and reports stale versions to coordinators. Each
+    /// such node needs one more replica in the read/write intersection and, under last-writer-wins,
+    /// in the write/write intersection.
     pub(crate) fn losable_disks(self, replicas: &[u8], mode: Mode) -> LosableDisks {
         let (reads_meet, writes_meet) = self.spare_overlaps(replicas);
         let survive = Self::count(self.write, replicas) - 1;
@@ -185,8 +182,8 @@ impl Levels {
         LosableDisks { known: survive as u32, unknown: unknown as u32 }
     }
 
-    /// Whether no read may be stale: every read meets every acknowledged write, and, where one
-    /// version wins, every write does too.
+    /// Whether stale reads are forbidden: read quorums intersect write quorums and, under
+    /// last-writer-wins, write quorums intersect each other.
     pub(crate) fn are_strict(self, replicas: &[u8], mode: Mode) -> bool {
         let (reads_meet, writes_meet) = self.spare_overlaps(replicas);
         reads_meet >= 0 && (mode == Mode::Causal || writes_meet >= 0)
@@ -194,7 +191,7 @@ impl Levels {
 }
 
 impl SimConfig {
-    /// The run that a seed stands for.
+    /// Generates the configuration for a seed.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         let mut random = Random::stream(seed, Purpose::Shape);
@@ -236,22 +233,22 @@ impl SimConfig {
             traced: false,
         };
         if config.limits != Limits::default() {
-            // So many that they would go beyond.
+            // Enough clients to exceed the limits.
             config.clients = 16 + random.index(25);
         }
-        // Drawn last, so that the rest of each seed stays as it was.
+        // Drawn last, so that the earlier choices of existing seeds do not change.
         let mode = if random.permille(350) { Mode::Causal } else { Mode::Lww };
         let consistency =
             if random.permille(300) { Consistency::Sloppy } else { Consistency::Strict };
         let retries = Retries { most: 1 + random.below(4) as u8, storms: random.permille(333) };
         config.retries = random.permille(250).then_some(retries);
         if config.retries.is_some() {
-            // Narrow limits have room for some records that remember as many names as they can.
+            // Tight limits must still fit a few records with the maximum number of write IDs.
             config.limits.undurable_bytes += 16 << 10;
         }
         config.syncs_late = random.permille(250);
         if config.syncs_late {
-            // A store that fails has lost as much as one whose machine goes down.
+            // A store failure would lose as much data as a power loss.
             let faults = &mut config.faults;
             (faults.full_disk, faults.failed_sync, faults.failed_write) = (0, 0, 0);
         }
@@ -262,41 +259,41 @@ impl SimConfig {
         config.with_mode(mode).with_consistency(consistency)
     }
 
-    /// Takes another number of nodes; the replication factor shrinks with them if it must.
+    /// Sets the number of nodes, lowering the replication factor if necessary.
     #[must_use]
     pub fn with_nodes(self, nodes: usize) -> Self {
         self.clone()
             .with_replication(self.replication.min(u8::try_from(nodes).unwrap_or(u8::MAX)), nodes)
     }
 
-    /// Takes other numbers of nodes and replicas. Fewer replicas can spare fewer disks.
+    /// Sets the replication factor and the number of nodes. Fewer replicas tolerate fewer lost
+    /// disks.
     #[must_use]
     pub fn with_replication(self, replication: u8, nodes: usize) -> Self {
         Self { nodes, replication, ..self }.with_disks_that_can_be_spared()
     }
 
-    /// Takes other levels.
+    /// Sets the consistency levels.
     #[must_use]
     pub fn with_levels(self, levels: Levels) -> Self {
         Self { levels, ..self }.with_disks_that_can_be_spared()
     }
 
-    /// Takes a keyspace of another mode. One that keeps siblings is created when the
-    /// cluster has been founded.
+    /// Sets the keyspace mode. A causal keyspace is created after bootstrap.
     #[must_use]
     pub fn with_mode(self, mode: Mode) -> Self {
         let rough_start = self.rough_start && mode == Mode::Lww;
         Self { mode, rough_start, ..self }.with_disks_that_can_be_spared()
     }
 
-    /// Takes clients that insist on replicas, or do not.
+    /// Selects strict or sloppy quorums.
     #[must_use]
     pub fn with_consistency(self, consistency: Consistency) -> Self {
         Self { consistency, ..self }.with_disks_that_can_be_spared()
     }
 
-    /// No more disks are lost than can be spared; with sloppy clients none on every other seed, so
-    /// that there what stand-ins have acknowledged can be relied on.
+    /// Caps disk losses at the number that the cluster tolerates. With sloppy quorums, even seeds
+    /// lose no disks, so that writes acknowledged by fallback nodes can be checked too.
     pub(crate) fn with_disks_that_can_be_spared(mut self) -> Self {
         if self.consistency == Consistency::Sloppy && self.seed.is_multiple_of(2) {
             self.faults.losable_disks = LosableDisks::NONE;
@@ -307,14 +304,13 @@ impl SimConfig {
         self
     }
 
-    /// Whether an acknowledgement counts for nothing in which stand-ins took part: a lost disk
-    /// takes with it what its node kept for others, which may be all that there is of such a
-    /// write, and no replica knows that.
+    /// Whether writes acknowledged by fallback nodes may be lost. A lost disk takes its hints with
+    /// it. They may be the only copies of such a write, and no replica knows of them.
     pub(crate) fn may_lose_stand_ins(&self) -> bool {
         self.consistency == Consistency::Sloppy && self.faults.losable_disks != LosableDisks::NONE
     }
 
-    /// What nodes are held to, if they are told.
+    /// Adds the run's anti-entropy interval to `limits`.
     pub(crate) fn limits(&self, limits: Limits) -> Limits {
         Limits { repair_every: self.repairs.then_some(REPAIR_EVERY), ..limits }
     }
@@ -324,25 +320,25 @@ impl SimConfig {
         format!("dc{}", 1 + host % self.centres)
     }
 
-    /// How many of so many replicas each data centre has.
+    /// Splits a replication factor across the data centres.
     pub(crate) fn replicas(&self, replication: u8) -> Vec<u8> {
         let share = |centre| (usize::from(replication) + self.centres - 1 - centre) / self.centres;
         (0..self.centres).map(|centre| share(centre) as u8).collect()
     }
 
-    /// The same, as nodes are told.
+    /// Like `replicas`, in the form that nodes take.
     pub(crate) fn by_centre(&self, replication: u8) -> Replication {
         let shares = self.replicas(replication).into_iter().enumerate();
         Replication::Centres(shares.map(|(centre, share)| (self.centre(centre), share)).collect())
     }
 
-    /// The most replicas that a key has at times: one more where nodes come and go.
+    /// The highest replication factor during the run. Growth scenarios may raise it by one.
     pub(crate) fn most_replicas(&self) -> u8 {
         let grows = self.grows();
         self.replication + u8::from(grows && usize::from(self.replication) < self.nodes)
     }
 
-    /// How many replicas each data centre has, in each way that occurs.
+    /// The replica counts per data centre, for each replication factor in the run.
     fn placings(&self) -> impl Iterator<Item = Vec<u8>> {
         (self.replication..=self.most_replicas()).map(|replication| self.replicas(replication))
     }
@@ -360,27 +356,26 @@ impl SimConfig {
         }
     }
 
-    /// Whether clients write long values besides short ones; where bounds are narrow, pairs are of
-    /// one size.
+    /// Whether clients write long values as well as short ones. Runs with tight limits use only
+    /// short ones.
     pub(crate) fn writes_long_values(&self) -> bool {
         self.limits == Limits::default()
     }
 
-    /// Key and value of the largest pair that clients write, with what is stored besides.
+    /// The size of the largest entry that clients write, including storage overhead.
     pub(crate) fn most_pair_bytes(&self) -> usize {
         if self.writes_long_values() { 512 } else { 64 }
     }
 
-    /// Whether no read may be stale, in the time of faults too. Stand-ins are outside of what
-    /// levels promise.
+    /// Whether stale reads are forbidden even during faults. Sloppy quorums give no such guarantee.
     pub(crate) fn is_strict(&self) -> bool {
         self.consistency == Consistency::Strict
             && self.scenario != Some(Scenario::Blackout)
             && self.placings().all(|replicas| self.levels.are_strict(&replicas, self.mode))
     }
 
-    /// Whether what reads show tells that a write had its effect once. What a read returns lies in
-    /// a majority then, and that overlaps all reads and writes only if these are of majorities too.
+    /// Whether the at-most-once checker applies. A strict read leaves its result on a majority,
+    /// which intersects all later reads and writes only if those use majorities too.
     pub(crate) fn judges_repetition(&self) -> bool {
         let is_majority = |level| {
             let count = |level, replicas: &[u8]| Levels::count(level, replicas);
@@ -392,10 +387,10 @@ impl SimConfig {
         self.retries.is_some() && meet
     }
 
-    /// One replica that answers from what is durable is a linearizable register, unless its values
-    /// expire. Several are not, and while a partition moves there are two: a write that finds a
-    /// newer version mints again above it, and if a read has seen it under its first version, it
-    /// takes effect twice.
+    /// Whether the linearizability checker applies. A single replica that serves durable data is a
+    /// linearizable register, unless values expire. Multiple replicas are not, and a moving
+    /// partition has two: a write that finds a newer version is reissued above it, so it takes
+    /// effect twice if a read saw its first version.
     pub(crate) fn judges_linearizability(&self) -> bool {
         let is_one_replica = self.replication == 1 && self.consistency == Consistency::Strict;
         let stays = !self.grows();
@@ -416,14 +411,14 @@ impl SimConfig {
         );
         assert!(
             self.shards > 0 && self.clients > 0 && self.keys > 0,
-            "a run has shards, clients and keys"
+            "shards, clients and keys must be positive"
         );
-        assert!(self.racks > 0, "nodes stand in racks");
-        assert!((1..=2).contains(&self.centres), "nodes stand in one data centre or two");
-        self.engine.validate().expect("the engine can be set up like that");
+        assert!(self.racks > 0, "racks must be positive");
+        assert!((1..=2).contains(&self.centres), "centres must be 1 or 2");
+        self.engine.validate().expect("the engine options must be valid");
         assert!(
             self.partitions.is_power_of_two() && self.partitions <= 65_536,
-            "partitions come in powers of two up to 65536"
+            "partitions must be a power of two, at most 65536"
         );
     }
 }
@@ -448,8 +443,8 @@ fn draw_limits(random: &mut Random) -> Limits {
     limits
 }
 
-/// A memtable of 4 KiB is sealed after every group, which takes time; one of 64 KiB holds all that
-/// is written in a run.
+/// A 4 KiB memtable is sealed after every group commit, which is slow. A 64 KiB one holds all
+/// writes of a run.
 fn draw_engine(random: &mut Random) -> Options {
     let memtable_bytes =
         if random.permille(50) { 4 << 10 } else { [8 << 10, 16 << 10, 64 << 10][random.index(3)] };

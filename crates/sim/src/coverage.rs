@@ -17,7 +17,7 @@ use crate::disk::Disk;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Coverage {
-    /// Processes that stored hints after starting from the same clock ceiling as an earlier
+    /// Processes that stored hints after starting from the same clock high-water mark as an earlier
     /// process of their node that also stored hints.
     pub hints_under_reused_ceiling: u64,
     /// Reads coordinated by a replica whose log had failed before a write of the key was durable.
@@ -37,7 +37,7 @@ pub struct Coverage {
 /// The state that one process needs to recognise those situations.
 #[derive(Default)]
 pub(crate) struct Observer {
-    /// The clock ceiling at the start of the process, until it stores its first hint.
+    /// The clock high-water mark at the start of the process, until it stores its first hint.
     ceiling: Option<Timestamp>,
     /// The latest repair request for each partition, by shard, until it is answered.
     repairs: BTreeMap<PartitionId, (usize, Op)>,

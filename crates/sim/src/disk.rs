@@ -1,5 +1,5 @@
-//! A host's disk: the store with the queue that feeds its log, and the files that outlive a
-//! process. It says what a crash leaves over; when writes take effect is decided by who calls it.
+//! A host's disk: the store, its WAL queue, and the state files. It determines which data survives
+//! a crash. The caller decides when writes complete.
 
 use core::mem;
 use core::time::Duration;
@@ -24,20 +24,20 @@ pub(crate) mod store;
 
 use store::{Death, Store};
 
-/// A log that is not synced each time is synced this often.
+/// The WAL sync interval when not every commit is synced.
 const SYNC_EVERY: Duration = Duration::from_millis(500);
 
 pub(crate) struct Disk {
-    /// What a new process reads before it does anything.
+    /// The boot counter. This and the next four fields are the state that a process reads at
+    /// startup.
     pub(crate) boot: u64,
     pub(crate) state: SavedState,
     pub(crate) ceiling: Timestamp,
     pub(crate) in_doubt: Option<Arc<str>>,
     pub(crate) directory: DirectoryId,
-    /// What of the node's data is missing until it has been pulled.
+    /// The data loss that the node has not yet resynced.
     lack: Option<Lack>,
-    /// The id of the store that belongs to this node, and the one that the store itself carries, if
-    /// there is one.
+    /// The store ID that the node expects, and (`marker`) the one found in the store, if any.
     store_id: u64,
     marker: Option<u64>,
     pub(crate) store: Store,
@@ -47,24 +47,24 @@ pub(crate) struct Disk {
     syncs_late: bool,
     synced_at: Duration,
     stored: u64,
-    /// The keys whose removal is yet to come, by [`Sabotage::RemovalLate`].
+    /// Erased keys that [`Sabotage::RemovalLate`] will erase again.
     erased: BTreeSet<StoredKey>,
-    /// How many troubles make it slow, and how many full.
+    /// The numbers of active faults that make the disk slow and full.
     slow: u32,
     full: u32,
-    /// Whether it refuses the file of the cluster's state, and nothing else.
+    /// Whether saving the cluster state fails, while other writes succeed.
     pub(crate) refuses_state: bool,
     backups: BTreeMap<u32, Backup>,
-    /// The clock ceiling from which the latest process that stored hints started.
+    /// The clock high-water mark from which the latest process that stored hints started.
     pub(crate) hinted_from: Option<Timestamp>,
 }
 
-/// Why a disk lacks something that its node had acknowledged.
+/// Why a disk is missing writes that its node acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lack {
-    /// It was lost, and its node knows that.
+    /// The disk was lost, and its node knows that.
     Lost,
-    /// It was set back to an old copy, which its node may not find out.
+    /// The disk was restored from an old backup, which its node may not detect.
     SetBack,
 }
 
@@ -80,15 +80,15 @@ struct Backup {
     medium: SimDisk,
 }
 
-/// What all shards of a process hand to the log, which is one for all.
+/// The WAL queue, shared by all shards of a process.
 #[derive(Debug, Default)]
 struct Log {
-    /// Of each shard.
+    /// The last sequence number that each shard appended.
     appended: Vec<LogSeq>,
-    /// In the order they came; the first `flushing` are on their way to the disk.
+    /// Appends in arrival order. The first `flushing` are being written.
     pending: VecDeque<Append>,
     flushing: usize,
-    /// Something could not be written: nothing more is.
+    /// Whether a write failed, after which the WAL accepts no more.
     failed: bool,
 }
 
@@ -97,11 +97,11 @@ struct Append {
     shard: usize,
     seq: LogSeq,
     key: StoredKey,
-    /// None erases what is stored.
+    /// `None` erases the stored record.
     record: Option<Record>,
 }
 
-/// A state file that is written.
+/// A pending write of a state file.
 #[derive(Debug)]
 pub(crate) enum File {
     State { version: u64, state: SavedState },
@@ -109,12 +109,12 @@ pub(crate) enum File {
     Identity { boot: u64, in_doubt: Option<Arc<str>>, directory: DirectoryId },
 }
 
-/// What becomes of a state file.
+/// The outcome of saving a state file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Saving {
     Done,
     Failed,
-    /// It was reported as failed, after it had taken its place.
+    /// The file was replaced, but the save is reported as failed.
     DoneAllTheSame,
 }
 
@@ -151,9 +151,8 @@ impl Disk {
         }
     }
 
-    /// A process starts: counts that, and looks whether the store is the one that belongs to the
-    /// node, as the real shell does. `new_id` is for one that is new. Whether the node is in doubt
-    /// for that from now on.
+    /// Counts a process start and checks that the store belongs to this node, as the real server
+    /// does. A new store gets `new_id`. Returns whether this puts the node into recovery.
     pub(crate) fn begin_boot(&mut self, new_id: u64) -> bool {
         self.boot += 1;
         if self.sabotage == Some(Sabotage::VotesForgotten) {
@@ -174,17 +173,17 @@ impl Disk {
         self.state.cluster.as_ref().is_some_and(|cluster| cluster.layout.is_some())
     }
 
-    /// The state of the cluster that its node has voted for last, if that is saved.
+    /// The last cluster state for which the node saved a vote.
     pub(crate) fn accepted(&self) -> Option<&Arc<Cluster>> {
         self.state.votes.as_ref()?.acceptor().accepted().map(|(_, state)| state)
     }
 
-    /// What is missing and was not pulled yet, as far as the disk tells.
+    /// The data loss that the node has not yet resynced.
     pub(crate) fn lack(&self) -> Option<Lack> {
         self.lack
     }
 
-    /// Queues a record for the log, or the removal of what is stored.
+    /// Queues a record for the WAL, or an erasure if `record` is `None`.
     pub(crate) fn append(
         &mut self,
         shard: usize,
@@ -193,17 +192,17 @@ impl Disk {
         record: Option<Record>,
     ) {
         let log = &mut self.log;
-        assert!(!log.failed, "nothing is appended to a log that is known to have failed");
+        assert!(!log.failed, "a shard must not append to a WAL that it knows has failed");
         assert_eq!(
             seq.0,
             log.appended[shard].0 + 1,
-            "a shard hands out sequences in order, without gaps"
+            "a shard's sequence numbers must be consecutive"
         );
         log.appended[shard] = seq;
         log.pending.push_back(Append { shard, seq, key, record });
     }
 
-    /// Begins to write everything queued as one group; whether there is anything to do.
+    /// Starts a group commit of all queued appends. Returns whether one was started.
     pub(crate) fn begin_flush(&mut self) -> bool {
         let log = &mut self.log;
         let begins = log.flushing == 0 && !log.pending.is_empty() && !log.failed;
@@ -213,21 +212,21 @@ impl Disk {
         begins
     }
 
-    /// The group is durable, and reads see it: gives up to where, for each shard that had something
-    /// in it. Or the log has failed, and what becomes of the group shows when the next process
-    /// reads it.
+    /// Completes the group commit, making it durable and visible to reads. Returns the durable
+    /// sequence number of each shard in the group.
     ///
     /// # Errors
-    /// If it could not be written.
+    /// If the WAL write failed. The group's fate is then unknown until the next process recovers
+    /// the WAL.
     pub(crate) fn end_flush(
         &mut self,
         now: Duration,
     ) -> Result<BTreeMap<usize, LogSeq>, StoreError> {
         if self.log.failed {
-            return Ok(BTreeMap::new()); // It did so meanwhile, and the process was told.
+            return Ok(BTreeMap::new()); // The WAL failed in the meantime, and the process already knows.
         }
         let group = mem::take(&mut self.log.flushing);
-        assert!(group > 0, "only a group that was begun ends");
+        assert!(group > 0, "a group commit must be in progress");
         let batches = self.batches(group);
         let syncs_late = self.syncs_late || self.sabotage == Some(Sabotage::DurableTooEarly);
         let is_synced = !syncs_late || now - self.synced_at >= SYNC_EVERY;
@@ -241,10 +240,10 @@ impl Disk {
         Ok(self.log.pending.drain(..group).map(|Append { shard, seq, .. }| (shard, seq)).collect())
     }
 
-    /// Does one piece of the engine's background work; whether there was any.
+    /// Runs one step of the engine's background work. Returns whether there was any.
     ///
     /// # Errors
-    /// If it failed, and the log with it.
+    /// If the step failed, which also fails the WAL.
     pub(crate) fn work(&mut self) -> Result<bool, StoreError> {
         if self.log.failed {
             return Ok(false);
@@ -261,7 +260,7 @@ impl Disk {
         result
     }
 
-    /// The oldest queued records, as the shards handed them over.
+    /// Groups the oldest `count` appends into batches, one per run of appends from the same shard.
     fn batches(&mut self, count: usize) -> Vec<Batch> {
         let (mut batches, mut last) = (Vec::new(), None);
         for Append { shard, key, record, .. } in self.log.pending.iter().take(count) {
@@ -282,17 +281,17 @@ impl Disk {
             if last.replace(*shard) != Some(*shard) {
                 batches.push(Batch::new());
             }
-            let batch = batches.last_mut().expect("each shard begins one");
+            let batch = batches.last_mut().expect("each shard starts a batch");
             let put = match record {
                 Some(record) => batch.put(key.as_bytes(), record.as_bytes()),
                 None => batch.delete(key.as_bytes()),
             };
-            put.expect("the engine takes larger keys and records than these");
+            put.expect("simulated entries are within the engine's size limits");
         }
         batches
     }
 
-    /// The newest record of a key that was appended, whether it is durable or not.
+    /// The newest appended record of a key, durable or not.
     pub(crate) fn newest(&mut self, key: &StoredKey) -> Option<Record> {
         let pending = self.log.pending.iter().rev().find(|append| append.key == *key);
         pending.map_or_else(|| self.store.load(key).ok().flatten(), |append| append.record.clone())
@@ -304,15 +303,16 @@ impl Disk {
         failed.filter(|append| append.record.is_some()).map(|append| &append.key)
     }
 
-    /// Queues a state file; whether the disk was idle, so that writing it begins now.
+    /// Queues a state file. Returns whether the queue was empty, so that the write starts now.
     pub(crate) fn begin_file(&mut self, file: File) -> bool {
         self.files.push_back(file);
         self.files.len() == 1
     }
 
-    /// The oldest state file under way is durable, or has failed; and whether another follows.
+    /// Completes the oldest pending state file. Returns the resulting input, and whether another
+    /// file is queued.
     pub(crate) fn end_file(&mut self, outcome: Saving) -> (ControlInput, bool) {
-        let file = self.files.pop_front().expect("only a file that was begun ends");
+        let file = self.files.pop_front().expect("a state file must be pending");
         let version = if let File::State { version, .. } = &file { Some(*version) } else { None };
         let error = "the disk refused".to_owned();
         let failed = match &file {
@@ -349,7 +349,7 @@ impl Disk {
         }
     }
 
-    /// Its node has fetched what it lacked.
+    /// Records that the node has finished its resync.
     pub(crate) fn is_whole(&mut self) {
         self.lack = None;
     }
@@ -371,34 +371,36 @@ impl Disk {
         self.store.set_full(self.is_full());
     }
 
-    /// Nothing is wrong with it any more.
+    /// Clears all disk faults.
     pub(crate) fn calm(&mut self) {
         (self.slow, self.full, self.refuses_state) = (0, 0, false);
         self.store.set_full(false);
         self.store.withdraw();
     }
 
-    /// All data is gone, while no process runs. Identity and layout are kept elsewhere.
+    /// Erases all data while no process runs. Identity and layout are stored elsewhere and survive.
     pub(crate) fn lose(&mut self) {
         self.ceiling = Timestamp::MIN;
         self.marker = None;
         self.store.lose();
         if self.has_layout() {
-            // Who had none held nothing for anybody.
+            // A node without a layout held no replicas.
             self.lack = Some(Lack::Lost);
         }
     }
 
-    /// The files that tell of the cluster are gone, too; the new directory has this name.
+    /// Erases the whole data directory, including the cluster state. The new directory gets the ID
+    /// `name`.
     pub(crate) fn lose_directory(&mut self, name: DirectoryId) {
         self.lose();
         self.state = SavedState::default();
-        // As a node that takes the place of a lost one.
+        // The node starts as the replacement of a lost one.
         self.in_doubt = Some("its directory is gone".into());
         self.directory = name;
     }
 
-    /// Copies all that is durable, and of the rest what a loss of power would leave.
+    /// Takes a crash-consistent backup: all durable data, and the unsynced data that a power loss
+    /// would leave.
     pub(crate) fn back_up(&mut self, id: u32) {
         let Self { boot, ceiling, directory, store_id, marker, .. } = *self;
         let (state, in_doubt) = (self.state.clone(), self.in_doubt.clone());
@@ -407,10 +409,10 @@ impl Disk {
         self.backups.insert(id, backup);
     }
 
-    /// Puts an earlier copy back, while no process runs.
+    /// Restores a backup while no process runs.
     pub(crate) fn restore(&mut self, id: u32) {
         let Backup { boot, state, ceiling, in_doubt, directory, store_id, marker, medium } =
-            self.backups.remove(&id).expect("only what was copied comes back");
+            self.backups.remove(&id).expect("the backup must exist");
         (self.boot, self.state, self.ceiling) = (boot, state, ceiling);
         (self.in_doubt, self.directory) = (in_doubt, directory);
         (self.store_id, self.marker) = (store_id, marker);
@@ -418,9 +420,8 @@ impl Disk {
         self.lack = Some(Lack::SetBack);
     }
 
-    /// The process is gone. The group that was on its way may have reached the disk all the same,
-    /// whole or in part, and so may the state file that was being written. Gives how many appended
-    /// records were not durable.
+    /// Simulates a crash. The group commit in progress may reach the disk fully or partly, and so
+    /// may the state file being written. Returns the number of appends that were not yet durable.
     pub(crate) fn crash(&mut self, death: Death, random: &mut Random) -> u64 {
         let in_flight = self.batches(self.log.flushing);
         self.store.die(death, in_flight);

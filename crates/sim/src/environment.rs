@@ -1,5 +1,5 @@
-//! What every simulated process shares: virtual time, the queue, the network, the trace and the
-//! counts. It carries messages to where they go, and runs no machine.
+//! State shared by all simulated processes: virtual time, the event queue, the network, the trace
+//! and the counters. It routes messages, but runs no state machine.
 
 pub(crate) mod clock;
 pub(crate) mod event;
@@ -38,9 +38,9 @@ pub(crate) struct Environment {
     pub(crate) disk_random: Random,
     pub(crate) identities: Random,
     pub(crate) sabotage: Option<Sabotage>,
-    /// The faults are over.
+    /// Whether the fault phase has ended.
     pub(crate) is_calm: bool,
-    /// In a thousand saves, and in a thousand reads.
+    /// Per-mille failure rates of state file saves and (`failed_loads`) store reads.
     failed_saves: u16,
     failed_loads: u16,
     slow_disks: bool,
@@ -51,13 +51,13 @@ struct Entry {
     id: NodeId,
     address: Address,
     life: Life,
-    /// The process that runs, or was the last to.
+    /// The current or most recent process.
     process: Option<ActorId>,
     clock: WallClock,
-    /// Until when its process stands still, and what it will do then, in the order it came.
+    /// The end of the process's pause, and the events deferred until then, in arrival order.
     paused_until: Option<Duration>,
     put_off: VecDeque<Event>,
-    /// How many troubles keep it down.
+    /// The number of active faults that keep the host down.
     held_down: u32,
 }
 
@@ -116,7 +116,7 @@ impl Environment {
         self.hosts
             .iter()
             .position(|host| host.id == id)
-            .expect("nodes speak only to nodes of their cluster")
+            .expect("nodes only address members of their cluster")
     }
 
     pub(crate) fn life(&self, host: HostIndex) -> Life {
@@ -127,7 +127,7 @@ impl Environment {
         self.life(host) % 2 == 1
     }
 
-    /// As what its process is known to clients, the last one's if none runs.
+    /// The actor ID by which clients know the host's current or most recent process.
     pub(crate) fn process(&self, host: HostIndex) -> Option<ActorId> {
         self.hosts[host].process
     }
@@ -136,11 +136,12 @@ impl Environment {
         self.hosts[host].process = Some(process);
     }
 
-    /// A process starts, or dies.
+    /// Advances the host's generation when a process starts or dies.
     pub(crate) fn next_life(&mut self, host: HostIndex) -> Life {
         let entry = &mut self.hosts[host];
         entry.life += 1;
-        // What stood still is gone with its process, but for messages that may reach the next one.
+        // Requeue the deferred events. Local ones die with the process, but messages may reach its
+        // successor.
         if entry.paused_until.take().is_some() {
             for event in entry.put_off.drain(..) {
                 self.queue.push(self.now, event);
@@ -162,14 +163,14 @@ impl Environment {
         &mut self.hosts[host].clock
     }
 
-    /// Something keeps a host down, or does so no longer; whether anything does now.
+    /// Adds or removes a reason to keep a host down. Returns whether any remains.
     pub(crate) fn hold_down(&mut self, host: HostIndex, holds: bool) -> bool {
         let held_down = &mut self.hosts[host].held_down;
         *held_down = if holds { *held_down + 1 } else { held_down.saturating_sub(1) };
         *held_down > 0
     }
 
-    /// A host's process stands still until then, if there is one.
+    /// Pauses the host's process, if there is one, until `until`.
     pub(crate) fn pause(&mut self, host: HostIndex, until: Duration) {
         if self.is_up(host) {
             self.stats.pauses += 1;
@@ -178,8 +179,8 @@ impl Environment {
         }
     }
 
-    /// A process goes on, unless something else makes it stand still for longer: it does now, in
-    /// the order it came, what it would have done.
+    /// Resumes a process, unless another pause lasts longer, and requeues its deferred events in
+    /// order.
     pub(crate) fn resume(&mut self, host: HostIndex) {
         let entry = &mut self.hosts[host];
         if entry.paused_until.is_some_and(|until| until <= self.now) {
@@ -190,7 +191,7 @@ impl Environment {
         }
     }
 
-    /// Keeps an event for a process that stands still; gives back one that need not wait.
+    /// Defers an event for a paused process, or returns it if it can run now.
     pub(crate) fn put_off(&mut self, event: Event) -> Option<Event> {
         match event.host() {
             Some(host) if self.hosts[host].paused_until.is_some() => {
@@ -201,7 +202,7 @@ impl Environment {
         }
     }
 
-    /// Nothing goes wrong any more. What stands still goes on.
+    /// Ends all faults and resumes paused processes.
     pub(crate) fn calm(&mut self) {
         self.is_calm = true;
         self.network.calm();
@@ -215,14 +216,14 @@ impl Environment {
         }
     }
 
-    /// Whether a state file cannot be written.
+    /// Decides whether a state file save fails.
     pub(crate) fn fails_save(&mut self) -> bool {
         let fails = self.disk_random.permille(self.failed_saves);
         self.stats.failed_saves += u64::from(fails);
         fails
     }
 
-    /// Whether the store cannot read what it is asked for.
+    /// Decides whether a store read fails.
     pub(crate) fn fails_load(&mut self) -> bool {
         let fails = self.disk_random.permille(self.failed_loads);
         self.stats.failed_loads += u64::from(fails);
@@ -233,13 +234,13 @@ impl Environment {
         self.queue.push(self.now + delay, event);
     }
 
-    /// Something inside a process, which comes to nothing if that one dies before.
+    /// Schedules an event inside a process. It is discarded if the process dies first.
     pub(crate) fn local(&mut self, host: HostIndex, delay: Duration, local: Local) {
         let life = self.life(host);
         self.after(delay, Event::Local { host, life, local });
     }
 
-    /// How much is left of the time that something is waited for, when it arrives.
+    /// The time left until a message's deadline when it arrives.
     pub(crate) fn time_left(&self, Sent { at, timeout }: Sent) -> Duration {
         match self.sabotage {
             Some(Sabotage::DeadlinesStretched) => timeout,
@@ -247,12 +248,13 @@ impl Environment {
         }
     }
 
-    /// Whether something keeps a host down.
+    /// Whether a fault keeps the host down.
     pub(crate) fn is_held_down(&self, host: HostIndex) -> bool {
         self.hosts[host].held_down > 0
     }
 
-    /// How long a log takes to write a group and sync it; longer on a disk that is slow for now.
+    /// The latency of a WAL group commit, including the sync. `is_slow` is set during a slow-disk
+    /// fault.
     pub(crate) fn flush_latency(&mut self, is_slow: bool) -> Duration {
         match (self.disk_random.permille(30), self.slow_disks) {
             _ if is_slow => self.disk_random.millis(50, 800),
@@ -262,7 +264,7 @@ impl Environment {
         }
     }
 
-    /// How long it takes until an engine's thread has done a piece of background work.
+    /// The delay until the engine completes its next step of background work.
     pub(crate) fn until_engine_works(&mut self, is_slow: bool) -> Duration {
         match (is_slow, self.slow_disks) {
             (true, _) => self.disk_random.millis(20, 1000),
@@ -275,7 +277,7 @@ impl Environment {
         Way { from: (from, self.life(from)), to: (to, self.life(to)) }
     }
 
-    /// Sends a message to a shard; whether the sender may believe that it left.
+    /// Sends a message to a shard. Returns `false` if the sender knows that it was not sent.
     pub(crate) fn send(
         &mut self,
         from: PeerShard,
@@ -287,15 +289,14 @@ impl Environment {
         let way = self.way(self.host_of(from.node), self.host_of(to.node));
         let is_forward = matches!(message, Message::Forward { .. });
         self.stats.forwarded += u64::from(is_forward);
-        // A forwarded request names no dot, so coordinating it twice would write twice: see the
-        // README.
+        // A forwarded request has no dot, so a duplicate would be written twice; see the README.
         let may_repeat = !is_forward || self.sabotage == Some(Sabotage::RepeatForwards);
         let fate = self.network.fate(way.from.0, way.to.0, may_repeat);
         let sent = Sent { at: self.now, timeout };
         self.carry_out(fate, || Event::Peer { way, from, to, row, sent, message: message.clone() })
     }
 
-    /// Sends a message to a control part. Nobody is told when that fails.
+    /// Sends a message to a control plane. Failures are not reported.
     pub(crate) fn send_control(&mut self, from: HostIndex, to: &Address, message: &ControlMessage) {
         let Some(to) = self.hosts.iter().position(|host| host.address == *to) else { return };
         let way = self.way(from, to);
@@ -325,8 +326,8 @@ impl Environment {
         true
     }
 
-    /// Whether a message gets through to a process: there is one, and the connection outlived what
-    /// happened since.
+    /// Whether a message reaches its destination: a process must be running there, and the message
+    /// must survive any restart of either end.
     pub(crate) fn arrives(&mut self, way: Way) -> bool {
         let unbroken = self.way(way.from.0, way.to.0);
         let survives = (way.from == unbroken.from && way.to == unbroken.to)
@@ -347,7 +348,7 @@ impl Environment {
     }
 }
 
-/// What arrives: gossip goes as bytes, as between real nodes.
+/// Round-trips gossip messages through their wire encoding, as between real nodes.
 fn as_bytes_and_back(message: &ControlMessage) -> ControlMessage {
     let mut arrives = message.clone();
     if let ControlBody::Gossip(gossip) = &mut arrives.body {
@@ -355,11 +356,12 @@ fn as_bytes_and_back(message: &ControlMessage) -> ControlMessage {
         gossip.encode(&mut bytes);
         assert!(
             bytes.len() <= kvorum_gossip::Config::default().message_bytes,
-            "a message of {} bytes",
+            "a gossip message of {} bytes exceeds the size limit",
             bytes.len()
         );
-        let read = kvorum_gossip::Message::decode(&bytes).expect("what gossip writes it reads");
-        assert_eq!(read, *gossip, "and understands as it was meant");
+        let read =
+            kvorum_gossip::Message::decode(&bytes).expect("an encoded gossip message must decode");
+        assert_eq!(read, *gossip, "a gossip message must round-trip");
         *gossip = read;
     }
     arrives

@@ -1,5 +1,4 @@
-//! The fault schedule: what goes wrong, when, and for how long, drawn before the run begins. It
-//! says what happens; the world makes it so.
+//! The fault schedule, generated before the fault phase starts. `World` executes it.
 
 use core::fmt;
 use core::time::Duration;
@@ -9,78 +8,76 @@ use crate::environment::event::HostIndex;
 use crate::environment::network::{Cut, HostSet, Weather};
 use crate::random::Random;
 
-/// Something that goes wrong for a while.
+/// A scheduled fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Trouble {
-    /// Its number in the schedule, from 0.
+    /// The index in the schedule.
     pub id: u32,
-    /// When it begins.
+    /// The start time.
     pub at: Duration,
-    /// How long it lasts.
+    /// The duration.
     pub lasts: Duration,
-    /// What it is.
+    /// The fault.
     pub fault: Fault,
 }
 
-/// What goes wrong.
+/// A fault that lasts for some time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// The processes of these hosts die at once; in the end they start again. If it is one, it may
-    /// be that it was killed, and the machine goes on; else the power goes, and with it what was
-    /// not synced.
+    /// These hosts' processes crash together, and restart when the fault ends. A single process may
+    /// just be killed; otherwise the machines lose power, and with it unsynced data.
     Crash(HostSet),
-    /// Messages are cut off.
+    /// A network partition.
     Cut(Cut),
-    /// The network loses, repeats and delays messages.
+    /// The network drops, duplicates and delays messages.
     Storm(Weather),
-    /// Processes stand still, and do then what they would have done.
+    /// These hosts' processes are paused, and handle their queued events afterwards.
     Pause(HostSet),
-    /// A wall clock is off by this much more.
+    /// A wall clock jumps, in addition to its skew.
     ClockJump {
         /// The host whose clock jumps.
         host: HostIndex,
-        /// In milliseconds, backwards if below zero.
+        /// The jump in milliseconds; negative is backwards.
         by_ms: i64,
     },
-    /// The log takes much longer to write, and so does the engine's background work.
+    /// WAL writes and the engine's background work are much slower.
     SlowDisk(HostIndex),
-    /// The disk is full, or soon is: state files cannot be written, nor can anything that takes
-    /// more room. In the end there is some, and a process whose log failed starts again, or one
-    /// that could not start.
+    /// The disk is full or nearly full, so state file saves and writes that need space fail. When
+    /// the fault ends, a process that failed or could not start is restarted.
     FullDisk(HostIndex),
-    /// One of the next syncs of the engine fails. In the end the process starts again.
+    /// One of the engine's next syncs fails. The process restarts when the fault ends.
     FailedSync(HostIndex),
-    /// One of the engine's next writes fails, and has written a part. In the end the process starts
-    /// again.
+    /// One of the engine's next writes fails after a partial write. The process restarts when the
+    /// fault ends.
     FailedWrite(HostIndex),
-    /// The process dies and all data is gone, the clock's ceiling too; identity and layout are kept
-    /// elsewhere. In the end it starts again, with nothing.
+    /// The process crashes and loses all data, including its clock high-water mark. Identity and
+    /// layout survive. It restarts empty when the fault ends.
     LostDisk(HostIndex),
-    /// The disk is copied. In the end the process dies, and starts again from the old copy.
+    /// The disk is backed up. When the fault ends, the process crashes and restarts from that
+    /// backup.
     RestoredDisk(HostIndex),
-    /// What the cluster agrees on cannot be saved, so the node goes on by the rows that it knows.
+    /// The cluster state cannot be saved, so the node keeps using stale replica sets.
     StuckState(HostIndex),
 }
 
-/// How often each kind of trouble comes: the weights of the kinds among each other. All zero is a
-/// calm run.
+/// Fault frequencies. The fields for fault kinds are relative weights; all zero means no faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultRates {
     /// The mean time from one fault to the next.
     pub mean_gap: Duration,
-    /// One process dies.
+    /// One process crashes.
     pub crash: u16,
-    /// All die at once, as when the power fails.
+    /// All hosts lose power at once.
     pub power_failure: u16,
-    /// All of a rack die at once.
+    /// All hosts of a rack fail at once.
     pub rack_failure: u16,
-    /// Some nodes are cut off from others, one way or both.
+    /// A one-way or two-way network partition.
     pub cut: u16,
-    /// A rack is cut off from the others.
+    /// A rack is partitioned from the others.
     pub rack_cut: u16,
-    /// The network is bad for a while.
+    /// The network drops, duplicates and delays messages.
     pub storm: u16,
-    /// A process stands still.
+    /// A process is paused.
     pub pause: u16,
     /// A wall clock jumps.
     pub clock_jump: u16,
@@ -88,48 +85,47 @@ pub struct FaultRates {
     pub slow_disk: u16,
     /// A disk is full.
     pub full_disk: u16,
-    /// The engine cannot sync something.
+    /// A sync of the engine fails.
     pub failed_sync: u16,
-    /// The engine cannot write something.
+    /// A write of the engine fails.
     pub failed_write: u16,
-    /// A disk is lost, or an old copy of it restored, if that can be spared.
+    /// A disk is lost or restored from an old backup, if the cluster can tolerate it.
     pub lost_disk: u16,
-    /// How many nodes at a time may lack what their disks have lost.
+    /// The limit on simultaneous data losses.
     pub losable_disks: LosableDisks,
-    /// Of a thousand saves of a state file, so many fail.
+    /// Failure rate of state file saves, per 1,000.
     pub failed_saves_permille: u16,
-    /// Of a thousand reads of the store, so many fail.
+    /// Failure rate of store reads, per 1,000.
     pub failed_loads_permille: u16,
-    /// Of a thousand requests and of a thousand answers of clients, so many are lost, with their
-    /// connection.
+    /// Loss rate of client requests and responses, per 1,000. The connection breaks too.
     pub lost_clients_permille: u16,
 }
 
-/// How many nodes at a time may lack what their disks have lost, until they have pulled it from
-/// others: a disk is lost or set back only if they are no more then.
+/// The number of nodes that may simultaneously be missing data that they have not yet resynced.
+/// Disk losses and restores beyond the limit are skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LosableDisks {
-    /// In all. The node of a lost disk knows that.
+    /// The total limit. A node always detects a lost disk.
     pub known: u32,
-    /// Of these so many may be set back: whether an old copy is found out depends on what peers
-    /// remember, and no peer may remember enough.
+    /// The limit on restored backups within that total. A restore may go undetected, because
+    /// detection depends on peers' memory of the node.
     pub unknown: u32,
 }
 
 impl LosableDisks {
     /// No disk is lost.
     pub const NONE: Self = Self { known: 0, unknown: 0 };
-    /// As many as nodes can spare.
+    /// No limit, until capped by the consistency levels.
     pub(crate) const ALL: Self = Self { known: u32::MAX, unknown: u32::MAX };
 
-    /// What both allow.
+    /// The stricter of two limits.
     pub(crate) fn least(self, other: Self) -> Self {
         Self { known: self.known.min(other.known), unknown: self.unknown.min(other.unknown) }
     }
 }
 
 impl FaultRates {
-    /// Nothing happens.
+    /// No faults.
     pub const NONE: Self = Self {
         mean_gap: Duration::from_secs(1),
         crash: 0,
@@ -151,7 +147,7 @@ impl FaultRates {
         lost_clients_permille: 0,
     };
 
-    /// Crashes, cuts and storms as they come on a bad day.
+    /// A moderate mix of crashes, network partitions and message loss.
     pub const ORDINARY: Self = Self {
         mean_gap: Duration::from_millis(500),
         crash: 40,
@@ -162,7 +158,7 @@ impl FaultRates {
         ..Self::NONE
     };
 
-    /// Some kinds not at all, others seldom or often.
+    /// Draws random weights, disabling about half of the fault kinds.
     pub(crate) fn swarm(random: &mut Random) -> Self {
         let mut weight =
             |most: u64| if random.permille(500) { 0 } else { 1 + random.below(most) as u16 };
@@ -206,7 +202,7 @@ enum Kind {
     LostDisk,
 }
 
-/// Draws what goes wrong between two moments. What begins in that time may end after it.
+/// Generates the faults that start between `from` and `until`. They may end later.
 pub(crate) fn schedule(
     config: &SimConfig,
     random: &mut Random,
@@ -235,7 +231,7 @@ pub(crate) fn schedule(
         at += random.micros(0, 2 * mean);
         let Some(kind) = random.weighted(&kinds).filter(|_| at < until) else { break };
         let (fault, lasts) = draw(kind, config, until - at, random);
-        // Whether a disk can be spared is seen when the moment has come.
+        // Whether a disk loss is tolerable is decided when the fault fires.
         if rates.losable_disks.unknown > 0 || !matches!(fault, Fault::RestoredDisk(_)) {
             schedule.push(Trouble { id, at, lasts, fault });
         }
@@ -256,10 +252,10 @@ pub(crate) fn schedule(
     schedule
 }
 
-/// `left` is how long the time of faults goes on.
+/// Generates one fault and its duration. `left` is the remaining time of the fault phase.
 fn draw(kind: Kind, config: &SimConfig, left: Duration, random: &mut Random) -> (Fault, Duration) {
     let hosts = config.nodes;
-    // Most troubles pass quickly; some last until failure detection has taken note of them.
+    // Most faults are brief. Some last long enough to trigger failure detection.
     let lasts = if random.permille(800) { random.millis(1, 500) } else { random.millis(500, 4000) };
     let host = random.index(hosts);
     let fault = match kind {
@@ -292,7 +288,7 @@ fn draw(kind: Kind, config: &SimConfig, left: Duration, random: &mut Random) -> 
         Kind::FailedSync => Fault::FailedSync(host),
         Kind::FailedWrite => Fault::FailedWrite(host),
         Kind::LostDisk if random.permille(500) => Fault::LostDisk(host),
-        // A copy is set back while there are faults, or it would be for nothing.
+        // The restore must fall within the fault phase, or it would never happen.
         Kind::LostDisk => {
             return (Fault::RestoredDisk(host), random.micros(1, left.as_micros() as u64));
         }
@@ -312,7 +308,7 @@ fn draw_cut(hosts: usize, random: &mut Random) -> Cut {
     let victim: HostIndex = random.index(hosts);
     let other = (victim + 1 + random.index(hosts - 1)) % hosts;
     let side = match random.index(4) {
-        // One against one,
+        // One host from another.
         0 => {
             return Cut {
                 from: HostSet::single(victim),
@@ -321,11 +317,11 @@ fn draw_cut(hosts: usize, random: &mut Random) -> Cut {
                 reset,
             };
         }
-        // any split,
+        // An arbitrary split.
         1 => (0..hosts)
             .filter(|host| *host != other && random.permille(500))
             .fold(HostSet::single(victim), HostSet::with),
-        // or one against all.
+        // One host from all others.
         _ => HostSet::single(victim),
     };
     let rest = all.without(side);
@@ -338,10 +334,14 @@ impl fmt::Display for Trouble {
         let (from, to) = (self.at.as_secs_f64(), (self.at + self.lasts).as_secs_f64());
         write!(f, "fault {:>3}  {from:>9.6} to {to:>9.6} s  ", self.id)?;
         match self.fault {
-            Fault::Crash(hosts) => write!(f, "{hosts:?} dead"),
+            Fault::Crash(hosts) => write!(f, "{hosts:?} down"),
             Fault::Cut(cut) => write!(f, "{cut}"),
             Fault::Storm(Weather { drop, repeat, late }) => {
-                write!(f, "storm: of 1000 messages {drop} lost, {repeat} repeated, {late} late")
+                write!(
+                    f,
+                    "lossy network: per 1,000 messages, {drop} dropped, {repeat} duplicated, \
+                     {late} delayed"
+                )
             }
             Fault::Pause(hosts) => write!(f, "{hosts:?} paused"),
             Fault::ClockJump { host, by_ms } => write!(f, "clock of n{host} off by {by_ms} ms"),
@@ -351,9 +351,11 @@ impl fmt::Display for Trouble {
             }
             Fault::FailedSync(host) => write!(f, "a sync of n{host} fails, then restarted"),
             Fault::FailedWrite(host) => write!(f, "a write of n{host} fails, then restarted"),
-            Fault::StuckState(host) => write!(f, "n{host} cannot save what is agreed on"),
-            Fault::LostDisk(host) => write!(f, "n{host} dead, its data lost"),
-            Fault::RestoredDisk(host) => write!(f, "n{host} copied, then restarted from that copy"),
+            Fault::StuckState(host) => write!(f, "n{host} cannot save the cluster state"),
+            Fault::LostDisk(host) => write!(f, "n{host} down, disk lost"),
+            Fault::RestoredDisk(host) => {
+                write!(f, "n{host} backed up, then restarted from that backup")
+            }
         }
     }
 }

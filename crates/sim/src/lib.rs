@@ -1,21 +1,20 @@
-//! A whole Kvorum cluster in one thread: the real state machines of `kvorum-node` and the real
-//! storage engine between a simulated network, simulated disks and clients, in virtual time, with
-//! faults, all drawn from one 64-bit seed. A run that goes wrong can be seen again, step by step,
-//! by its seed.
+//! Deterministic simulation of a whole Kvorum cluster in one thread. The real state machines of
+//! `kvorum-node` and the real storage engine run in virtual time against a simulated network, disks
+//! and clients. All faults derive from one 64-bit seed, so a failing run replays exactly.
 //!
-//! It decides nothing that a node decides: it performs effects, and judges what clients were told.
-//! It starts no thread and reads no clock.
+//! The simulator contains no node logic: it executes effects and checks the responses that clients
+//! receive. It starts no thread and reads no clock.
 //!
-//! | what | where |
+//! | topic | items |
 //! |---|---|
-//! | the loop and the phases of a run | [`World`] |
-//! | what a run looks like | [`SimConfig`], [`Mix`], [`Levels`], [`Clocks`], [`Retries`] |
-//! | what goes wrong, and when | [`FaultRates`], [`Fault`], [`Trouble`] |
-//! | what happens in particular | [`Scenario`] |
-//! | what is done wrong on purpose | [`Sabotage`] |
-//! | the verdict | [`Violation`]; the checkers are in `kvorum-history` |
-//! | what it came to | [`Report`], [`Stats`], [`Coverage`] |
-//! | the least of a run that shows a violation | [`shrink`] |
+//! | the event loop and the phases of a run | [`World`] |
+//! | configuration | [`SimConfig`], [`Mix`], [`Levels`], [`Clocks`], [`Retries`] |
+//! | fault injection | [`FaultRates`], [`Fault`], [`Trouble`] |
+//! | scripted scenarios | [`Scenario`] |
+//! | injected bugs | [`Sabotage`] |
+//! | checking | [`Violation`]; most checkers are in `kvorum-history` |
+//! | results | [`Report`], [`Stats`], [`Coverage`] |
+//! | minimising a failing run | [`shrink`] |
 //!
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
@@ -49,7 +48,7 @@ pub use verdict::watch::Place;
 pub use workload::Mix;
 pub use world::World;
 
-/// Runs one simulation from its beginning to its verdict.
+/// Runs one simulation and checks its result.
 #[must_use]
 pub fn run(config: SimConfig) -> Report {
     World::new(config, None).run()

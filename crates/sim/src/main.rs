@@ -1,4 +1,4 @@
-//! The command line: replays one seed, or searches many. Everything of interest is in the library.
+//! The command line: replays one seed, or searches a range of seeds.
 #![forbid(unsafe_code)]
 
 use std::fmt::Arguments;
@@ -14,33 +14,33 @@ use kvorum_sim::{
     MOST_NODES, Report, Sabotage, Scenario, SimConfig, Stats, TraceSink, World, run, shrink,
 };
 
-/// How many runs may go into making a bad one smaller.
+/// The maximum number of runs spent on shrinking a failure.
 const SHRINK_TRIES: u32 = 200;
 
-/// Runs a simulated Kvorum cluster through faults, and says whether it broke a promise.
+/// Simulates a Kvorum cluster under faults, and checks its guarantees.
 #[derive(Debug, Parser)]
 #[command(
     name = "kvorum-sim",
     version,
     after_help = "Examples:
-  kvorum-sim --seed 42                    one run, its counts and its speed
-  kvorum-sim --seed 42 --trace            the same, and everything that is delivered and wanted
-  kvorum-sim --seeds 0..1000              searches; each bad seed is told with the least run that
-                                          shows it
+  kvorum-sim --seed 42                    run one seed, and print its statistics
+  kvorum-sim --seed 42 --trace            also print every input and effect
+  kvorum-sim --seeds 0..1000              search a range, and report the smallest failing run
+                                          of each failing seed
   kvorum-sim --seeds 0..10000000 --minutes 60
-  kvorum-sim --seed 7 --nodes 100         a hundred nodes
+  kvorum-sim --seed 7 --nodes 100         simulate 100 nodes
   kvorum-sim --seeds 0..500 --sabotage overwrite
 
-Exit codes: 0 nothing found, 1 a violation or a panic, 2 usage."
+Exit codes: 0 no violations, 1 a violation or a panic, 2 usage error."
 )]
 struct Options {
     /// Replay this seed
     #[arg(long, value_name = "SEED", conflicts_with = "seeds", required_unless_present = "seeds")]
     seed: Option<u64>,
-    /// Search these seeds, the last one left out
+    /// Search this range of seeds (TO is exclusive)
     #[arg(long, value_name = "FROM..TO", value_parser = parse_range)]
     seeds: Option<Range<u64>>,
-    /// End the search after so many minutes of real time, wherever it is
+    /// Stop the search after this many minutes of real time
     #[arg(
         long,
         value_name = "MINUTES",
@@ -48,26 +48,26 @@ struct Options {
         value_parser = clap::value_parser!(u64).range(1..=100_000)
     )]
     minutes: Option<u64>,
-    /// How many nodes, instead of what the seed draws
+    /// Number of nodes [default: derived from the seed]
     #[arg(
         long,
         value_name = "N",
         value_parser = clap::value_parser!(u8).range(1..=MOST_NODES as i64)
     )]
     nodes: Option<u8>,
-    /// How many replicas of each key, instead of what the seed draws
+    /// Replication factor [default: derived from the seed]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
     replication: Option<u8>,
-    /// What becomes of concurrent versions: lww or causal
+    /// Conflict resolution mode: lww or causal [default: derived from the seed]
     #[arg(long, value_name = "MODE")]
     mode: Option<Mode>,
-    /// Whose answers count for clients: strict or sloppy, instead of what the seed draws
-    #[arg(long, value_name = "WHOSE", value_parser = parse_consistency)]
+    /// Quorum type: strict or sloppy [default: derived from the seed]
+    #[arg(long, value_name = "KIND", value_parser = parse_consistency)]
     consistency: Option<Consistency>,
-    /// How long faults go on, in virtual milliseconds
+    /// Duration of the fault phase, in virtual milliseconds
     #[arg(long, value_name = "T", value_parser = clap::value_parser!(u64).range(..=3_600_000))]
     ticks: Option<u64>,
-    /// Of the fault schedule only these, by number; none if nothing is named
+    /// Inject only the scheduled faults with these IDs; an empty list injects none
     #[arg(
         long,
         value_name = "ID,...",
@@ -77,27 +77,27 @@ struct Options {
         value_parser = parse_ids
     )]
     only_faults: Option<Ids>,
-    /// Break the simulated shell on purpose, to see it found out
-    #[arg(long, value_name = "LIE", value_enum)]
+    /// Inject a bug into the simulated I/O layer, to test the checkers
+    #[arg(long, value_name = "BUG", value_enum)]
     sabotage: Option<Sabotage>,
-    /// Let this happen besides what the seed draws
-    #[arg(long, value_name = "WHAT", value_enum)]
+    /// Add a scripted scenario to the run
+    #[arg(long, value_name = "NAME", value_enum)]
     scenario: Option<Scenario>,
-    /// Print everything that is delivered and wanted
+    /// Print every input and effect of the nodes
     #[arg(long, requires = "seed")]
     trace: bool,
-    /// Keep the digest of the trace, to compare two runs; a trace that is printed has one
+    /// Print the trace digest, for comparing runs (implied by --trace)
     #[arg(long, requires = "seed")]
     digest: bool,
 }
 
-/// Numbers of faults.
+/// Fault IDs.
 #[derive(Clone, Debug)]
 struct Ids(Vec<u32>);
 
 fn parse_ids(text: &str) -> Result<Ids, String> {
     let ids = text.split(',').filter(|id| !id.is_empty()).map(str::parse).collect::<Result<_, _>>();
-    ids.map(Ids).map_err(|_| format!("`{text}` is no list of faults; write 3,17"))
+    ids.map(Ids).map_err(|_| format!("`{text}` is not a list of fault IDs, such as 3,17"))
 }
 
 fn parse_consistency(text: &str) -> Result<Consistency, String> {
@@ -111,7 +111,7 @@ fn parse_range(text: &str) -> Result<Range<u64>, String> {
         text.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
     parsed
         .filter(|range: &Range<u64>| !range.is_empty())
-        .ok_or_else(|| format!("`{text}` is no range of seeds; write 0..100"))
+        .ok_or_else(|| format!("`{text}` is not a non-empty range of seeds, such as 0..100"))
 }
 
 impl Options {
@@ -128,7 +128,7 @@ impl Options {
             config = config.with_mode(mode);
         }
         config.only_faults = self.only_faults.as_ref().map(|ids| ids.0.clone());
-        // Of a consistency a scenario may make more than it would of the one that is drawn.
+        // Set before the scenario, which may depend on it or override it.
         if let Some(consistency) = self.consistency {
             config = config.with_consistency(consistency);
         }
@@ -148,9 +148,7 @@ fn main() -> ExitCode {
         && let (Some(replication), nodes) = (options.replication, options.config(seed).nodes)
         && usize::from(replication) > nodes
     {
-        eprintln!(
-            "kvorum-sim: {nodes} nodes cannot hold {replication} replicas; name more with --nodes"
-        );
+        eprintln!("kvorum-sim: {nodes} nodes cannot hold {replication} replicas; increase --nodes");
         return ExitCode::from(2);
     }
     let clean = match (options.seed, &options.seeds) {
@@ -179,12 +177,12 @@ fn replay(config: SimConfig, options: &Options) -> bool {
     tell_speed(&report.stats, report.virtual_time, seconds);
     let clean = report.violations.is_empty();
     if clean {
-        say(format_args!("verdict   nothing found"));
+        say(format_args!("verdict   no violations"));
     } else {
         say(format_args!("{}", report.complaint()));
         if !options.trace {
             say(format_args!(
-                "\nthe least run that shows it: {}",
+                "\nsmallest failing run: {}",
                 shrink(report, SHRINK_TRIES).complaint()
             ));
         }
@@ -204,7 +202,7 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
             break;
         }
         done += 1;
-        // A node that panics is found out too, and the search goes on.
+        // A panic counts as a failure, and the search continues.
         match catch_unwind(|| run(options.config(seed))) {
             Ok(report) => {
                 total.add(&report.stats);
@@ -219,7 +217,7 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
         if told.elapsed() > Duration::from_secs(5) {
             told = now();
             eprintln!(
-                "{done} of {count} seeds, {} bad, {:.0} virtual minutes",
+                "{done} of {count} seeds, {} failed, {:.0} virtual minutes",
                 bad.len(),
                 virtual_time.as_secs_f64() / 60.0
             );
@@ -233,20 +231,17 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
     ));
     tell_speed(&total, virtual_time, seconds);
     match bad.len() {
-        0 => say(format_args!("verdict   nothing found")),
-        found => say(format_args!("verdict   {found} bad seeds: {bad:?}")),
+        0 => say(format_args!("verdict   no violations")),
+        found => say(format_args!("verdict   {found} seeds failed: {bad:?}")),
     }
     bad.is_empty()
 }
 
-/// Tells of a bad seed, by the least run that shows what is wrong with it.
+/// Shrinks a failing run and prints the result.
 fn tell_least(report: Report) {
     let (seed, config) = (report.config.seed, report.config.replay());
-    say(format_args!("seed {seed} is bad: {config}"));
-    say(format_args!(
-        "the least run that shows it: {}\n",
-        shrink(report, SHRINK_TRIES).complaint()
-    ));
+    say(format_args!("seed {seed} failed: {config}"));
+    say(format_args!("smallest failing run: {}\n", shrink(report, SHRINK_TRIES).complaint()));
 }
 
 fn tell_speed(stats: &Stats, virtual_time: Duration, seconds: f64) {
@@ -258,7 +253,7 @@ fn tell_speed(stats: &Stats, virtual_time: Duration, seconds: f64) {
     ));
 }
 
-/// Prints a line. A reader that has gone away, as `head` does, is no failure of the run.
+/// Prints a line, ignoring errors such as a pipe closed by `head`.
 fn say(line: Arguments<'_>) {
     drop(writeln!(std::io::stdout(), "{line}"));
 }
@@ -266,7 +261,7 @@ fn say(line: Arguments<'_>) {
 #[expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "how fast the search goes is told in real time"
+    reason = "the search speed is measured in real time"
 )]
 fn now() -> std::time::Instant {
     std::time::Instant::now()

@@ -1,7 +1,7 @@
-//! One node process: a control part and its shards, and the shell around them that performs what
-//! they want. It works as the real shell does: a turn handles one input and whatever it brings
-//! about at once, then hands the log one group. It lives until its host crashes and knows nothing
-//! of that.
+//! One node process: its control plane, its shards, and the simulated I/O layer that executes their
+//! effects. As in the real server, a turn handles one input and its immediate consequences, then
+//! submits one group commit to the WAL. The process is dropped without notice when its host
+//! crashes.
 
 mod engine;
 mod perform;
@@ -29,13 +29,13 @@ use crate::environment::Environment;
 use crate::environment::event::{HostIndex, Local};
 use crate::verdict::watch::Place;
 
-/// Beyond this, timestamps are refused. It exceeds the clock's lease, and each jump of a clock; not
-/// all of them together, so that now and then nodes refuse each other.
+/// Timestamps further ahead than this are rejected. It exceeds the clock lease and any single clock
+/// jump, but not their sum, so nodes occasionally reject each other's writes.
 const MAX_DRIFT_MS: u64 = 30_000;
-/// How long a read waits before it asks one more replica.
+/// The delay before a read is hedged to another replica.
 const HEDGE_AFTER: Duration = Duration::from_millis(15);
 
-/// What a process is started with.
+/// The startup settings of a process.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) host: HostIndex,
@@ -47,12 +47,12 @@ pub(crate) struct Settings {
     pub(crate) dc: String,
     pub(crate) rack: usize,
     pub(crate) slip: Slip,
-    /// Whether it joins without an operator's command.
+    /// Whether the node joins without an operator's command.
     pub(crate) joins: bool,
-    /// The one peer protocol that it speaks.
+    /// The only peer protocol version that the node supports.
     pub(crate) protocol: u32,
     pub(crate) limits: Limits,
-    /// What a node goes by that is not told of them.
+    /// The limits that the node uses under [`Sabotage::Unlimited`].
     pub(crate) unlimited: Limits,
 }
 
@@ -72,13 +72,13 @@ pub(crate) struct Process {
     limits: Limits,
     control: Control,
     shards: Vec<Shard>,
-    /// The log failed: it takes no more writes until the process starts again.
+    /// Whether the WAL has failed. It accepts no more writes until a restart.
     log_failed: bool,
-    /// The engine is going to do background work.
+    /// Whether a step of engine background work is scheduled.
     engine_is_due: bool,
-    /// When each machine's timer goes off: the control part's, then the shards'.
+    /// The due time of each state machine's timer: the control plane first, then the shards.
     timers: Vec<Option<Duration>>,
-    /// How long it takes from one thread to another.
+    /// The latency of a message between threads.
     hop: Duration,
     observer: Observer,
     /// The wall clock at the start of the process, as last verified against its peers.
@@ -86,7 +86,7 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Starts with what the disk holds; its store is open.
+    /// Starts a process from the state on disk. The store must be open.
     pub(crate) fn start(settings: &Settings, disk: &mut Disk, env: &mut Environment) -> Self {
         env.stats.doubts += u64::from(disk.begin_boot(env.identities.next()));
         let fresh = ActorId(env.identities.next());
@@ -123,7 +123,7 @@ impl Process {
             ceiling: disk.ceiling,
             in_doubt: None,
         };
-        // Who has forgotten more than it knows does not ask others what they remember.
+        // Pose as a first boot, so that the node does not ask its peers about its past.
         let forgets = env.sabotage == Some(Sabotage::VotesForgotten);
         let config = ControlConfig {
             me: settings.id,
@@ -147,7 +147,7 @@ impl Process {
         let first = effects.iter().find_map(|effect| {
             if let ControlEffect::Publish(view) = effect { Some(Arc::clone(view)) } else { None }
         });
-        let view = first.expect("the first view comes out at once");
+        let view = first.expect("a new control plane publishes a view immediately");
         let shard = |index| ShardConfig {
             index: ShardIndex(index),
             shards: usize::from(settings.shards),
@@ -188,7 +188,7 @@ impl Process {
         process
     }
 
-    /// Whether it says that it may have lost acknowledged writes.
+    /// Whether the node reports that it is recovering from possible data loss.
     pub(crate) fn is_in_doubt(&self) -> bool {
         self.control.figures().in_doubt
     }
@@ -197,18 +197,18 @@ impl Process {
         self.control.is_ready()
     }
 
-    /// How many hints it says that it keeps for others.
+    /// The number of pending hints that the node reports.
     pub(crate) fn hints(&self) -> u64 {
         let (queues, _) = self.control.hints();
         queues.iter().map(|queue| queue.count).sum()
     }
 
-    /// Of each shard: operations in flight, and keys in its overlay.
+    /// For each shard, the number of operations in flight and of keys in its overlay.
     pub(crate) fn unfinished(&self) -> impl Iterator<Item = (usize, usize)> {
         self.shards.iter().map(|shard| (shard.operations(), shard.overlaid_keys()))
     }
 
-    /// Whether it can go on only after a restart.
+    /// Whether the process needs a restart to continue.
     pub(crate) fn has_failed(&self) -> bool {
         self.log_failed
     }
@@ -225,7 +225,7 @@ impl Process {
         Some(usize::from(partition?.0) % self.shards.len())
     }
 
-    /// A client's request; the shard that owns its partition takes it.
+    /// Routes a client request to the shard that owns its partition.
     pub(crate) fn request(
         &mut self,
         from: ClientRef,
@@ -277,9 +277,9 @@ impl Process {
         self.turn(shard, Input::Client { from, request }, disk, env);
     }
 
-    /// A peer's message: a request goes to the shard that owns its partition, an answer to the one
-    /// it names.
-    #[expect(clippy::too_many_arguments, reason = "what a frame carries, and where it arrives")]
+    /// Routes a peer message: a request to the shard that owns its partition, a response to the
+    /// addressed shard.
+    #[expect(clippy::too_many_arguments, reason = "the fields of a frame, plus the host's state")]
     pub(crate) fn peer(
         &mut self,
         from: PeerShard,
@@ -318,14 +318,14 @@ impl Process {
         self.turn(shard, Input::Peer { from, row, until, message }, disk, env);
     }
 
-    /// The connection to a peer broke.
+    /// Notifies all shards that the connection to a peer broke.
     pub(crate) fn peer_lost(&mut self, node: NodeId, disk: &mut Disk, env: &mut Environment) {
         for shard in 0..self.shards.len() {
             self.turn(shard, Input::PeerLost(node), disk, env);
         }
     }
 
-    /// Something inside the process is due.
+    /// Handles an event inside the process.
     pub(crate) fn local(&mut self, local: Local, disk: &mut Disk, env: &mut Environment) {
         match local {
             Local::Shard { shard, input } => self.turn(shard, input, disk, env),
@@ -363,7 +363,7 @@ impl Process {
         }
     }
 
-    /// One input of a shard, and all that follows from it at once.
+    /// Runs one turn of a shard: an input and its immediate consequences.
     fn turn(&mut self, shard: usize, input: Input, disk: &mut Disk, env: &mut Environment) {
         self.run(shard, VecDeque::from([input]), Vec::new(), disk, env);
     }
@@ -395,7 +395,7 @@ impl Process {
 
     fn timer(&mut self, machine: usize, due: Duration, disk: &mut Disk, env: &mut Environment) {
         if self.timers[machine] != Some(due) {
-            return; // An earlier moment was wanted since, and has come.
+            return; // The timer was superseded by an earlier one.
         }
         self.timers[machine] = None;
         let now = self.now(env);
@@ -411,8 +411,8 @@ impl Process {
         }
     }
 
-    /// What the turn appended goes to the log with whatever else is queued, unless a group is being
-    /// written.
+    /// Ends a turn: starts a group commit unless one is in progress, checks the shard's limits, and
+    /// sets its timer.
     fn end_turn(&mut self, shard: usize, disk: &mut Disk, env: &mut Environment) {
         self.observer.end_turn();
         if disk.begin_flush() {
@@ -447,7 +447,7 @@ impl Process {
         self.set_timer(0, env);
     }
 
-    /// An operator asks this node for a change of the layout.
+    /// Submits an operator's layout change to this node.
     pub(crate) fn change_layout(
         &mut self,
         ticket: u64,
@@ -476,7 +476,7 @@ impl Process {
     }
 }
 
-/// Whether it takes a client's write to a replica, and not a hint or a repair.
+/// Whether the effect sends a client write to a replica, as opposed to a hint or a repair.
 fn is_new_write(effect: &Effect) -> bool {
     matches!(effect, Effect::Send { message: Message::Write { minted: Some(_), .. }, .. })
 }

@@ -1,6 +1,5 @@
-//! Randomness: small streams that all derive from one 64-bit seed, one for each purpose, so that
-//! drawing more for one purpose does not change what another sees. It knows nothing of what is
-//! drawn.
+//! Random number streams derived from one 64-bit seed. Each purpose has its own stream, so extra
+//! draws for one do not affect the others.
 
 use core::time::Duration;
 
@@ -9,24 +8,24 @@ use core::time::Duration;
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 
-/// What a stream is for.
+/// The purpose of a stream.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Purpose {
-    /// The shape of the run: sizes, levels, skews.
+    /// The run's configuration: sizes, consistency levels and clock skews.
     Shape,
-    /// Identities and the seeds of the machines.
+    /// IDs and the seeds of the state machines.
     Identity,
-    /// Delays and losses of messages.
+    /// Message delays and losses.
     Network,
-    /// Latencies of disks, and what becomes of state files.
+    /// Disk latencies and the outcomes of state file saves.
     Disk,
-    /// What clients do.
+    /// Client operations.
     Client,
     /// The fault schedule.
     Fault,
-    /// What crashes and failures leave of a store.
+    /// The store contents that survive crashes and failures.
     Store,
-    /// Names of writes, and of whom they are asked again.
+    /// Write IDs, and the nodes that retries go to.
     Names,
 }
 
@@ -37,7 +36,7 @@ impl Random {
         Self(base.next())
     }
 
-    /// The next number; any is as likely.
+    /// Returns a uniformly distributed number.
     pub(crate) fn next(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -46,24 +45,23 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// A number below `bound`, which is not zero. The bias is far below what a simulation could
-    /// notice.
+    /// Returns a number in `0..bound`, with negligible bias. `bound` must be positive.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        assert!(bound > 0, "there is no number below zero");
+        assert!(bound > 0, "bound must be positive");
         ((u128::from(self.next()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// An index into something that has `len` elements.
+    /// Returns an index in `0..len`.
     pub(crate) fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }
 
-    /// Whether something happens that happens so many times in a thousand.
+    /// Returns `true` with a probability of `chance` in 1,000.
     pub(crate) fn permille(&mut self, chance: u16) -> bool {
         self.below(1000) < u64::from(chance)
     }
 
-    /// One of several things, by their weights; none if all weigh nothing.
+    /// Picks an item by weight. Returns `None` if all weights are zero.
     pub(crate) fn weighted<T: Copy>(&mut self, things: &[(T, u16)]) -> Option<T> {
         let total: u64 = things.iter().map(|(_, weight)| u64::from(*weight)).sum();
         if total == 0 {
@@ -79,13 +77,13 @@ impl Random {
         unreachable!("the ticket is below the sum of the weights")
     }
 
-    /// A duration between two numbers of microseconds, both included.
+    /// Returns a duration of `least..=most` microseconds.
     pub(crate) fn micros(&mut self, least: u64, most: u64) -> Duration {
         Duration::from_micros(least + self.below(most - least + 1))
     }
 
-    /// A duration between two numbers of milliseconds, with microseconds drawn too so that ties
-    /// stay rare.
+    /// Returns a duration of `least..=most` milliseconds, with microsecond resolution to keep ties
+    /// rare.
     pub(crate) fn millis(&mut self, least: u64, most: u64) -> Duration {
         self.micros(least * 1000, most * 1000)
     }

@@ -1,5 +1,4 @@
-//! What a run comes to: counts, the digest of its trace, the fault schedule, and what was found
-//! wrong. It finds nothing itself.
+//! The result of a run: statistics, the trace digest, the fault schedule and the violations.
 
 use core::fmt;
 use core::time::Duration;
@@ -12,93 +11,93 @@ use crate::config::SimConfig;
 use crate::faults::Trouble;
 use crate::verdict::Violation;
 
-/// What happened in a run, counted.
+/// The counters of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Events of the queue.
+    /// Events processed.
     pub events: u64,
     /// Writes that were acknowledged.
     pub acknowledged: u64,
     /// Writes that may or may not have taken effect.
     pub indeterminate: u64,
-    /// Writes that were refused.
+    /// Writes that were rejected.
     pub rejected: u64,
     /// Reads that succeeded; each key of a scan counts.
     pub reads: u64,
     /// Reads that failed.
     pub failed_reads: u64,
-    /// Messages between nodes that were sent.
+    /// Messages sent between nodes.
     pub messages: u64,
-    /// Of them, those that vanished: in a storm, in a cut, or with a process.
+    /// Sent messages that were lost to a lossy network, a network partition or a crash.
     pub dropped: u64,
-    /// Of them, those that arrived twice.
+    /// Sent messages that were duplicated.
     pub repeated: u64,
-    /// Messages that could not be sent, and whose senders knew.
+    /// Messages that could not be sent, with the sender's knowledge.
     pub unsent: u64,
-    /// Requests that a node handed to another.
+    /// Requests forwarded to another node.
     pub forwarded: u64,
-    /// Processes that died.
+    /// Process crashes.
     pub crashes: u64,
-    /// Of them, those whose machines lost power.
+    /// Crashes that were power losses.
     pub power_losses: u64,
-    /// Processes that could not start, for want of room or because their disk refused something.
+    /// Process starts that failed on a full disk or an I/O error.
     pub failed_starts: u64,
-    /// Cuts that began.
+    /// Network partitions.
     pub cuts: u64,
     /// Appended records that were not yet durable when their process died.
     pub undurable_appends: u64,
-    /// Memtables that engines wrote to tables.
+    /// Memtable flushes.
     pub flushes: u64,
     /// Compactions that wrote tables.
     pub compactions: u64,
-    /// Bytes of torn writes that engines found at the end of a log and dropped.
+    /// Bytes of torn writes that engines discarded at the end of a WAL.
     pub torn_bytes: u64,
-    /// State files that could not be written.
+    /// Failed saves of state files.
     pub failed_saves: u64,
-    /// Requests that were refused and tried again elsewhere.
+    /// Rejected requests that were retried on another node.
     pub retried: u64,
-    /// Requests for writes of which nobody knew what had become, made again by name.
+    /// Retries of indeterminate writes, by write ID.
     pub asked_again: u64,
-    /// Writes that were acknowledged to who had asked again.
+    /// Writes that were acknowledged after such a retry.
     pub confirmed: u64,
-    /// Requests and answers that were lost with their client's connection.
+    /// Client requests and responses that were lost with their connection.
     pub lost_clients: u64,
-    /// Reads of a store that failed.
+    /// Failed store reads.
     pub failed_loads: u64,
-    /// Logs that could not be written any more.
+    /// WAL failures.
     pub failed_logs: u64,
-    /// Processes that stood still for a while.
+    /// Process pauses.
     pub pauses: u64,
-    /// Clocks that jumped.
+    /// Clock jumps.
     pub clock_jumps: u64,
-    /// Disks that were lost.
+    /// Lost disks.
     pub lost_disks: u64,
-    /// Disks that were set back to an old copy.
+    /// Disks restored from an old backup.
     pub restored_disks: u64,
-    /// Changes of keyspaces that were made.
+    /// Successful changes to the cluster state by operators.
     pub changes: u64,
-    /// How often other nodes came to hold something.
+    /// Layout changes.
     pub layouts: u64,
-    /// Copies of writes under way that were sent because the view of the cluster had changed.
+    /// In-flight replica writes that were resent after a change of the cluster view.
     pub sent_again: u64,
-    /// How often a node came to be in doubt.
+    /// Times that a node entered recovery from possible data loss.
     pub doubts: u64,
-    /// How often a doubt ended because the node had pulled what it lacked.
+    /// Recoveries that ended with a completed resync.
     pub pulled: u64,
-    /// Hints that nodes kept for others when the faults had ended.
+    /// Hints pending at the end of the fault phase.
     pub hints: u64,
-    /// Entries of contexts that nodes pruned.
+    /// Pruned context entries.
     pub pruned: u64,
-    /// The most entries that the context of a written record had.
+    /// The most entries in the context of any written record.
     pub context_entries: u64,
-    /// Replaced values that were seen again, which pruning excuses.
+    /// Resurrected values that context pruning excuses.
     pub shown_again: u64,
-    /// Histories of which the search for a linearization gave up.
+    /// Histories for which the linearizability check was inconclusive.
     pub undecided: u64,
 }
 
 impl Stats {
-    /// Adds another run's counts.
+    /// Adds another run's counters.
     pub fn add(&mut self, other: &Self) {
         let Self {
             events,
@@ -195,18 +194,18 @@ impl fmt::Display for Stats {
         writeln!(f, "reads     {} succeeded, {} failed", self.reads, self.failed_reads)?;
         writeln!(
             f,
-            "clients   {} requests tried again elsewhere, {} requests or answers lost",
+            "clients   {} requests retried on another node, {} requests or responses lost",
             self.retried, self.lost_clients
         )?;
         writeln!(
             f,
-            "messages  {} sent, {} dropped, {} repeated, {} unsent, {} requests forwarded",
+            "messages  {} sent, {} dropped, {} duplicated, {} unsent, {} requests forwarded",
             self.messages, self.dropped, self.repeated, self.unsent, self.forwarded
         )?;
         writeln!(
             f,
-            "faults    {} crashes, {} of them with the power, while {} appends were not durable; \
-             {} cuts, {} pauses, {} clock jumps",
+            "faults    {} crashes ({} power losses, {} appends not yet durable), {} network \
+             partitions, {} pauses, {} clock jumps",
             self.crashes,
             self.power_losses,
             self.undurable_appends,
@@ -222,8 +221,8 @@ impl fmt::Display for Stats {
         )?;
         write!(
             f,
-            "disks     {} saves, {} loads and {} logs failed, {} disks lost, {} set back, {} \
-             doubts, {} ended by pulling; {} hints",
+            "disks     {} saves, {} loads and {} WALs failed; {} disks lost, {} restored; {} \
+             recoveries, {} ended by resync; {} hints",
             self.failed_saves,
             self.failed_loads,
             self.failed_logs,
@@ -237,60 +236,59 @@ impl fmt::Display for Stats {
             write!(f, "\ncluster   {} changes made, {} layouts", self.changes, self.layouts)?;
         }
         if self.sent_again > 0 {
-            write!(f, "\nrows      {} copies of writes sent again", self.sent_again)?;
+            write!(f, "\nreplicas  {} writes resent after a view change", self.sent_again)?;
         }
         if self.context_entries > 0 {
             write!(
                 f,
-                "\nsiblings  contexts of up to {} entries, {} pruned, {} replaced values seen \
-                 again",
+                "\nsiblings  contexts of up to {} entries, {} pruned, {} values resurrected",
                 self.context_entries, self.pruned, self.shown_again
             )?;
         }
         if self.asked_again > 0 {
             write!(
                 f,
-                "\nretries   {} by name, {} writes confirmed by one",
+                "\nretries   {} by write ID, {} writes acknowledged on retry",
                 self.asked_again, self.confirmed
             )?;
         }
         if self.undecided > 0 {
-            write!(f, "\nundecided {} linearizations", self.undecided)
+            write!(f, "\nundecided {} linearizability checks", self.undecided)
         } else {
             Ok(())
         }
     }
 }
 
-/// What a run comes to.
+/// The result of a run.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// What was run.
+    /// The run's configuration.
     pub config: SimConfig,
-    /// What happened, counted.
+    /// The run's counters.
     pub stats: Stats,
-    /// How long it took, in virtual time.
+    /// The run's duration in virtual time.
     pub virtual_time: Duration,
-    /// Of everything that was delivered and wanted: equal for equal runs. Of nothing, if the run
-    /// was not traced.
+    /// A hash of all inputs and effects, equal for identical runs. Meaningless if the run was not
+    /// traced.
     pub digest: u64,
-    /// How many lines the trace has, if it was traced.
+    /// The number of trace lines, or 0 if the run was not traced.
     pub trace_lines: u64,
-    /// What went wrong, and when.
+    /// The fault schedule.
     pub schedule: Vec<Trouble>,
-    /// What the clients asked and were told, in nanoseconds of virtual time.
+    /// The client history. Times are in nanoseconds of virtual time.
     pub history: History<Arc<str>>,
-    /// The node that each operation of the history was asked of first.
+    /// The node that each operation in the history was first sent to.
     pub asked: Vec<usize>,
-    /// The replicas of each key, as the layout has them.
+    /// The replicas of each key in the final layout.
     pub replicas: BTreeMap<Arc<str>, Vec<usize>>,
-    /// What was found wrong.
+    /// The violations found.
     pub violations: Vec<Violation>,
 }
 
 impl Report {
-    /// The first of each kind of thing found wrong, the faults that led to it, and how to see it
-    /// again; for the message of a failed test.
+    /// Formats a failure message for a test: the replay command, the first violation of each kind,
+    /// and the fault schedule.
     #[must_use]
     pub fn complaint(&self) -> String {
         let mut kinds: BTreeMap<&str, Vec<&Violation>> = BTreeMap::new();
@@ -298,13 +296,13 @@ impl Report {
             kinds.entry(violation.kind()).or_default().push(violation);
         }
         let counts: Vec<String> =
-            kinds.iter().map(|(kind, found)| format!("{} of {kind}", found.len())).collect();
+            kinds.iter().map(|(kind, found)| format!("{} {kind}", found.len())).collect();
         let mut text =
             format!("violations: {}; replay with: {}", counts.join(", "), self.config.replay());
         for violation in kinds.values().map(|found| found[0]) {
             text.push_str(&format!("\n{violation}"));
             for id in violation.witnesses() {
-                text.push_str(&format!("\n  #{} was asked of n{}", id.0, self.asked[id.0]));
+                text.push_str(&format!("\n  #{} was sent to n{}", id.0, self.asked[id.0]));
             }
         }
         for trouble in &self.schedule {
@@ -315,8 +313,8 @@ impl Report {
 }
 
 impl SimConfig {
-    /// The command that shows this run again; if the command line cannot say all that makes it, it
-    /// tells so, and what the run is.
+    /// Returns the command that replays this run. If flags cannot express the configuration
+    /// exactly, the full configuration is appended.
     #[must_use]
     pub fn replay(&self) -> String {
         let drawn = Self::from_seed(self.seed);
@@ -356,7 +354,7 @@ impl SimConfig {
         let Self { ticks, only_faults, sabotage, traced, .. } = self.clone();
         let said = Self { ticks, only_faults, sabotage, traced, ..said };
         if format!("{said:?}") != format!("{self:?}") {
-            command.push_str(&format!(" (not quite: it was {self:?})"));
+            command.push_str(&format!(" (approximate; the exact configuration was {self:?})"));
         }
         command
     }

@@ -1,5 +1,5 @@
-//! Shrinking: the shortest run with the fewest faults that still shows a violation of the same
-//! kind. A run is what its configuration says, so shrinking is running again with less.
+//! Shrinking: finds the shortest run with the fewest faults that still has a violation of the same
+//! kind. Runs are deterministic, so this simply reruns reduced configurations.
 
 use std::panic::catch_unwind;
 
@@ -7,12 +7,11 @@ use crate::config::SimConfig;
 use crate::report::Report;
 use crate::run;
 
-/// Faults need not go on for less than this.
+/// The shortest fault phase to try.
 const SHORTEST_TICKS: u64 = 50;
 
-/// Looks for the least of a run that found something: fewer ticks, fewer faults. It runs at most
-/// `tries` times, and gives the report of the least run it found; that is the report itself, if
-/// nothing can be left out.
+/// Shrinks a failing run to fewer ticks and fewer faults, using at most `tries` runs. Returns the
+/// report of the smallest failing run found, which may be `report` itself.
 #[must_use]
 pub fn shrink(report: Report, tries: u32) -> Report {
     let Some(kind) = report.violations.first().map(crate::Violation::kind) else { return report };
@@ -30,13 +29,13 @@ struct Search {
 }
 
 impl Search {
-    /// Whether a run shows the same; then it is the least so far.
+    /// Runs `config`, and keeps it as the smallest so far if it has the same kind of violation.
     fn shows(&mut self, config: SimConfig) -> bool {
         if self.tries == 0 {
             return false;
         }
         self.tries -= 1;
-        // A run that panics is found out too, but of something else.
+        // A panic is a failure too, but of a different kind.
         let Ok(report) = catch_unwind(|| run(config)) else { return false };
         let shows = report.violations.iter().any(|violation| violation.kind() == self.kind);
         if shows {
@@ -56,7 +55,7 @@ impl Search {
         }
     }
 
-    /// Leaves out halves of the faults, then quarters, and so on (after Zeller's ddmin).
+    /// Removes halves of the faults, then quarters, and so on (after Zeller's ddmin).
     fn fewer_faults(&mut self) {
         let mut chunk = self.least.schedule.len().div_ceil(2);
         while chunk > 0 {

@@ -1,4 +1,4 @@
-//! The verdict: which checkers judge which run, and what they found. Most checkers are in
+//! Selects the checkers that apply to a run, and describes their violations. Most checkers are in
 //! `kvorum-history`.
 
 pub(crate) mod agreement;
@@ -30,76 +30,72 @@ use crate::config::SimConfig;
 use crate::report::Stats;
 use crate::verdict::watch::{Place, Watch};
 
-/// Something that must not happen.
+/// A violation of a safety or liveness property.
 #[derive(Clone, Debug)]
 pub enum Violation {
-    /// After the faults had ended a read missed an acknowledged write, or saw what had been
-    /// deleted.
+    /// After the faults ended, a read missed an acknowledged write or returned a deleted value.
     Lost(LostWrite<Arc<str>>),
-    /// A read in the time of faults missed a write that was acknowledged before it began, though
-    /// quorums overlap.
+    /// During the faults, a read missed a previously acknowledged write despite intersecting
+    /// quorums.
     Stale(StaleRead<Arc<str>>),
-    /// A read of a key that keeps siblings missed an acknowledged one, or showed what had been
-    /// replaced.
+    /// A read in a causal keyspace missed an acknowledged sibling or returned a superseded value.
     Causality(Anomaly<Arc<str>>),
-    /// A write that was asked for again by its name took effect more than once.
+    /// A write that was retried by write ID took effect more than once.
     Repetition(Box<Repetition<Arc<str>>>),
-    /// One was given more than one version.
+    /// A write with a write ID was assigned more than one version.
     MintedAgain {
         /// The write.
         write: OpId,
         /// Its versions.
         versions: Vec<Dot<ActorId>>,
     },
-    /// A write was given a version when nobody waited for it any more: it may undo what others have
-    /// written since.
+    /// A write was assigned a version after its deadline, so it may overwrite later writes.
     MintedLate {
         /// The write.
         write: OpId,
-        /// How much too late.
+        /// The time past the deadline.
         by: Duration,
     },
-    /// A version was stamped by a clock that is far ahead: until then it wins over what others
-    /// write.
+    /// A version was stamped by a clock that is far ahead, so it wins over other writes until that
+    /// time.
     MintedAhead {
         /// The write.
         write: OpId,
-        /// How far it lies ahead of the true time.
+        /// The distance from the true time.
         by: Duration,
     },
-    /// Records remembered more than the bound of contexts allows.
+    /// Records had causal contexts above the size limit.
     OversizedContexts {
         /// The number of such records.
         records: u64,
     },
-    /// A key with one replica did not behave as one register: this read or write cannot have
-    /// answered as it did.
+    /// A key with a single replica was not linearizable.
     NotLinearizable {
-        /// The operation that cannot be placed.
+        /// The operation that cannot be linearized.
         stuck: Operation<Arc<str>>,
-        /// What was under way at the same time, and the last write before.
+        /// The concurrent writes, and the last write before them.
         around: Vec<Operation<Arc<str>>>,
     },
-    /// A storage engine reported damage that nobody made, or failed although its disk did not.
+    /// A storage engine reported corruption or an error that no injected fault explains.
     Engine {
         /// The node.
         node: usize,
-        /// What it reported.
+        /// The error message.
         what: String,
     },
-    /// Partitions are still on their way long after the last change, as this node sees it.
+    /// A node still saw partitions moving long after the last layout change.
     StillMoving {
         /// The node.
         node: usize,
     },
-    /// A step of a move took a replica from a data centre that was to keep it.
+    /// A rebalancing step removed a replica from a data centre that should have kept it.
     Thinned {
         /// The partition.
         partition: u16,
-        /// The number of the cluster's state that did so.
+        /// The version of the cluster state that removed it.
         version: u64,
     },
-    /// A node holds a key of a partition in which it has no place any more.
+    /// A node still stores a key of a partition that it no longer replicates.
     Leftover {
         /// The node.
         node: usize,
@@ -108,65 +104,65 @@ pub enum Violation {
     },
     /// After healing, replicas of a key differ.
     Divergence(Divergence<Arc<str>, usize>),
-    /// A queue outgrew its limit.
+    /// A queue exceeded its limit.
     Unbounded(Exceeded<Place>),
-    /// An actor was more than one tenure.
+    /// An actor violated the rules for issuing dots, as happens if it spans several incarnations.
     Tenure(Broken<ActorId, StoredKey, Timestamp>),
-    /// After the faults had ended, a node did not get ready in time.
+    /// After the faults ended, a node did not become ready in time.
     NotReady {
         /// The node.
         node: usize,
     },
-    /// After the faults had ended and all nodes were ready, a key could not be read through a node
-    /// in time.
+    /// After the faults ended and all nodes were ready, a key could not be read through a node in
+    /// time.
     Unreadable {
         /// The node.
         node: usize,
-        /// The number of the key.
+        /// The index of the key.
         key: usize,
     },
-    /// Nor could it be written.
+    /// After the faults ended, a key could not be written through a node in time.
     Unwritable {
         /// The node.
         node: usize,
-        /// The number of the key.
+        /// The index of the key.
         key: usize,
     },
-    /// Nor could a partition be scanned.
+    /// After the faults ended, a partition could not be scanned through a node in time.
     Unscannable {
         /// The node.
         node: usize,
         /// The partition.
         partition: u16,
     },
-    /// A node still kept hints for others, long after all of them were there to take them.
+    /// A node still held hints long after all their targets were up.
     Undelivered {
         /// The node.
         node: usize,
-        /// How many it said that it kept.
+        /// The number of hints that the node reported.
         told: u64,
-        /// How many rows of hints its store held.
+        /// The number of hint entries in its store.
         rows: usize,
     },
-    /// A node was still in doubt, long after all others were there to pull from.
+    /// A node was still recovering long after all its resync sources were up.
     StillInDoubt {
         /// The node.
         node: usize,
     },
-    /// After all hints had been delivered, a replica did not hold an acknowledged write, or what
-    /// replaced it.
+    /// After all hints were delivered, a replica held neither an acknowledged write nor one that
+    /// supersedes it.
     NotHandedOver {
         /// The replica.
         node: usize,
         /// The write.
         write: Operation<Arc<str>>,
     },
-    /// Nodes did not agree: what is wrong, in words.
+    /// A consensus violation, with its description.
     Agreement(String),
-    /// A client did not come to an end with what it had begun.
+    /// A client did not finish its operation after the faults ended.
     Restless,
-    /// When all was quiet, a shard still held operations, or records that it took for not yet
-    /// durable.
+    /// When the cluster was idle, a shard still held operations, or records that it considered not
+    /// yet durable.
     Unfinished {
         /// The node.
         node: usize,
@@ -180,11 +176,11 @@ pub enum Violation {
 }
 
 impl Violation {
-    /// What kind it is, in a word.
+    /// The name of the checker that reports this violation.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
-            // What others write meanwhile would be lost to what was stamped ahead.
+            // A version from the future would make later writes lose.
             Self::Lost(_) | Self::MintedAhead { .. } => "durability",
             Self::Stale(_) => "quorum",
             Self::Causality(_) => "causality",
@@ -204,7 +200,7 @@ impl Violation {
         }
     }
 
-    /// The operations that show it.
+    /// The operations that demonstrate the violation.
     #[must_use]
     pub fn witnesses(&self) -> Vec<OpId> {
         match self {
@@ -237,37 +233,38 @@ impl fmt::Display for Violation {
             Self::MintedAgain { write, versions } => {
                 write!(
                     f,
-                    "{write:?} has a name and was minted as {} versions: {versions:?}",
+                    "{write:?} has a write ID but was assigned {} versions: {versions:?}",
                     versions.len()
                 )
             }
             Self::MintedLate { write, by } => {
-                write!(f, "{write:?} was begun {by:?} after its client had given up")
+                write!(f, "{write:?} was started {by:?} after its client's deadline")
             }
             Self::MintedAhead { write, by } => {
                 write!(f, "{write:?} was stamped {by:?} ahead of the true time")
             }
             Self::OversizedContexts { records } => {
-                write!(
-                    f,
-                    "{records} records were appended whose contexts are larger than they may be"
-                )
+                write!(f, "{records} appended records have contexts above the size limit")
             }
             Self::NotLinearizable { stuck, around } => {
-                write!(f, "no order explains {stuck}")?;
-                around.iter().try_for_each(|operation| write!(f, "\n  beside      {operation}"))
+                write!(f, "cannot linearize {stuck}")?;
+                around.iter().try_for_each(|operation| write!(f, "\n  alongside   {operation}"))
             }
             Self::Engine { node, what } => {
-                write!(f, "that of n{node} reported what nobody had given it cause for: {what}")
+                write!(f, "n{node} reported an error that no injected fault explains: {what}")
             }
             Self::Thinned { partition, version } => {
-                write!(f, "version {version} leaves a data centre too few replicas of {partition}")
+                write!(
+                    f,
+                    "version {version} leaves a data centre with too few replicas of partition \
+                     {partition}"
+                )
             }
             Self::Divergence(divergence) => divergence.fmt(f),
             Self::Unbounded(exceeded) => exceeded.fmt(f),
             Self::Tenure(broken) => broken.fmt(f),
             Self::NotReady { node } => {
-                write!(f, "n{node} did not get ready after the faults had ended")
+                write!(f, "n{node} did not become ready after the faults had ended")
             }
             Self::Unreadable { node, key } => {
                 write!(f, "key {key} could not be read through n{node} after the faults had ended")
@@ -288,41 +285,42 @@ impl fmt::Display for Violation {
             Self::Undelivered { node, told, rows } => {
                 write!(
                     f,
-                    "n{node} still keeps {told} hints, {rows} rows of them, long after the faults \
-                     had ended"
+                    "n{node} still reports {told} hints and stores {rows} hint entries, long after \
+                     the faults had ended"
                 )
             }
             Self::StillMoving { node } => {
-                write!(f, "n{node} sees partitions on their way, long after the last change")
+                write!(f, "n{node} still sees partitions moving, long after the last layout change")
             }
             Self::Leftover { node, key } => {
-                write!(f, "n{node} still holds k{key}, and has no place in its partition any more")
+                write!(f, "n{node} still stores k{key}, but no longer replicates its partition")
             }
             Self::StillInDoubt { node } => {
-                write!(f, "n{node} is still in doubt, long after the faults had ended")
+                write!(f, "n{node} is still recovering, long after the faults had ended")
             }
             Self::NotHandedOver { node, write } => {
                 write!(
                     f,
-                    "n{node} lacks what was acknowledged, when all hints are delivered: {write}"
+                    "n{node} is missing an acknowledged write after all hints were delivered: \
+                     {write}"
                 )
             }
             Self::Agreement(what) => f.write_str(what),
             Self::Restless => {
-                f.write_str("a client still asks on, long after the faults had ended")
+                f.write_str("a client is still waiting, long after the faults had ended")
             }
             Self::Unfinished { node, shard, operations, overlaid } => {
                 write!(
                     f,
                     "n{node}.{shard} still holds {operations} operations and {overlaid} overlaid \
-                     keys when all is quiet"
+                     keys while idle"
                 )
             }
         }
     }
 }
 
-/// Judges a run by its history and by what was watched. `calm` is when the last reads began.
+/// Checks a run's history and monitored invariants. `calm` is the start of the final reads.
 pub(crate) fn judge(
     config: &SimConfig,
     clients: &Clients,
@@ -331,9 +329,9 @@ pub(crate) fn judge(
     stats: &mut Stats,
     violations: &mut Vec<Violation>,
 ) {
-    // Where reads and writes overlap, every read knows each acknowledged version; where they need
-    // not, or stand-ins count, only the last reads do, which ask all replicas. Where two writes
-    // need not overlap, no coordinator can know what was acknowledged, and clocks order blind
+    // With intersecting strict quorums, every read must see each acknowledged version. Otherwise
+    // only the final reads must, since they query all replicas. If write quorums need not
+    // intersect, a coordinator cannot know the acknowledged versions, and clocks order blind
     // writes.
     let history = clients.history();
     let strict = config.is_strict();
@@ -376,8 +374,7 @@ pub(crate) fn judge(
     {
         match reason.stuck() {
             Some(stuck) => violations.push(not_linearizable(history, stuck)),
-            // A search that gave up says nothing; that is counted, so that it does not become the
-            // rule.
+            // An inconclusive search is counted, so that tests notice if it becomes common.
             None => stats.undecided += 1,
         }
     }
@@ -400,7 +397,7 @@ fn judge_watch(watch: &Watch, violations: &mut Vec<Violation>) {
     }
 }
 
-/// The operation that has no place in any order, and what may have to do with it.
+/// Builds the violation from the operation that cannot be linearized and the writes around it.
 fn not_linearizable(history: &History<Arc<str>>, found: &Stuck<OpId>) -> Violation {
     let operation = |id: &OpId| &history.operations()[id.0];
     let stuck = operation(&found.call);

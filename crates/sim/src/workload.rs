@@ -1,6 +1,6 @@
-//! What clients do: registers that are read, overwritten and deleted, values that expire, scans,
-//! and sets whose elements are keys of one partition, so that a scan lists them. It draws tasks;
-//! `client` carries them out.
+//! The client workload: reads, writes and deletes of registers, puts with a TTL, scans, and sets
+//! whose elements are keys in one partition, so that a scan lists them. This module generates
+//! tasks, and `client` executes them.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use std::sync::Arc;
 use crate::config::SimConfig;
 use crate::random::Random;
 
-/// How long the longest padding of a value is.
+/// The maximum padding of a value, in bytes.
 const MOST_PADDING: u64 = 300;
-/// How many elements a set may have.
+/// The maximum number of elements in a set.
 const SET_SIZE: usize = 10;
 
-/// How often clients do what: weights among each other.
+/// The workload mix: relative weights of the operation types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mix {
     /// Read a key.
@@ -22,7 +22,7 @@ pub struct Mix {
     pub put: u16,
     /// Delete a key.
     pub delete: u16,
-    /// Write a key for a short time.
+    /// Write a key with a short TTL.
     pub expiring_put: u16,
     /// Read one page of a partition.
     pub scan: u16,
@@ -32,12 +32,12 @@ pub struct Mix {
     pub remove: u16,
     /// Read a whole set.
     pub list: u16,
-    /// How often a client tries elsewhere what was refused.
+    /// The number of times that a client retries a rejected request on another node.
     pub retries: u8,
 }
 
 impl Mix {
-    /// Registers, and some of everything else.
+    /// Register operations and a few scans.
     pub const ORDINARY: Self = Self {
         get: 45,
         put: 37,
@@ -50,7 +50,7 @@ impl Mix {
         retries: 0,
     };
 
-    /// Always reads and writes; of the rest, some kinds not at all.
+    /// Draws a mix that always has reads and writes, and randomly disables the other types.
     pub(crate) fn swarm(random: &mut Random) -> Self {
         let mut draw = |least: u16, most: u64| {
             if least == 0 && random.permille(500) { 0 } else { least + random.below(most) as u16 }
@@ -70,10 +70,10 @@ impl Mix {
     }
 }
 
-/// The number of a key in [`Keys`].
+/// The index of a key in [`Keys`].
 pub(crate) type KeyIndex = usize;
 
-/// One thing for a client to do.
+/// A client task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Task {
     Get(KeyIndex),
@@ -119,7 +119,7 @@ impl Keys {
         self.registers + random.index(self.names.len() - self.registers)
     }
 
-    /// What somebody wants to do next.
+    /// Draws the next task.
     pub(crate) fn draw(&self, mix: &Mix, random: &mut Random) -> Task {
         let register = random.index(self.registers);
         let kinds = [
@@ -146,19 +146,19 @@ impl Keys {
     }
 }
 
-/// What the names of a set's elements begin with: the part in braces gives them all one token.
+/// The key prefix of a set's elements. The hash tag in braces gives them all the same token.
 pub(crate) fn set_prefix(set: usize) -> String {
     format!("{{set-{set}}}:")
 }
 
-/// A value that names the operation that writes it; some are long, if they may be.
+/// Builds a value that identifies the operation that writes it. If `padded`, some values are long.
 pub(crate) fn value_of(operation: usize, padded: bool, random: &mut Random) -> String {
     let padding =
         if padded && random.permille(300) { random.below(MOST_PADDING) as usize } else { 0 };
     format!("{operation}:{padding}:{:.<padding$}", "")
 }
 
-/// The operation that wrote a value, if it is whole.
+/// The operation that wrote a value, or `None` if the value is malformed.
 pub(crate) fn operation_of(value: &[u8]) -> Option<usize> {
     let mut parts = core::str::from_utf8(value).ok()?.splitn(3, ':');
     let (operation, padding) = (parts.next()?.parse().ok()?, parts.next()?.parse::<usize>().ok()?);

@@ -1,6 +1,5 @@
-//! The world: hosts, clients and faults in one loop over the queue, and the phases of a run.
-//! Trouble first, then calm in which everything must heal, then the last reads and the verdict. It
-//! decides nothing about time or chance itself: those are drawn elsewhere.
+//! The event loop over hosts, clients and faults, and the phases of a run: faults, healing, final
+//! reads, and checking.
 
 mod growth;
 mod heal;
@@ -36,10 +35,10 @@ use crate::report::Report;
 use crate::verdict::watch::moment;
 use crate::verdict::{Violation, judge, judge_repetition};
 
-/// How long after the last fault, or the start of a calm founding, every node may take to get
-/// ready.
+/// The time for every node to become ready, after the last fault or from the start of a fault-free
+/// bootstrap.
 const READY_WITHIN: Duration = Duration::from_secs(30);
-/// How often a condition is looked at.
+/// The polling interval for conditions.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// A simulated cluster.
@@ -49,15 +48,15 @@ pub struct World {
     hosts: Vec<Host>,
     clients: Clients,
     schedule: Vec<Trouble>,
-    /// The troubles under way that would have cost more than can be spared, and so cost nothing.
+    /// Active faults that were skipped because the cluster could not tolerate them.
     spared: BTreeSet<u32>,
-    /// The tickets of the operator's changes of the layout.
+    /// The tickets of the operator's layout changes.
     commands: BTreeSet<u64>,
     forces_mistakes: bool,
     violations: Vec<Violation>,
 }
 
-/// One computer: its disk stays when its process dies.
+/// One machine. Its disk outlives its processes.
 struct Host {
     settings: Settings,
     disk: Disk,
@@ -65,10 +64,10 @@ struct Host {
 }
 
 impl World {
-    /// A cluster of which nothing runs yet. Each line of the trace goes to `sink`.
+    /// Creates a cluster with no running processes. Trace lines go to `sink`.
     ///
     /// # Panics
-    /// If the configuration makes no sense.
+    /// If the configuration is invalid.
     #[must_use]
     pub fn new(config: SimConfig, sink: Option<TraceSink>) -> Self {
         config.check();
@@ -83,8 +82,8 @@ impl World {
         let cluster = ClusterId(env.identities.next());
         let founding = Founding { cluster, secret: Secret([7; 32]), plan };
         let host = |host: HostIndex| {
-            // One founds the cluster alone, or all do it together. Who is alone may found another
-            // when it has lost its directory.
+            // One node bootstraps the cluster, or all do it together. A sole initial member could
+            // bootstrap a second cluster after losing its directory.
             let together = config.scenario == Some(Scenario::Agreement);
             let seeds = match host {
                 _ if together => (0..config.nodes).map(|host| env.address(host)).collect(),
@@ -125,7 +124,7 @@ impl World {
         }
     }
 
-    /// Lives through the whole run. Should it panic, the seed is told.
+    /// Executes the whole run. On a panic, prints the replay command.
     #[must_use]
     pub fn run(self) -> Report {
         self.run_with_coverage().0
@@ -164,7 +163,7 @@ impl World {
         (report, self.env.coverage)
     }
 
-    /// The replicas of each key, if anybody knows.
+    /// The replicas of each key according to a ready node, or an empty map if there is none.
     fn replicas(&self) -> BTreeMap<Arc<str>, Vec<HostIndex>> {
         let mut processes = self.hosts.iter().filter_map(|host| host.process.as_ref());
         let Some(view) = processes.find(|process| process.is_ready()).map(Process::view) else {
@@ -181,8 +180,7 @@ impl World {
             .collect()
     }
 
-    /// Where siblings are kept, an operator creates a keyspace for them, and every node gets to
-    /// know it.
+    /// In causal mode, creates the keyspace and waits until every node knows it.
     fn create_keyspace(&mut self) {
         let keyspace = self.config.keyspace();
         if keyspace == DEFAULT_KEYSPACE {
@@ -192,7 +190,7 @@ impl World {
             host.process.as_ref().is_some_and(|process| process.view().keyspace(keyspace).is_some())
         };
         let all_know = |world: &mut Self| world.hosts.iter().all(known);
-        // The founder's disk may refuse to keep it.
+        // Retry, because saving the cluster state may fail.
         for ticket in 1..=30 {
             let (name, settings) = (Arc::from("siblings"), Default::default());
             let change = CatalogChange::Create { name, mode: self.config.mode, settings };
@@ -206,8 +204,8 @@ impl World {
         self.violations.extend((0..self.hosts.len()).map(|node| Violation::NotReady { node }));
     }
 
-    /// What engines did is counted. What they reported without cause comes first of all violations,
-    /// for others follow from it.
+    /// Collects the engines' counters and unexpected errors. Those errors are listed first, because
+    /// they cause other violations.
     fn hear_engines(&mut self) {
         let mut found = Vec::new();
         for (node, Host { disk, .. }) in self.hosts.iter_mut().enumerate() {
@@ -271,7 +269,7 @@ impl World {
 
     fn run_to(&mut self, moment: Duration) {
         while let Some((at, event)) = self.env.queue.pop_by(moment) {
-            assert!(at >= self.env.now, "time does not go back");
+            assert!(at >= self.env.now, "time must be monotonic");
             self.env.now = at;
             self.env.stats.events += 1;
             self.happen(event);
@@ -341,11 +339,11 @@ impl Host {
     }
 }
 
-/// Says how to see a run again when it panics.
+/// Prints the replay command if the run panics.
 struct Replay(String);
 
 impl Drop for Replay {
-    #[expect(clippy::print_stderr, reason = "nobody else can tell which run panicked")]
+    #[expect(clippy::print_stderr, reason = "a panic message does not identify the run")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("the simulation panicked; replay with: {}", self.0);

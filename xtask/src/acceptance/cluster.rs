@@ -1,4 +1,4 @@
-//! A local cluster in which each node may run another version of `kvnode`.
+//! A local cluster in which each node may run a different version of `kvnode`.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};

@@ -12,7 +12,7 @@ use crate::cargo;
 use crate::release::Checkout;
 
 const NAMES: [&str; 3] = ["kvnode", "kvctl", "kvbench"];
-/// How long anything may take, with debug builds on a busy machine.
+/// The timeout of every wait, long enough for debug builds on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(120);
 
 /// A directory with `kvnode`, `kvctl` and `kvbench`.

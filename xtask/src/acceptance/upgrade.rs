@@ -1,4 +1,4 @@
-//! A rolling upgrade from a released commit, as docs/operating.md describes it.
+//! A rolling upgrade from a released commit, as docs/upgrades.md describes it.
 //!
 //! The old and the new `kvbench verify` run throughout. Each node also misses writes and deletes
 //! while it is down, so that hints cross between the versions.
@@ -22,7 +22,7 @@ const IMPORTED_KEYS: usize = 500;
 /// How many operations of each load must succeed in every stage of the upgrade.
 const OPERATIONS_PER_STAGE: usize = 500;
 
-/// What each of the keyspaces must hold.
+/// The expected contents of each keyspace.
 type Pairs = BTreeMap<String, String>;
 
 pub(super) fn run(context: &Context<'_>) -> Result<()> {

@@ -22,7 +22,7 @@ impl Key {
     }
 }
 
-/// What a public path leads to.
+/// The target of a public path.
 pub(super) enum Export {
     Item(Key),
     /// An item of a crate outside the workspace, by name.

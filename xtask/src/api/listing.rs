@@ -114,7 +114,7 @@ impl FromStr for Listing {
     }
 }
 
-/// What a fact is about, such as `fn new`, to show a changed fact beside the released one.
+/// The subject of a fact, such as `fn new`, used to show a changed fact next to the released one.
 fn subject(fact: &str) -> &str {
     fact.split(['(', '<', '{', ':', '=']).next().unwrap_or(fact).trim_end()
 }

@@ -24,7 +24,7 @@ pub(super) fn violations(source: &Path) -> Result<Vec<String>> {
     for module in imports.top_level_modules.iter().filter(|module| depth(module).is_none()) {
         violations.insert(format!("server: `{module}` is not in xtask/src/layers/server.rs"));
     }
-    // What `crate::Name` stands for, if `lib.rs` imports that name.
+    // The origin of each `crate::Name` that `lib.rs` imports.
     let mut reexports = HashMap::new();
     for import in imports.all.iter().filter(|import| import.module.is_empty()) {
         let is_local = imports.top_level_modules.contains(&import.path[0]);

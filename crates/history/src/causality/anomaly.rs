@@ -1,69 +1,68 @@
-//! What can be wrong with a read of siblings, in the field's words, and how it is told. It finds
-//! nothing itself.
+//! Causal anomalies and their formatting.
 
 use core::fmt;
 
 use crate::contradiction::Impossible;
 use crate::{OpId, Operation};
 
-/// A read that breaks causality.
+/// A read that violates causal consistency.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly<K> {
     /// The read.
     pub read: Operation<K>,
-    /// What is wrong with it.
+    /// The violation.
     pub kind: Kind<K>,
 }
 
-/// How a read breaks causality.
+/// The ways in which a read can violate causal consistency.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Kind<K> {
-    /// It returned a value that no order of the writes explains.
+    /// The read returned a value that no order of the writes explains.
     Impossible {
-        /// What has the number that was returned, if anything has.
+        /// The operation with the returned ID, if there is one.
         value: Option<Operation<K>>,
-        /// Why it cannot be.
+        /// Why the value is impossible.
         why: Impossible,
     },
-    /// It returned this put twice.
+    /// The read returned this put twice.
     Duplicate(Operation<K>),
-    /// It returned a value beside one that replaced it: the two are not concurrent. (The one that
-    /// replaced it was not acknowledged when the read began.)
+    /// The read returned a value together with a write that supersedes it, so the two are not true
+    /// siblings. The superseding write was not yet acknowledged when the read was invoked.
     Overwritten {
-        /// What was replaced.
+        /// The superseded value.
         value: Operation<K>,
-        /// What has it in its past, and was returned as well.
+        /// The superseding write, which the read also returned.
         by: Operation<K>,
     },
-    /// It returned a value that had been replaced or deleted before it began.
+    /// The read returned a value that was superseded or deleted before the read was invoked.
     Resurrected {
-        /// What was replaced.
+        /// The superseded value.
         value: Operation<K>,
-        /// The acknowledged write that has it in its past.
+        /// The acknowledged write that has `value` in its causal past.
         by: Operation<K>,
     },
-    /// It missed this acknowledged write, and nothing that replaced the write is there instead.
+    /// The read returned neither this acknowledged write nor one that supersedes it.
     Lost(Operation<K>),
-    /// It missed a write of the reading process: *read your writes* is broken.
+    /// The read missed a write by its own process, violating *read your writes*.
     ReadYourWrites(Operation<K>),
-    /// It missed a write that the reading process had seen: *monotonic reads* is broken.
+    /// The read missed a write that its process had seen, violating *monotonic reads*.
     MonotonicReads {
-        /// What is missing.
+        /// The missing write.
         write: Operation<K>,
-        /// The read of the same process that saw it.
+        /// The earlier read by the same process that saw the write.
         seen: Operation<K>,
     },
 }
 
 impl<K> Anomaly<K> {
-    /// Whether it shows a replaced value again, which a store that prunes its contexts may do.
+    /// Whether the read returned a superseded value, which context pruning can cause.
     #[must_use]
     pub fn is_replaced_value(&self) -> bool {
         self.replaced_value().is_some()
     }
 
-    /// The replaced value that it shows again, if that is what is wrong.
+    /// The superseded value that the read returned, if that is the anomaly.
     #[must_use]
     pub fn replaced_value(&self) -> Option<&Operation<K>> {
         match &self.kind {
@@ -72,7 +71,7 @@ impl<K> Anomaly<K> {
         }
     }
 
-    /// The operations that show it, the read first.
+    /// The operations that demonstrate the anomaly, starting with the read.
     #[must_use]
     pub fn witnesses(&self) -> Vec<OpId> {
         let others = match &self.kind {
@@ -102,12 +101,12 @@ impl<K: fmt::Display> fmt::Display for Anomaly<K> {
                 write!(f, "  returned    {value}\n  {why}")
             }
             Kind::Impossible { value: None, why } => write!(f, "  returned    a value\n  {why}"),
-            Kind::Duplicate(value) => write!(f, "  twice has   {value}"),
+            Kind::Duplicate(value) => write!(f, "  duplicated  {value}"),
             Kind::Overwritten { value, by } => {
-                write!(f, "  returned    {value}\n  beside      {by}\n  that knew of it")
+                write!(f, "  returned    {value}\n  alongside   {by}\n  which supersedes it")
             }
             Kind::Resurrected { value, by } => {
-                write!(f, "  returned    {value}\n  despite     {by}\n  that knew of it")
+                write!(f, "  returned    {value}\n  despite     {by}\n  which supersedes it")
             }
             Kind::Lost(write) => write!(f, "  and lost    {write}"),
             Kind::ReadYourWrites(write) => {

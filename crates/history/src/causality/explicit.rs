@@ -1,11 +1,11 @@
-//! A register that keeps concurrent values and writes every past out in full: slow, large and
-//! plainly right, so an oracle for clocks that say the same in few bytes. It knows no replica and
-//! no network; it is what one replica holds.
+//! A multi-value register that stores every causal history in full. It is slow and large but
+//! obviously correct, which makes it an oracle for compact clocks. It models the state of a single
+//! replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A set of writes that contains, with each write, all that the write knew of: a causal history
-/// (Schwarz and Mattern, 1994). It is what a context stands for.
+/// A causal history (Schwarz and Mattern, 1994): a set of writes that includes the past of each of
+/// its members. A causal context is a compact encoding of one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CausalHistory<I>(BTreeSet<I>);
 
@@ -16,42 +16,42 @@ impl<I> Default for CausalHistory<I> {
 }
 
 impl<I: Ord + Clone> CausalHistory<I> {
-    /// Whether it contains a write. O(log n).
+    /// Whether the history contains a write. O(log n).
     #[must_use]
     pub fn contains(&self, id: &I) -> bool {
         self.0.contains(id)
     }
 
-    /// Its writes, ascending.
+    /// Iterates over the writes in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = &I> {
         self.0.iter()
     }
 
-    /// Adds what another contains. O(n log n).
+    /// Adds the writes of `other`. O(n log n).
     pub fn join(&mut self, other: &Self) {
         self.0.extend(other.0.iter().cloned());
     }
 
-    /// Whether another contains all of it. O(n).
+    /// Whether this history is a subset of `other`. O(n).
     #[must_use]
     pub fn is_within(&self, other: &Self) -> bool {
         self.0.is_subset(&other.0)
     }
 }
 
-/// A version of the register: a write with its whole past.
+/// A version of the register: a write and its full causal past.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExplicitVersion<I> {
-    /// The number of the write.
+    /// The ID of the write.
     pub id: I,
-    /// What it knew of: not itself.
+    /// The causal past of the write, excluding the write itself.
     pub past: CausalHistory<I>,
 }
 
-/// A register of concurrent versions: it holds the maximal ones, those that lie in no other's past.
-/// A deletion is a write like any other, which the caller tells by its number.
+/// A multi-value register. It holds the maximal versions: those in no other version's past. A
+/// delete is an ordinary write, which the caller recognises by its ID.
 ///
-/// Registers grow with the number of writes, and so does the time of each call: for tests and
+/// Memory use and the cost of each call grow with the number of writes, so use it only in tests and
 /// models.
 ///
 /// ```
@@ -66,7 +66,7 @@ pub struct ExplicitVersion<I> {
 ///
 /// there.write("c", &context);
 /// here.merge(&there);
-/// assert_eq!(here.read().0, ["c"], "it has replaced what its writer had read");
+/// assert_eq!(here.read().0, ["c"], "c supersedes the siblings that its writer read");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExplicitRegister<I> {
@@ -80,20 +80,20 @@ impl<I> Default for ExplicitRegister<I> {
 }
 
 impl<I: Ord + Clone> ExplicitRegister<I> {
-    /// Writes a version that replaces what the context contains and stands beside everything else.
-    /// It returns the version, for other replicas to [`insert`](Self::insert).
+    /// Writes a version that supersedes the writes in `context` and is a sibling of all others.
+    /// Returns the version, for other replicas to [`insert`](Self::insert).
     ///
     /// # Panics
-    /// If the register or the context has seen that number: a number names one write.
+    /// If the register or the context has already seen `id`.
     pub fn write(&mut self, id: I, context: &CausalHistory<I>) -> ExplicitVersion<I> {
-        assert!(!self.has_seen(&id) && !context.contains(&id), "a number names one write");
+        assert!(!self.has_seen(&id) && !context.contains(&id), "write IDs must be unique");
         let version = ExplicitVersion { id, past: context.clone() };
         self.insert(version.clone());
         version
     }
 
-    /// The concurrent versions, ascending by number, and the context that stands for all that the
-    /// register has seen.
+    /// Returns the siblings in ID order, and a context that covers every write that the register
+    /// has seen.
     #[must_use]
     pub fn read(&self) -> (Vec<I>, CausalHistory<I>) {
         let mut context = CausalHistory::default();
@@ -104,14 +104,15 @@ impl<I: Ord + Clone> ExplicitRegister<I> {
         (self.versions.keys().cloned().collect(), context)
     }
 
-    /// The concurrent versions, ascending by number.
+    /// Iterates over the siblings in ID order.
     pub fn versions(&self) -> impl Iterator<Item = ExplicitVersion<I>> {
         self.versions
             .iter()
             .map(|(id, past)| ExplicitVersion { id: id.clone(), past: past.clone() })
     }
 
-    /// Takes a version in, unless it has been replaced here, and drops what it replaces.
+    /// Inserts a version unless it is already superseded, and drops the versions that it
+    /// supersedes.
     pub fn insert(&mut self, version: ExplicitVersion<I>) {
         let ExplicitVersion { id, past } = version;
         if !self.has_seen(&id) {
@@ -120,7 +121,7 @@ impl<I: Ord + Clone> ExplicitRegister<I> {
         }
     }
 
-    /// Takes in what another register holds. Merging commutes, associates and is idempotent.
+    /// Merges `other` into this register. Merging is commutative, associative and idempotent.
     pub fn merge(&mut self, other: &Self) {
         other.versions().for_each(|version| self.insert(version));
     }

@@ -1,6 +1,5 @@
-//! What each write of a key knew of, and what is known of it. It keeps direct edges alone, and two
-//! facts per write that spread along them; pasts are never written out, so memory is linear in the
-//! history.
+//! The causal pasts of the writes of one key. Only direct edges are stored, plus two facts per
+//! write that propagate along them, so memory is linear in the size of the history.
 
 use std::collections::BTreeMap;
 
@@ -10,23 +9,23 @@ use crate::{Action, History, Moment, OpId, Operation};
 /// A write of the key.
 pub(super) struct Write<'a, K> {
     pub(super) operation: &'a Operation<K>,
-    /// Its completion, if it was acknowledged.
+    /// Completion time, if the write was acknowledged.
     pub(super) acknowledged: Option<Moment>,
-    /// The first acknowledgement of a write with this one in its past, and the place of that write.
+    /// The earliest acknowledgement of a write that supersedes this one, and that write's position.
     pub(super) replaced: Option<(Moment, usize)>,
-    /// From when on it may be missing, because it is a tombstone or in the past of one.
+    /// The time from which this write may be missing, because it is a tombstone or in the past of
+    /// one.
     pub(super) absent_from: Option<Moment>,
-    /// The places of what the context of this write had seen: smaller than its own.
+    /// Positions of the writes that this write's context had seen. All are below its own position.
     parents: Vec<usize>,
 }
 
-/// The writes of a key. Each has a *place* in the order of invocations; those invoked in the same
-/// moment are in the order of their numbers. The past of a write is in places before its own: a
-/// context that claims to know a later write knows what was not written yet, which is the fault of
-/// the read that returned it.
+/// The writes of a key. Each has a *position* in (invocation, ID) order. A write's past lies at
+/// lower positions: a context can only claim a later write if a read returned a value from the
+/// future, which is reported against that read.
 pub(super) struct Pasts<'a, K> {
     writes: Vec<Write<'a, K>>,
-    /// The places of the puts: what a read can return.
+    /// Positions of the puts, which are the values that a read can return.
     puts: BTreeMap<OpId, usize>,
 }
 
@@ -63,8 +62,8 @@ impl<'a, K: Eq> Pasts<'a, K> {
         pasts
     }
 
-    /// Tells each write what follows from those that know of it, the last first: all of them have
-    /// later places.
+    /// Propagates `replaced` and `absent_from` from each write to its parents. One backward pass
+    /// suffices, because parents have lower positions.
     fn spread(&mut self) {
         for place in (0..self.writes.len()).rev() {
             let (before, this) = self.writes.split_at_mut(place);
@@ -80,7 +79,7 @@ impl<'a, K: Eq> Pasts<'a, K> {
 }
 
 impl<'a, K> Pasts<'a, K> {
-    /// The place of a put of this key.
+    /// The position of a put of this key.
     pub(super) fn place_of(&self, put: OpId) -> Option<usize> {
         self.puts.get(&put).copied()
     }
@@ -94,7 +93,7 @@ impl<'a, K> Pasts<'a, K> {
     }
 }
 
-/// The smaller of two that may not be.
+/// The smaller of two optional values, ignoring `None`.
 fn first<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),
@@ -103,27 +102,27 @@ fn first<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
 }
 
 impl<K> Write<'_, K> {
-    /// Whether it was acknowledged before a read that was invoked at `invoked`.
+    /// Whether the write was acknowledged before `invoked`.
     pub(super) fn is_acknowledged_before(&self, invoked: Moment) -> bool {
         self.acknowledged.is_some_and(|completed| completed < invoked)
     }
 
-    /// A write that replaced it and was acknowledged before a read that was invoked at `invoked`.
+    /// A write that supersedes this one and was acknowledged before `invoked`.
     pub(super) fn replaced_before(&self, invoked: Moment) -> Option<usize> {
         self.replaced.and_then(|(completed, by)| (completed < invoked).then_some(by))
     }
 
-    /// Whether it may be missing at that moment.
+    /// Whether a read may omit the write at `now`.
     pub(super) fn may_be_absent(&self, now: Moment) -> bool {
         self.absent_from.is_some_and(|from| from <= now)
     }
 }
 
-/// A search of the pasts of some writes, as far as those tell more than [`Write::replaced`] does:
-/// it does not look behind a write that was acknowledged before the read, because everything there
-/// is replaced. Its room is used again.
+/// A search through causal pasts, for the cases that [`Write::replaced`] does not cover. It stops
+/// at writes acknowledged before the read, whose pasts are already marked as superseded. Buffers
+/// are reused between searches.
 pub(super) struct Search {
-    /// For each place, the last search that reached it, and from which write.
+    /// For each position, the last search that reached it and the write that it started from.
     reached: Vec<(u64, usize)>,
     search: u64,
     stack: Vec<usize>,
@@ -134,8 +133,9 @@ impl Search {
         Self { reached: vec![(0, 0); pasts.writes.len()], search: 0, stack: Vec::new() }
     }
 
-    /// Searches the pasts of the writes at `from`, down to the place `lowest`, for a read invoked
-    /// at `invoked`. Linear in the edges between the open and concurrent writes above `lowest`.
+    /// Searches the pasts of the writes at `from`, down to position `lowest`, for a read invoked at
+    /// `invoked`. Linear in the edges between the indeterminate and concurrent writes above
+    /// `lowest`.
     pub(super) fn run<K>(
         &mut self,
         pasts: &Pasts<'_, K>,
@@ -161,7 +161,7 @@ impl Search {
         }
     }
 
-    /// From which write the last search reached a place.
+    /// The write from which the last search reached `place`, if it did.
     pub(super) fn origin(&self, place: usize) -> Option<usize> {
         let (search, origin) = self.reached[place];
         (search == self.search).then_some(origin)

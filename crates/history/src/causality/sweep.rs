@@ -1,5 +1,5 @@
-//! The judgement of the reads of one key, in the order of their invocations. What lies in whose
-//! past is told by [`super::past`]; what is excused is decided above.
+//! Checks the reads of one key in invocation order. [`super::past`] computes the causal pasts, and
+//! the parent module excuses anomalies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::past::{Pasts, Search};
 use crate::contradiction::{Impossible, Read};
 use crate::{History, Moment, Operation};
 
-/// Adds the anomalies of the reads of one key, which are in the order of invocation.
+/// Appends the anomalies of one key's reads to `found`. `reads` must be in invocation order.
 pub(super) fn sweep<K: Ord + Clone>(
     history: &History<K>,
     operations: &[&Operation<K>],
@@ -52,8 +52,8 @@ pub(super) fn sweep<K: Ord + Clone>(
     }
 }
 
-/// The places of the possible values that a read returned, ascending; it reports the others. None
-/// if nobody knows what the read returned.
+/// Returns the sorted positions of the read's valid values, and reports the invalid ones. `None` if
+/// the read returned an unknown value.
 fn values<K: Ord + Clone>(
     history: &History<K>,
     pasts: &Pasts<'_, K>,
@@ -78,11 +78,11 @@ fn values<K: Ord + Clone>(
     Some(values.into_iter().collect())
 }
 
-/// The acknowledged writes that the reads from some moment on have to return, or something instead
-/// of them. A write with a later acknowledged one in whose past it lies is not among them: that one
-/// is, or what explains that one explains both.
+/// The acknowledged writes that subsequent reads must return or supersede. A write in the past of
+/// another acknowledged write is dropped: any result that accounts for the later write accounts for
+/// both.
 struct Required {
-    /// What was acknowledged, by completion, the last first.
+    /// Acknowledged writes that are not yet required, latest completion first.
     later: Vec<(Moment, usize)>,
     now: BTreeSet<usize>,
 }
@@ -98,7 +98,7 @@ impl Required {
         Self { later, now: BTreeSet::new() }
     }
 
-    /// Turns to the reads invoked at `invoked`, which is not before that of an earlier call.
+    /// Advances to the reads invoked at `invoked`, which must not decrease between calls.
     fn advance<K>(&mut self, pasts: &Pasts<'_, K>, invoked: Moment) {
         while let Some((_, place)) = self.later.pop_if(|(completed, _)| *completed < invoked) {
             self.now.insert(place);
@@ -110,8 +110,8 @@ impl Required {
         self.now.retain(is_required);
     }
 
-    /// Those that are not among the values, and for which no tombstone stands up to the read's
-    /// completion.
+    /// The required writes that are neither in `values` nor covered by a tombstone when the read
+    /// completes.
     fn without<K>(&self, pasts: &Pasts<'_, K>, values: &[usize], completed: Moment) -> Vec<usize> {
         let is_missing = |place: &usize| {
             values.binary_search(place).is_err() && !pasts.get(*place).may_be_absent(completed)
@@ -124,7 +124,7 @@ impl Required {
     }
 }
 
-/// Which process saw which write first, and in which read.
+/// For each process and write, the first read in which the process saw the write.
 struct Sessions<'a, K>(BTreeMap<(u64, usize), Read<'a, K>>);
 
 impl<'a, K: Clone> Sessions<'a, K> {
@@ -141,7 +141,7 @@ impl<'a, K: Clone> Sessions<'a, K> {
         Self(first)
     }
 
-    /// The strongest word for a write that a read misses.
+    /// The most specific anomaly for a write that a read missed.
     fn missing(&self, pasts: &Pasts<'_, K>, read: Read<'_, K>, place: usize) -> Kind<K> {
         let write = pasts.get(place).operation;
         let process = read.operation.process;

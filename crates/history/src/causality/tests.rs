@@ -13,19 +13,19 @@ const SOMEONE: (u64, u8) = (0, 7);
 const READER: (u64, u8) = (1, 7);
 
 impl Script {
-    /// A write that knows of what a read returned.
+    /// Adds a write that carries the context of `read`.
     fn after(&mut self, read: OpId, action: Action, from: u64, to: u64, outcome: Outcome) -> OpId {
         self.add(SOMEONE, action, Some(read), (from, to), outcome)
     }
 
-    /// A read of a process that neither wrote nor read before.
+    /// Adds a read by a new process.
     fn fresh_read(&mut self, from: u64, to: u64, seen: &[OpId]) -> OpId {
         let process = 100 + self.0.operations().len() as u64;
         self.add((process, 7), Action::Get, None, (from, to), Outcome::Read(seen.to_vec()))
     }
 }
 
-/// What is found, shortly: the word and the witnesses.
+/// Summarises each anomaly as its name and witnesses.
 fn verdict(script: &Script) -> Vec<(&'static str, Vec<usize>)> {
     let short = |anomaly: &Anomaly<u8>| {
         let word = match anomaly.kind {
@@ -105,7 +105,7 @@ fn a_value_beside_the_open_one_that_replaced_it_is_overwritten() {
     assert_eq!(
         verdict(&script),
         [("overwritten", vec![read.0, a.0, c.0])],
-        "by way of what is not returned"
+        "superseded transitively, through a write that is not returned"
     );
 }
 
@@ -226,7 +226,7 @@ fn what_a_process_saw_it_sees_again_and_an_open_write_once_what_it_wrote_upon_it
     let open = script.write(PUT, 0, 10, Outcome::Indeterminate);
     let seen = script.add(READER, Action::Get, None, (20, 30), Outcome::Read(vec![open]));
     script.add(READER, Action::Get, None, (40, 50), Outcome::Read(vec![]));
-    assert_eq!(verdict(&script), [], "an open write binds nobody");
+    assert_eq!(verdict(&script), [], "an indeterminate write constrains no later read");
     let upon = script.add(READER, PUT, Some(seen), (60, 70), WRITTEN);
     let read = script.add(READER, Action::Get, None, (80, 90), Outcome::Read(vec![open]));
     let expected =
@@ -287,13 +287,13 @@ fn a_finding_prints_the_operations_that_show_it() {
     assert_eq!(
         anomalies(&script.0, |_| true, 0)[0].to_string(),
         "the read      #3 get 7 by 103 from 60 to 70: read #0 #2\n  returned    #0 put 7 by 0 from \
-         0 to 10: written\n  \
-         despite     #2 put 7 by 0 from 40 to 50: written\n  that knew of it"
+         0 to 10: written\n  despite     #2 put 7 by 0 from 40 to 50: written\n  which supersedes \
+         it"
     );
 }
 
-/// A chain of writes, each upon a read of the one before, with a sibling from the start that nobody
-/// replaces.
+/// A chain of writes, each based on a read of its predecessor, plus an initial sibling that is
+/// never superseded.
 #[test]
 fn long_chains_of_acknowledged_and_of_open_writes_are_judged_in_time() {
     for (outcome, length) in [(WRITTEN, 50_000), (Outcome::Indeterminate, 10_000)] {
@@ -301,7 +301,7 @@ fn long_chains_of_acknowledged_and_of_open_writes_are_judged_in_time() {
         let (lasting, mut last) = (script.put(0, 1), script.put(0, 1));
         for at in 1..length {
             let read = script.fresh_read(10 * at, 10 * at + 1, &[lasting, last]);
-            // The context leaves the lasting one out: it is carried from a weaker read.
+            // The context comes from a weaker read, which omits the permanent sibling.
             let weak = script.fresh_read(10 * at + 2, 10 * at + 3, &[last]);
             last = script.after(weak, PUT, 10 * at + 4, 10 * at + 5, outcome.clone());
             assert!(read < weak);
@@ -313,7 +313,7 @@ fn long_chains_of_acknowledged_and_of_open_writes_are_judged_in_time() {
     }
 }
 
-/// The verdict as the oracle tells it.
+/// The checker's findings in the oracle's format.
 fn told(history: &History<u8>) -> BTreeSet<naive::Finding> {
     let found = anomalies(history, |_| true, 0);
     let told: BTreeSet<_> = found.iter().map(naive::Finding::of).collect();
@@ -352,7 +352,7 @@ fn every_fault_of_the_store_is_found_and_the_verdict_is_that_of_the_oracle() {
             assert_eq!(told, naive::examine(&history), "{fault:?}, seed {seed}");
             caught += usize::from(!told.is_empty());
         }
-        assert!(caught >= 20, "{fault:?} shows in many runs: {caught}");
+        assert!(caught >= 20, "{fault:?} was detected in too few runs: {caught}");
     }
 }
 
@@ -368,22 +368,22 @@ fn the_verdict_on_a_mutated_history_is_that_of_the_oracle() {
         words.extend(told.iter().map(|finding| finding.word));
         bad += usize::from(!told.is_empty());
     }
-    assert!(bad > 200, "mutations show: {bad}");
-    assert_eq!(words.len(), 10, "every word was needed: {words:?}");
+    assert!(bad > 200, "too few mutations were detected: {bad}");
+    assert_eq!(words.len(), 10, "every kind of anomaly must occur: {words:?}");
 }
 
-/// After the calm every replica holds everything, so each of these mutations of the last read is
-/// certainly an anomaly.
+/// The replicas have converged by the last read, so each of these mutations of it must be an
+/// anomaly.
 #[test]
 fn a_mutated_last_read_is_always_found() {
     let mut mutations = 0;
     for seed in 0..300 {
         let history = cluster::run(seed, Fault::None);
-        let last = history.operations().last().expect("it ends with a read");
-        let Outcome::Read(seen) = &last.outcome else { panic!("it ends with a read") };
+        let last = history.operations().last().expect("the history ends with a read");
+        let Outcome::Read(seen) = &last.outcome else { panic!("the history ends with a read") };
         for dropped in seen {
-            // Open writes bind nobody, and a value that may expire may be gone.
-            let put = history.get(*dropped).expect("it was put");
+            // Indeterminate writes are not required, and a value with a TTL may have expired.
+            let put = history.get(*dropped).expect("the value comes from a put");
             if put.is_acknowledged()
                 && put.action == PUT
                 && !naive::is_hidden_by_an_open_delete(&history, *dropped)

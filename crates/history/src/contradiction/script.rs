@@ -1,4 +1,4 @@
-//! Histories for tests: written by hand, a line for each operation, or drawn from a seed.
+//! Test helpers for building histories, one operation per line or randomly from a seed.
 
 use crate::{Action, Expiry, History, Moment, OpId, Outcome, Version};
 
@@ -13,7 +13,7 @@ pub(crate) fn written(version: u128) -> Outcome {
     Outcome::Written { version: Some(Version(version)) }
 }
 
-/// Writes histories down, by default of key 7.
+/// A history builder. Operations use key 7 by default.
 #[derive(Default)]
 pub(crate) struct Script(pub(crate) History<u8>);
 
@@ -59,7 +59,7 @@ impl Random {
     }
 
     pub(crate) fn index(&mut self, len: usize) -> usize {
-        usize::try_from(self.below(len as u64)).expect("it is below a usize")
+        usize::try_from(self.below(len as u64)).expect("the index is below len")
     }
 
     pub(crate) fn chance(&mut self, percent: u64) -> bool {

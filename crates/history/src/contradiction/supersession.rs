@@ -1,9 +1,9 @@
-//! An index over the writes of one key: which acknowledged write supersedes another, or everything
-//! that could have made the key absent. It knows nothing of what reads returned.
+//! An index over the writes of one key. It finds an acknowledged write that supersedes a given
+//! write, or that supersedes every write that could have made the key absent.
 //!
-//! A write `x` *supersedes* `w` if both have a version and that of `x` is larger; or else if `w`
-//! was acknowledged before `x` was invoked. Open writes are never superseded, unless the read tells
-//! as which version it saw them. In [`Order::RealTime`] no version counts.
+//! A write `x` *supersedes* `w` if both have a version and `x`'s is larger or, if either has none,
+//! if `w` was acknowledged before `x` was invoked. Indeterminate writes are never superseded,
+//! unless the read reports the version that it saw. [`Order::RealTime`] ignores versions.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -15,12 +15,12 @@ use crate::{Moment, Operation, Outcome, Version};
 /// The writes of one key, swept in the order of the reads' invocations.
 pub(super) struct Writes<'a, K> {
     order: Order,
-    /// What was acknowledged, by completion, the last first, without what is in `frontier` already.
+    /// Acknowledged writes not yet in `frontier`, latest completion first.
     acknowledged: Vec<(Moment, &'a Operation<K>)>,
-    /// The acknowledged writes that completed before the current read began.
+    /// The writes acknowledged before the current read was invoked.
     frontier: Frontier<'a, K>,
-    /// From when on what may have made the key absent, in the order of time: the rank of all such
-    /// writes up to then.
+    /// The times from which a write may have made the key absent, ascending, each with the joined
+    /// rank of all such writes so far.
     absence: Vec<(Moment, Option<Rank>)>,
 }
 
@@ -51,15 +51,15 @@ impl<'a, K> Writes<'a, K> {
         }
     }
 
-    /// Turns to the reads invoked at `now`, which is not before that of an earlier call.
+    /// Advances to the reads invoked at `now`, which must not decrease between calls.
     pub(super) fn advance(&mut self, now: Moment) {
         while let Some((_, write)) = self.acknowledged.pop_if(|(completed, _)| *completed < now) {
             self.frontier.add(write, version(write, self.order));
         }
     }
 
-    /// A write acknowledged before the current read that supersedes this one, which the read saw as
-    /// some version. O(log n).
+    /// Finds a write acknowledged before the current read that supersedes `write`. `saw` is the
+    /// version that the read reported, if any. O(log n).
     pub(super) fn superseding(
         &self,
         write: &Operation<K>,
@@ -68,7 +68,7 @@ impl<'a, K> Writes<'a, K> {
         let saw = saw.filter(|_| self.order == Order::Versions);
         let rank = match (Rank::of(write, self.order), saw) {
             (Some(rank), _) => Rank { version: rank.version.max(saw), ..rank },
-            // What is open may come after every write whose version nobody knows.
+            // An indeterminate write may follow every write of unknown version.
             (None, Some(_)) => {
                 Rank { version: saw, unversioned: None, last: Some(Moment(u64::MAX)) }
             }
@@ -77,9 +77,8 @@ impl<'a, K> Writes<'a, K> {
         self.frontier.beyond(rank)
     }
 
-    /// A write acknowledged before the current read that supersedes all that could have made the
-    /// key absent until the read's completion, and the key's initial state, which is before
-    /// everything. O(log n).
+    /// Finds a write acknowledged before the current read that supersedes the initial state and
+    /// every write that could have made the key absent by `completed`. O(log n).
     pub(super) fn superseding_absence(&self, completed: Moment) -> Option<&'a Operation<K>> {
         let count = self.absence.partition_point(|(from, _)| *from <= completed);
         let rank = if count == 0 { Some(Rank::default()) } else { self.absence[count - 1].1 };
@@ -94,19 +93,19 @@ fn version<K>(write: &Operation<K>, order: Order) -> Option<Version> {
     }
 }
 
-/// What a write must be beyond to supersede every one of some acknowledged writes.
+/// The bounds that a write must exceed to supersede a whole set of acknowledged writes.
 #[derive(Clone, Copy, Default)]
 struct Rank {
     /// The largest version.
     version: Option<Version>,
-    /// The last completion of those without a version.
+    /// The latest completion among the writes without a version.
     unversioned: Option<Moment>,
-    /// The last completion of all.
+    /// The latest completion among all the writes.
     last: Option<Moment>,
 }
 
 impl Rank {
-    /// None for an open write: nothing is beyond it.
+    /// `None` for an indeterminate write, which cannot be superseded.
     fn of<K>(write: &Operation<K>, order: Order) -> Option<Self> {
         let last = write.completed.filter(|_| write.is_acknowledged());
         let version = version(write, order);
@@ -122,13 +121,13 @@ impl Rank {
     }
 }
 
-/// Those of some acknowledged writes that matter: whatever one of the others supersedes, one of
-/// these does.
+/// The Pareto frontier of a set of acknowledged writes: any write that the set supersedes is
+/// superseded by a member of the frontier.
 struct Frontier<'a, K> {
-    /// By version, the later invoked the smaller the version: any other has both smaller than one
-    /// of these.
+    /// Keyed by version. Invocation times decrease as versions increase; every omitted write is
+    /// dominated in both by one of these.
     versioned: BTreeMap<Version, &'a Operation<K>>,
-    /// The one invoked last of those without a version.
+    /// The last write invoked among those without a version.
     unversioned: Option<&'a Operation<K>>,
 }
 
@@ -154,10 +153,10 @@ impl<'a, K> Frontier<'a, K> {
         self.versioned.insert(version, write);
     }
 
-    /// One that supersedes everything of that rank. O(log n).
+    /// Finds a write that supersedes all writes of `rank`. O(log n).
     fn beyond(&self, rank: Rank) -> Option<&'a Operation<K>> {
         let floor = rank.version.map_or(Bound::Unbounded, Bound::Excluded);
-        // Of those with a larger version, the first was invoked last.
+        // Among the writes with a larger version, the first was invoked last.
         let versioned =
             self.versioned.range((floor, Bound::Unbounded)).next().map(|(_, write)| *write);
         let versioned = versioned.filter(|write| Some(write.invoked) > rank.unversioned);

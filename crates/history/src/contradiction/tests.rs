@@ -1,4 +1,4 @@
-//! The rule against an oracle that takes it word by word, over all pairs and triples of operations.
+//! Compares the checker with a naive oracle that tests all pairs and triples of operations.
 
 use super::script::{PUT, Random, Script, WRITTEN, put_until, written};
 use super::*;
@@ -27,7 +27,7 @@ fn may_be_absence(write: &Op, read: &Op) -> bool {
         }
 }
 
-/// Whether a value may be read, and which parts of the rule forbid it.
+/// Counts the results of `read` that the rule forbids.
 fn forbidden(history: &History<u8>, read: &Op, order: Order) -> usize {
     let operations =
         || history.operations().iter().filter(|other| other.key == read.key && other.is_write());
@@ -35,13 +35,13 @@ fn forbidden(history: &History<u8>, read: &Op, order: Order) -> usize {
         || operations().filter(|x| x.is_acknowledged() && x.completed < Some(read.invoked));
     let seen = match &read.outcome {
         Outcome::Read(seen) if seen.is_empty() => {
-            // No acknowledged put lacks an explanation.
+            // Every acknowledged put must be accounted for.
             let tombstones = || operations().filter(|write| may_be_absence(write, read));
             let explained =
                 |x: &Op| may_be_absence(x, read) || tombstones().any(|t| !supersedes(x, t, order));
             let put_by_put = before().all(explained);
             if order == Order::RealTime {
-                // The rule of reads: the initial state or some tombstone is legal.
+                // Equivalently: the initial state or some tombstone is a legal result.
                 let legal = |t: &Op| !before().any(|x| supersedes(x, t, order));
                 assert_eq!(before().next().is_none() || tombstones().any(legal), put_by_put);
             }
@@ -93,7 +93,7 @@ fn draw(random: &mut Random) -> History<u8> {
         };
         script.add((0, key), action, None, (from, to), outcome);
     }
-    // The reads return some of all puts, in the future as well.
+    // Reads return arbitrary puts, including future ones.
     let mut operations = script.0.operations().to_vec();
     for number in reads {
         let count = [0, 1, 1, 1, 2][random.index(5)];
@@ -139,18 +139,21 @@ fn the_verdict_is_that_of_the_rule_taken_word_by_word() {
                 if let Reason::Lost(x) | Reason::Resurrected(x) = &contradiction.reason {
                     assert!(x.completed < Some(contradiction.read.invoked) && x.is_acknowledged());
                     let returned = contradiction.returned.as_ref();
-                    assert!(returned.is_none_or(|w| supersedes(x, w, order)), "the witness is one");
+                    assert!(
+                        returned.is_none_or(|w| supersedes(x, w, order)),
+                        "the witness must supersede the result"
+                    );
                 }
             }
         }
         assert!(
             violations * 10 > reads && violations < reads,
-            "{violations} of {reads}: good and bad ones"
+            "{violations} of {reads}: expected both valid and invalid reads"
         );
     }
 }
 
-/// Versions that run against time, so that no write makes another one needless, and then with it.
+/// Versions first decrease over time, so that no write dominates another, and then increase.
 #[test]
 fn a_long_history_of_one_key_is_judged_in_time() {
     for order in [Order::RealTime, Order::Versions] {

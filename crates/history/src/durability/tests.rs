@@ -139,8 +139,12 @@ fn by_versions_an_open_write_counts_as_the_version_it_was_seen_as() {
     let older = script.read(40, 50, &[open]);
     script.0.saw(older, Version(8));
     assert_eq!(verdict(&script, Order::Versions), lost(&script, acknowledged));
-    assert_eq!(verdict(&script, Order::RealTime), [], "the open write may have come after it");
-    // Of a write that was minted twice, the first version may still be about.
+    assert_eq!(
+        verdict(&script, Order::RealTime),
+        [],
+        "the indeterminate write may be the later one"
+    );
+    // If a write was assigned two versions, the first may still be visible.
     let before = script.read(40, 50, &[acknowledged]);
     script.0.saw(before, Version(3));
     assert_eq!(verdict(&script, Order::Versions), lost(&script, acknowledged));

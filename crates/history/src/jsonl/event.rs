@@ -1,5 +1,4 @@
-//! One line: its fields, and which of them an event must have. It does not know what other lines
-//! say.
+//! Parses and validates a single line, independently of the other lines.
 
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -7,7 +6,7 @@ use serde_json::value::RawValue;
 use super::Object;
 use super::value::spell;
 
-/// What happened to an operation.
+/// The `type` field of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Type {
     Invoke,
@@ -16,7 +15,7 @@ pub(super) enum Type {
     Info,
 }
 
-/// What an operation does.
+/// The `f` field of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Function {
     Read,
@@ -38,16 +37,16 @@ impl Function {
     }
 }
 
-/// What an event says of a value, each in its one spelling.
+/// The `value` field of an event, in canonical form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Value {
-    /// Nothing, or nothing that counts.
+    /// Absent or ignored.
     None,
-    /// What a write, an add, an append is of, or a read of a register has found.
+    /// The argument of a write, add or append, or the result of reading a register or string.
     One(String),
-    /// What a compare-and-set is of.
+    /// The old and new value of a compare-and-set.
     Pair([String; 2]),
-    /// What a set holds.
+    /// The result of reading a set.
     All(Vec<String>),
 }
 
@@ -58,7 +57,7 @@ pub(super) struct Event {
     pub(super) function: Function,
     pub(super) key: Option<String>,
     pub(super) value: Value,
-    /// There with the `ok` of a compare-and-set, and with nothing else.
+    /// Present only in the `ok` of a compare-and-set.
     pub(super) swapped: Option<bool>,
 }
 
@@ -78,18 +77,18 @@ struct Fields<'a> {
     swapped: Option<&'a RawValue>,
 }
 
-/// A `null` is something else than nothing.
+/// Distinguishes an explicit `null` from a missing field.
 fn even_null<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<&'de RawValue>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
 }
 
-/// One line that is not blank.
+/// Parses a non-blank line.
 pub(super) fn parse(line: &str, object: Object) -> Result<Event, String> {
     if line.trim_start().starts_with('[') {
         return Err(
-            "expected a JSON object on each line, not an array: `jq -c '.[]'` makes lines of one"
+            "expected a JSON object on each line, not an array: convert it with `jq -c '.[]'`"
                 .into(),
         );
     }
@@ -97,7 +96,7 @@ pub(super) fn parse(line: &str, object: Object) -> Result<Event, String> {
         return Err("expected a JSON object".into());
     }
     let fields: Fields<'_> = serde_json::from_str(line).map_err(|error| {
-        // There is one line only, and serde_json counts from its beginning.
+        // serde_json sees a single line, so its line number would be misleading.
         let text = error.to_string();
         format!("broken JSON: {}", text.replace(" at line 1 column ", " at column "))
     })?;
@@ -140,7 +139,7 @@ fn decode<T: for<'de> Deserialize<'de>>(
         .map_err(|_| format!("bad {name} {}: expected {expected}", shown(field)))
 }
 
-/// As much of a field as fits a message.
+/// Truncates a field for an error message.
 fn shown(field: &RawValue) -> String {
     const MOST: usize = 60;
     let text = field.get();
@@ -186,7 +185,7 @@ fn value(
     match (kind, function) {
         (Type::Invoke, Function::Read) => match value {
             Some(value) if !is_null => {
-                Err(format!("bad value {}: a read is invoked with none", shown(value)))
+                Err(format!("bad value {}: the invoke of a read takes no value", shown(value)))
             }
             _ => Ok(Value::None),
         },

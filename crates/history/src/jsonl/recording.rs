@@ -1,5 +1,5 @@
-//! From events to one history for each key: which end belongs to which beginning, and what is left
-//! unknown. What an event looks like on its line is `event`'s matter.
+//! Matches completions to invocations, and splits the events into one history per key. `event`
+//! parses the individual lines.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use crate::linearizability::{Call, Undecided, Unexplained, check, linearize};
 use crate::model::{Register, Set, Text, register, set, text};
 use crate::operation::Moment;
 
-/// A whole file of lines.
+/// A parsed history file.
 #[derive(Debug)]
 pub struct Recording {
     keys: Vec<KeyHistory>,
@@ -21,31 +21,32 @@ pub struct Recording {
 }
 
 impl Recording {
-    /// The keys, in the order in which they appear.
+    /// The per-key histories, in order of first appearance.
     #[must_use]
     pub fn keys(&self) -> &[KeyHistory] {
         &self.keys
     }
 
-    /// How many operations were invoked.
+    /// The number of operations invoked.
     #[must_use]
     pub fn operations(&self) -> usize {
         self.operations
     }
 
-    /// How many processes invoked any.
+    /// The number of processes that invoked an operation.
     #[must_use]
     pub fn processes(&self) -> usize {
         self.processes
     }
 
-    /// How many operations certainly had no effect. They are left out of the keys' histories.
+    /// The number of operations that definitely had no effect. They are omitted from the per-key
+    /// histories.
     #[must_use]
     pub fn failed(&self) -> usize {
         self.failed
     }
 
-    /// How many operations are of unknown outcome.
+    /// The number of indeterminate operations.
     #[must_use]
     pub fn unknown(&self) -> usize {
         self.keys
@@ -55,7 +56,7 @@ impl Recording {
     }
 }
 
-/// The operations on one key, apart from those that failed.
+/// The operations on one key, excluding those that failed.
 #[derive(Debug)]
 pub struct KeyHistory {
     object: Object,
@@ -64,18 +65,18 @@ pub struct KeyHistory {
     spellings: Arc<[Arc<str>]>,
 }
 
-/// An operation, as a person reads it.
+/// An operation formatted for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// The process that asked.
+    /// The process that invoked the operation.
     pub process: u64,
-    /// On which line it is invoked, from 1.
+    /// The line number of the invocation, starting at 1.
     pub invoked: usize,
-    /// On which line it ends, if its outcome is known.
+    /// The line number of the completion, if the outcome is known.
     pub completed: Option<usize>,
-    /// What was asked: `cas [1,2]`.
+    /// The operation and its argument, such as `cas [1,2]`.
     pub asked: String,
-    /// What came of it: `swapped`; `unknown`.
+    /// The outcome, such as `swapped` or `unknown`.
     pub outcome: String,
 }
 
@@ -95,7 +96,7 @@ struct End {
     swapped: Option<bool>,
 }
 
-/// Values by number.
+/// Interned values.
 #[derive(Debug, PartialEq, Eq)]
 enum Stored {
     None,
@@ -113,22 +114,22 @@ impl KeyHistory {
         &self.key
     }
 
-    /// How many operations it has.
+    /// The number of operations.
     #[must_use]
     pub fn len(&self) -> usize {
         self.operations.len()
     }
 
-    /// Whether all operations on it failed.
+    /// Whether all operations on the key failed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.operations.is_empty()
     }
 
-    /// Operation number `call`, from 0, in the order of invocation.
+    /// The operation at index `call`, in invocation order.
     ///
     /// # Panics
-    /// If there are fewer.
+    /// If `call` is out of bounds.
     #[must_use]
     pub fn line(&self, call: usize) -> Line {
         let Operation { process, function, ref argument, invoked, ref end } = self.operations[call];
@@ -146,10 +147,10 @@ impl KeyHistory {
         Line { process, invoked, completed: end.as_ref().map(|end| end.line), asked, outcome }
     }
 
-    /// Whether it has an order; see [`linearize`].
+    /// Whether the history is linearizable; see [`linearize`].
     ///
     /// # Errors
-    /// If the search outgrew its memory.
+    /// If the search exceeded its limits.
     pub fn is_linearizable(&self) -> Result<bool, Undecided> {
         let order = match self.object {
             Object::Register => linearize(&self.register(), &self.register_calls()),
@@ -159,10 +160,10 @@ impl KeyHistory {
         order.map(|order| order.is_some())
     }
 
-    /// An order of the operations, or the shortest beginning that has none; see [`check`](check()).
+    /// Returns a linearization, or the shortest non-linearizable prefix; see [`check`](check()).
     ///
     /// # Errors
-    /// If it has no order, or the search for one outgrew its memory.
+    /// If the history is not linearizable, or the search exceeded its limits.
     pub fn check(&self) -> Result<Vec<usize>, Unexplained> {
         match self.object {
             Object::Register => check(&self.register(), &self.register_calls()),
@@ -218,7 +219,7 @@ impl KeyHistory {
     fn text_calls(&self) -> Calls<text::Input, text::Output> {
         let decode = |number: &usize| -> String {
             serde_json::from_str(&self.spellings[*number])
-                .expect("a string was parsed and spelled as one")
+                .expect("the value was validated as a JSON string")
         };
         let input = |operation: &Operation| match (operation.function, &operation.argument) {
             (Function::Append, Stored::One(text)) => text::Input::Append(decode(text)),
@@ -248,15 +249,16 @@ impl KeyHistory {
     }
 }
 
-/// The number of what a register holds at first.
+/// The interned ID of `null`, a register's initial value.
 const NULL: usize = 0;
 
-/// A file that is being read.
+/// Builds a [`Recording`] from events.
 pub(super) struct Recorder {
     object: Object,
     keys: BTreeMap<String, usize>,
     operations: Vec<Vec<Operation>>,
-    /// The last operation of each process: its key, its number there, and whether it has not ended.
+    /// The last operation of each process: its key, its index for that key, and whether it is in
+    /// flight.
     last: BTreeMap<u64, Last>,
     failed: Vec<Vec<usize>>,
     values: Values,
@@ -299,9 +301,8 @@ impl Recorder {
             return Ok(());
         }
         let last = self.last.get_mut(&process).filter(|last| last.is_under_way);
-        let last = last.ok_or_else(|| {
-            format!("process {process} has no operation under way that could end")
-        })?;
+        let last = last
+            .ok_or_else(|| format!("process {process} has no operation in flight to complete"))?;
         let operation = &mut self.operations[last.key][last.number];
         let begun = |what: &str| {
             format!("the operation of process {process} began on line {} {what}", operation.invoked)

@@ -12,7 +12,7 @@ fn refuses(object: Object, lines: &str, line: usize, words: &str) {
     );
 }
 
-/// Lines of a short notation: `process type f rest-of-the-fields`, all on key `k`.
+/// Expands the shorthand `process type f other-fields` into JSON lines for key `k`.
 fn lines(events: &[&str]) -> String {
     let line = |event: &&str| {
         let mut words = event.splitn(4, ' ');
@@ -111,7 +111,7 @@ fn a_process_that_goes_on_leaves_what_it_began_unknown_for_good() {
     assert_eq!((recording.unknown(), recording.processes()), (1, 2));
     assert!(recording.keys()[0].is_linearizable().unwrap());
     refuses(Object::Register, &lines(&[&events[..3], &["0 ok write"]].concat()), 4, "process 0");
-    // An end says what it ends: it is that of the later one.
+    // A completion always refers to the process's latest invocation.
     refuses(
         Object::Register,
         &lines(&[&events[..2], &[r#"0 ok write "value":1"#]].concat()),
@@ -220,7 +220,7 @@ fn what_is_not_certain_is_refused_with_its_line() {
         (r#"{"process":1,"type":"invoke","f":"read","key":["k"]}"#, "a string or a number"),
         (
             r#"{"process":1,"type":"invoke","f":"read","key":"k","value":1}"#,
-            "a read is invoked with none",
+            "the invoke of a read takes no value",
         ),
         (r#"{"process":1,"type":"invoke","f":"write","key":"k"}"#, "missing field value"),
         (r#"{"process":1,"type":"invoke","f":"write","key":"k","value":"\ud800"}"#, "JSON"),

@@ -1,12 +1,11 @@
-//! When two JSON values are one: a spelling that is the same for both, and a number for each
-//! spelling. It compares texts and computes with none of them.
+//! Canonicalises and interns JSON values. Values are compared as text and never evaluated.
 
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use serde_json::value::RawValue;
 
-/// A value, spelled in the one way: without blanks, each string escaped as little as JSON allows.
+/// Returns the canonical form of a value: no whitespace between tokens, and minimal string escapes.
 pub(super) fn spell(value: &RawValue) -> Result<String, String> {
     let text = value.get();
     let mut spelled = String::with_capacity(text.len());
@@ -21,7 +20,7 @@ pub(super) fn spell(value: &RawValue) -> Result<String, String> {
         let string = &rest[at..end];
         if string.contains('\\') {
             let plain: String = serde_json::from_str(string)
-                .map_err(|_| "broken JSON: a string with half a surrogate pair")?;
+                .map_err(|_| "broken JSON: a string contains an unpaired surrogate")?;
             spelled.push_str(&serde_json::to_string(&plain).map_err(|error| error.to_string())?);
         } else {
             spelled.push_str(string);
@@ -32,7 +31,7 @@ pub(super) fn spell(value: &RawValue) -> Result<String, String> {
     Ok(spelled)
 }
 
-/// Where a string ends, of a text that begins inside of it.
+/// Finds the closing quote in a text that starts inside a string.
 fn closing_quote(text: &str) -> usize {
     let mut is_escaped = false;
     let is_closing = |byte: u8| {
@@ -43,10 +42,10 @@ fn closing_quote(text: &str) -> usize {
     text.bytes().position(is_closing).expect("a parsed JSON text closes its strings")
 }
 
-#[expect(clippy::disallowed_types, reason = "its hasher is fixed, and nothing iterates it")]
+#[expect(clippy::disallowed_types, reason = "the hasher is fixed, and the map is never iterated")]
 type Numbers = std::collections::HashMap<Arc<str>, usize, FixedState>;
 
-/// Values by number.
+/// An interner for canonical values.
 #[derive(Debug, Default)]
 pub(super) struct Values {
     numbers: Numbers,

@@ -1,4 +1,4 @@
-//! Linearizability of a [`History`]: each key is a register.
+//! Linearizability of a [`History`], treating each key as a register.
 
 use std::collections::BTreeMap;
 
@@ -6,30 +6,30 @@ use super::{Call, Unexplained, check};
 use crate::model::register::{Input, Output, Register};
 use crate::operation::{Action, History, OpId, Operation, Outcome};
 
-/// What a key holds.
+/// The state of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Cell {
     Absent,
-    /// What this put wrote.
+    /// The value that this put wrote.
     Of(OpId),
-    /// What no register ever holds: several values, or one that nobody wrote.
+    /// A state that no register can have: several values, or one that was never written.
     Impossible,
 }
 
 type CellCall = Call<Input<Cell>, Output<Cell>>;
 
-/// The first key (in the keys' order) whose operations have no order, and why; the calls go by
-/// their numbers. A key that could not be decided is named only if no key is known to have none.
+/// Checks every key, and reports the first non-linearizable one in key order. Calls are identified
+/// by operation ID. An undecided key is reported only if no key is known to be non-linearizable.
 ///
-/// Each key is a register that is absent at first. A put writes its own number, a delete writes
-/// that the key is absent. Rejected writes and failed reads are left out. A read that saw several
-/// siblings, or what nobody wrote, never fits.
+/// Each key is a register that starts absent. A put writes its own ID, and a delete makes the key
+/// absent. Rejected writes and failed reads are ignored. A read of several siblings, or of a value
+/// that was never written, is always a violation.
 ///
 /// # Errors
 /// If a key is not linearizable, or undecided; see [`check`](super::check()).
 ///
 /// # Panics
-/// If a put has an expiry: a value that ends by itself is none of a register's.
+/// If a put has an expiry, which the register model does not support.
 pub fn check_history<K: Ord + Clone>(history: &History<K>) -> Result<(), StuckKey<K>> {
     let mut keys: BTreeMap<&K, (Vec<OpId>, Vec<CellCall>)> = BTreeMap::new();
     for operation in history.operations() {
@@ -54,20 +54,20 @@ pub fn check_history<K: Ord + Clone>(history: &History<K>) -> Result<(), StuckKe
         .map_or(Ok(()), |(key, reason)| Err(StuckKey { key: key.clone(), reason: reason.into() }))
 }
 
-/// A key whose operations have no order.
+/// A key whose history could not be linearized.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("key {key:?}: {reason}")]
 pub struct StuckKey<K> {
     /// The key.
     pub key: K,
-    /// Where the search for one ended.
+    /// The counterexample, or the inconclusive search.
     pub reason: Unexplained<OpId>,
 }
 
 fn call<K>(operation: &Operation<K>) -> Option<CellCall> {
     let input = match operation.action {
         Action::Put { expiry } => {
-            assert!(expiry.is_none(), "a value that expires is none of a register's");
+            assert!(expiry.is_none(), "the register model does not support expiry");
             Input::Write(Cell::Of(operation.id))
         }
         Action::Delete => Input::Write(Cell::Absent),

@@ -1,26 +1,23 @@
-//! The search for an order. It owns the configurations and which of them need not be examined; the
-//! object's answers come from an [`Abstraction`].
+//! The search for a linearization: configurations and pruning. An [`Abstraction`] supplies the
+//! object's behaviour.
 //!
-//! A configuration stands before some return and says which calls have taken effect, and what the
-//! object holds then. To *pass* the return, the returning call must have taken effect, after any
-//! calls under way that it needs; other calls wait ("just in time", Lowe 2017, section 4). The
-//! configurations before each return form a layer. Layers have no cycles and no recursion: the
-//! search takes one configuration after the other, the farthest first, for an order is found
-//! soonest that way.
+//! A configuration is a point just before some return, with the set of linearized calls and the
+//! resulting state. To *pass* the return, the returning call must be linearized, after any pending
+//! calls that it needs; other calls wait ("just in time", Lowe 2017, section 4). The configurations
+//! before each return form a layer. The search is iterative and prefers the farthest layer, which
+//! finds a linearization soonest. A call is *open* if it is indeterminate.
 //!
-//! A configuration or a way to go on is left out when another does at least as well. In each case
-//! an order found through the one can be rewritten into an order through the other:
+//! A configuration or transition is pruned when another dominates it. In each case, a linearization
+//! through the pruned one can be rewritten as a linearization through the other:
 //!
-//! 1. *Eager calls.* A call that the abstraction calls eager takes effect at once.
-//! 2. *Classes.* Of interchangeable calls under way the one that returns first goes first: in an
-//!    order in which they go the other way round they change places. Calls that never return come
-//!    last, by invocation.
-//! 3. *Thrift.* An open call need never take effect. So a configuration in which the same other
-//!    calls have taken effect and the object holds the same, but more open calls were spent, is
-//!    worse.
-//! 4. *Reasons.* An open call takes effect only right before a call that fits another way than it
-//!    would without, and never where it changes nothing. From an order of fewest open calls none
-//!    can be struck out.
+//! 1. *Eager calls.* A call that the abstraction marks as eager is linearized immediately.
+//! 2. *Symmetry.* Among interchangeable pending calls, the one that returns first is linearized
+//!    first, since any other order can swap them. Open calls come last, in invocation order.
+//! 3. *Subsumption.* An open call need never take effect. So a configuration is dominated by one
+//!    with the same state and the same other calls that has used only a subset of its open calls.
+//! 4. *Relevance.* An open call is linearized only if it changes the state, and only directly
+//!    before a call whose step it changes. A linearization with the fewest open calls satisfies
+//!    this.
 
 use core::hash::BuildHasher;
 use std::rc::Rc;
@@ -31,47 +28,46 @@ use super::Undecided;
 use super::timeline::Timeline;
 use crate::model::Abstraction;
 
-/// How far a search goes.
+/// Resource limits of a search.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Reach {
-    /// How many configurations are kept at most, beside some for each layer.
+    /// Maximum number of stored configurations, plus an allowance per layer.
     pub(super) most: usize,
-    /// When so many are kept, again beside some for each layer, the nearest layer comes first: when
-    /// it is done it is forgotten.
+    /// Above this number of stored configurations (plus the same allowance), the search finishes
+    /// the nearest layer first and then frees it.
     pub(super) many: usize,
-    /// How many are examined at most.
+    /// Maximum number of examined configurations.
     pub(super) longest: usize,
-    /// Whether open calls may take effect any number of times. Then a configuration need not know
-    /// which of them did, so there are few; but only the verdict that there is no order can be
-    /// believed.
+    /// Whether open calls may take effect any number of times. Configurations then need not track
+    /// them, so there are far fewer, but only a negative verdict is sound.
     pub(super) reuses_open: bool,
 }
 
-/// First in depth, for a while: what has an order mostly shows it at once.
+/// First pass: a brief depth-first search, which is enough for most linearizable histories.
 pub(super) const SHORT: Reach =
     Reach { most: 1 << 15, many: usize::MAX, longest: usize::MAX, reuses_open: false };
 
-/// Then with less to tell apart, to see that there is none.
+/// Second pass: a smaller, over-approximated state space, to prove non-linearizability.
 pub(super) const LENIENT: Reach = Reach { many: 1 << 18, reuses_open: true, ..LONG };
 
-/// At last as far as memory goes, and patience.
+/// Last pass: an exact search up to the full memory and work limits.
 pub(super) const LONG: Reach =
     Reach { most: 1 << 23, many: 1 << 20, longest: 1 << 25, reuses_open: false };
 
-/// Kept for each layer beside the limits, so that long histories are not taken for hard ones.
+/// Extra configurations allowed per layer, so that long but easy histories do not hit the limits.
 const EACH_LAYER: usize = 8;
 
-/// What the search found. Calls go by number in the timeline.
+/// The result of a search. Calls are identified by their index in the timeline.
 pub(super) enum Verdict {
     Linearized(Vec<usize>),
-    /// So many returns could be passed, as far as the search knows, and not the next one.
+    /// The search passed `after` returns, but not the next one.
     Stuck {
         after: usize,
     },
     Undecided(Undecided),
 }
 
-/// Looks for an order of the calls.
+/// Searches for a linearization.
 pub(super) fn search<A: Abstraction>(
     abstraction: &A,
     timeline: &Timeline,
@@ -107,8 +103,8 @@ pub(super) fn search<A: Abstraction>(
     }
 }
 
-/// Bits, one for each slot. First come the slots of calls that return, each lent to one call after
-/// the other, then those of open calls.
+/// A bit set of slots. Slots for calls that return come first and are reused; slots for open calls
+/// follow.
 type Slots = Box<[u64]>;
 
 fn is_set(slots: &Slots, slot: usize) -> bool {
@@ -118,19 +114,19 @@ fn is_set(slots: &Slots, slot: usize) -> bool {
 #[derive(Clone)]
 struct Configuration<S> {
     state: S,
-    /// Which calls have taken effect: of those that have not returned.
+    /// The pending calls that are already linearized.
     done: Slots,
     order: Option<Rc<Effect>>,
 }
 
-/// The last call that took effect, and those before it.
+/// A linked list of linearized calls, latest first.
 struct Effect {
     call: usize,
     before: Option<Rc<Effect>>,
 }
 
 impl Drop for Effect {
-    /// One after the other: left to itself this would recurse over the length of the order.
+    /// Drops the list iteratively: the default would recurse once per call.
     fn drop(&mut self) {
         let mut next = self.before.take();
         while let Some(effect) = next {
@@ -147,26 +143,26 @@ fn order(last: Option<&Rc<Effect>>) -> Vec<usize> {
     order
 }
 
-#[expect(clippy::disallowed_types, reason = "its hasher is fixed, and nothing iterates it")]
+#[expect(clippy::disallowed_types, reason = "the hasher is fixed, and the map is never iterated")]
 type ByHash = std::collections::HashMap<u64, Vec<usize>, FixedState>;
 
 /// The configurations before one return.
 struct Layer<S> {
-    /// The calls under way that return, by their return: the first is the one to be passed.
+    /// The pending calls that eventually return, in return order. The first is the return to pass.
     pending: Vec<usize>,
-    /// How many open calls have been invoked.
+    /// The number of open calls invoked so far.
     open: usize,
-    /// Those that came here; what is left of them serves to recognise them.
+    /// The configurations that reached this layer. Examined ones are kept for deduplication.
     seen: Vec<Seen<S>>,
-    /// Which of them have a state and calls with this hash.
+    /// Indices into `seen`, by the hash of the state and the linearized non-open calls.
     by_hash: ByHash,
-    /// How many have been examined, of those seen.
+    /// The number of entries of `seen` that have been examined.
     examined: usize,
 }
 
 struct Seen<S> {
     configuration: Configuration<S>,
-    /// A better one has come since.
+    /// Whether a later configuration dominates this one.
     is_worse: bool,
 }
 
@@ -175,7 +171,7 @@ impl<S: Clone> Layer<S> {
         self.examined < self.seen.len()
     }
 
-    /// The next to be examined, unless a better one has come since.
+    /// Takes the next configuration to examine. Returns `None` if it is dominated.
     fn take(&mut self) -> Option<Configuration<S>> {
         let seen = &mut self.seen[self.examined];
         self.examined += 1;
@@ -186,29 +182,29 @@ impl<S: Clone> Layer<S> {
 
 struct Search<'a, A: Abstraction> {
     abstraction: &'a A,
-    /// The calls that return, by their return.
+    /// The calls that return, in return order.
     returning: Vec<usize>,
-    /// Those of them that are invoked between two returns: after so many.
+    /// The same calls, grouped by the number of returns before their invocation.
     invoked: Vec<Vec<usize>>,
-    /// The open calls that may be of use, by invocation.
+    /// The open calls that can affect a result, in invocation order.
     open: Vec<usize>,
-    /// How many of them are invoked before each return.
+    /// The number of those open calls invoked before each return.
     open_before: Vec<usize>,
     /// Each open call's predecessor in its class.
     predecessor: Vec<Option<usize>>,
-    /// When each call returns, in returns before it.
+    /// The index of each call's return.
     returned: Vec<Option<usize>>,
     slots: Vec<usize>,
     classes: Vec<Option<usize>>,
-    /// Words of slots: of calls that return, and of all.
+    /// Bit set sizes in words: for calls that return, and (`words`) for all calls.
     pending_words: usize,
     words: usize,
-    /// Layers by the return they stand before; those behind are forgotten.
+    /// Layers, indexed by the return that they precede. Finished layers may be freed.
     layers: Vec<Option<Layer<A::State>>>,
-    /// Every layer before this one has been forgotten, and none after that one has been reached.
+    /// Layers before `nearest` have been freed, and none after `farthest` has been reached.
     nearest: usize,
     farthest: usize,
-    /// No layer after this one has any left to be examined.
+    /// No layer after this one has unexamined configurations.
     latest: usize,
     reach: Reach,
     kept: usize,
@@ -286,7 +282,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
         self.exceeds(self.reach.most) || self.examined > self.reach.longest
     }
 
-    /// The layer to take the next configuration from, if any is left.
+    /// Picks the layer of the next configuration to examine, if any is left.
     fn choose(&mut self) -> Option<usize> {
         let has_more =
             |layer: &Option<Layer<A::State>>| layer.as_ref().is_some_and(Layer::has_more);
@@ -303,7 +299,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
         Some(self.latest)
     }
 
-    /// Makes a layer, from the one before it.
+    /// Creates a layer from its predecessor.
     fn open_layer(&mut self, at: usize) {
         let Some(invoked) = self.invoked.get(at) else { return };
         let before = at.checked_sub(1).and_then(|before| self.layers[before].as_ref());
@@ -327,10 +323,10 @@ impl<'a, A: Abstraction> Search<'a, A> {
     }
 
     fn layer(&self, at: usize) -> &Layer<A::State> {
-        self.layers[at].as_ref().expect("no configuration stands in a layer that is done")
+        self.layers[at].as_ref().expect("no configuration is in a freed layer")
     }
 
-    /// A configuration with one more call in effect.
+    /// Returns the configuration after linearizing one more call.
     fn effect(
         &self,
         before: &Configuration<A::State>,
@@ -354,7 +350,8 @@ impl<'a, A: Abstraction> Search<'a, A> {
         is_set(&configuration.done, self.slots[call])
     }
 
-    /// The calls that may take effect next: under way, not in effect, first of their class.
+    /// The calls that may be linearized next: pending, not yet linearized, and first in their
+    /// class.
     fn candidates<'b>(
         &'b self,
         layer: &'b Layer<A::State>,
@@ -380,7 +377,8 @@ impl<'a, A: Abstraction> Search<'a, A> {
         self.slots[call] >= 64 * self.pending_words
     }
 
-    /// Which calls may take effect in a configuration, and what the object holds then.
+    /// The transitions from a configuration: each call that may be linearized, with the resulting
+    /// state.
     fn ways_on(
         &self,
         at: usize,
@@ -390,7 +388,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
         let candidates: Vec<_> = self.candidates(layer, configuration).collect();
         let state = &configuration.state;
         let step = |call: &usize| Some((*call, self.abstraction.step(state, *call)?));
-        // What a call does here. Blind calls do the same anywhere.
+        // Each call's step from the current state. Blind calls do not depend on the state.
         let effects = candidates.iter().filter(|call| !self.abstraction.is_blind(**call));
         let effects: Vec<_> =
             effects.map(|call| (*call, self.abstraction.step(state, *call))).collect();
@@ -398,7 +396,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
             let there = self.abstraction.step(after, *other);
             there.is_some() && there != *here
         };
-        // The next of its class waits behind the call itself, and stands for it here.
+        // The call itself represents the next call of its class, which is not a candidate yet.
         let has_reason = |(call, after): &(usize, A::State)| {
             !self.is_open(*call)
                 || (after != state && effects.iter().any(|effect| serves(after, effect)))
@@ -406,9 +404,8 @@ impl<'a, A: Abstraction> Search<'a, A> {
         candidates.iter().filter_map(step).filter(has_reason).collect()
     }
 
-    /// Puts a configuration where it belongs: after all eager calls, past all returns that it can
-    /// pass, and nowhere if another does as well. If nothing is left to pass, its order explains
-    /// everything.
+    /// Applies all eager calls to a configuration, advances it past every return that it can pass,
+    /// and stores it unless it is dominated. Returns the linearization if no returns are left.
     fn arrive(
         &mut self,
         mut at: usize,
@@ -427,7 +424,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
             if !self.is_done(&configuration, returning) {
                 break;
             }
-            // Its slot is free for another.
+            // Free the slot for reuse.
             let slot = self.slots[returning];
             configuration.done[slot / 64] &= !(1 << (slot % 64));
             at += 1;
@@ -445,7 +442,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
         self.candidates(self.layer(at), configuration)
             .filter(|call| self.abstraction.is_eager(state, *call))
             .filter_map(|call| Some((call, self.abstraction.step(state, call)?)))
-            // An open call that changes nothing is spent in vain.
+            // An open call that does not change the state would be wasted.
             .find(|(call, after)| !self.is_open(*call) || after != state)
     }
 

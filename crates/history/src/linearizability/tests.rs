@@ -1,4 +1,4 @@
-//! What is linearizable and what is not, by hand; at random against a naive oracle; and large
+//! Linearizability tests: explicit cases, random comparison with a naive oracle, and large
 //! histories.
 
 mod generate;

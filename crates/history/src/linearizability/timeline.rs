@@ -1,19 +1,19 @@
-//! What precedes what: the order of invocations and returns. It knows neither inputs nor answers.
+//! The real-time order of invocations and returns, without inputs or results.
 
 use super::Call;
 
-/// A call between its invocation and its return.
+/// The interval between a call's invocation and its return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Span {
-    /// Its index among all calls.
+    /// The index of the call in the caller's slice.
     pub(super) call: usize,
-    /// How many returns came before its invocation.
+    /// The number of returns before the invocation.
     pub(super) after: usize,
-    /// How many returns came before its own.
+    /// The number of returns before the call's own return.
     pub(super) returned: Option<usize>,
 }
 
-/// The spans by invocation. From here on a call goes by its number in this order.
+/// The spans in invocation order. The search identifies calls by their index in this order.
 #[derive(Clone, Debug)]
 pub(super) struct Timeline {
     spans: Vec<Span>,
@@ -21,7 +21,8 @@ pub(super) struct Timeline {
 }
 
 impl Timeline {
-    /// What touches is concurrent: at any moment invocations come before returns.
+    /// Invocations sort before returns at the same moment, so calls that share an endpoint are
+    /// concurrent.
     pub(super) fn new<I, O>(calls: &[Call<I, O>]) -> Self {
         let mut events = Vec::with_capacity(2 * calls.len());
         for (index, call) in calls.iter().enumerate() {
@@ -54,7 +55,7 @@ impl Timeline {
         self.returns
     }
 
-    /// Only what happened up to that many returns, the last of them included.
+    /// Returns the prefix that ends with the first `returns` returns.
     pub(super) fn beginning(&self, returns: usize) -> Self {
         let mut spans =
             self.spans[..self.spans.partition_point(|span| span.after < returns)].to_vec();

@@ -1,39 +1,38 @@
-//! A register: read, write, compare-and-set. It owns what a register answers, and which of its
-//! values matter to the calls of a history; it interprets no value.
+//! A register with read, write and compare-and-set. Values are opaque.
 
 use super::{Abstraction, Asked, Model, Numbering};
 
-/// Holds one value.
+/// A register that holds one value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Register<V> {
-    /// What it holds at first.
+    /// The initial value.
     pub initial: V,
 }
 
-/// What is asked of a register.
+/// A register operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input<V> {
-    /// What does it hold?
+    /// Read the value.
     Read,
-    /// Set the register to this.
+    /// Write this value.
     Write(V),
-    /// Compare and set: hold `new`, if it holds `old`.
+    /// Compare-and-set: write `new` if the register holds `old`.
     Cas {
-        /// What it must hold.
+        /// The expected value.
         old: V,
-        /// What it holds then.
+        /// The new value.
         new: V,
     },
 }
 
-/// What a register answers.
+/// The result of a register operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output<V> {
-    /// To a read: it holds this.
+    /// A read returned this value.
     Value(V),
-    /// To a write: done.
+    /// A write succeeded.
     Written,
-    /// To a compare-and-set: whether it held `old`, and so holds `new`.
+    /// Whether a compare-and-set found `old` and wrote `new`.
     Swapped(bool),
 }
 
@@ -72,8 +71,8 @@ impl<V: Clone + Ord + core::hash::Hash> Model for Register<V> {
     }
 }
 
-/// A value that is read, or compared with, is watched and has a number. All others are one: no call
-/// tells them apart.
+/// An interned value. Values that some call reads or compares with are *watched*. All others are
+/// indistinguishable and share [`UNWATCHED`].
 type Value = usize;
 
 const UNWATCHED: Value = 0;
@@ -82,13 +81,13 @@ const UNWATCHED: Value = 0;
 enum Effect {
     Read(Value),
     Write(Value),
-    /// A compare-and-set that did.
+    /// A successful compare-and-set.
     Swap(Value, Value),
     /// A compare-and-set that found another value.
     Miss(Value),
     /// A compare-and-set of unknown outcome.
     Try(Value, Value),
-    /// An answer that was not to this question.
+    /// A result of the wrong kind for the operation.
     Misfit,
 }
 
@@ -97,7 +96,7 @@ struct Watched {
     initial: Value,
     effects: Vec<Effect>,
     classes: Vec<Option<usize>>,
-    /// Whether some call is answered that a value is *not* there.
+    /// Whether any compare-and-set failed, and so observed that a value was *not* present.
     any_miss: bool,
 }
 
@@ -125,8 +124,8 @@ impl Watched {
         };
         let effects: Vec<_> = calls.iter().map(effect).collect();
         let any_miss = effects.iter().any(|effect| matches!(effect, Effect::Miss(_)));
-        // Open reads change nothing, and so does what swaps a value for itself. To write what is
-        // unwatched serves those only who want a value gone.
+        // Open reads and swaps of a value for itself change nothing. Writing an unwatched value can
+        // only help a failed compare-and-set.
         let is_useless = |call: &Asked<'_, Input<V>, Output<V>>, effect: Effect| {
             call.output.is_none()
                 && match effect {
@@ -166,9 +165,9 @@ impl Abstraction for Watched {
         self.classes[call]
     }
 
-    /// What changes nothing in any state is best taken as soon as it fits. A write of an unwatched
-    /// value is free while the register holds one anyway: later it could only destroy a value,
-    /// which helps none but a miss.
+    /// Read-only calls are best linearized as soon as they are legal. Writing an unwatched value is
+    /// free while the register already holds one: later it could only overwrite a value, which
+    /// helps only a failed compare-and-set.
     fn is_eager(&self, state: &Value, call: usize) -> bool {
         match self.effects[call] {
             Effect::Read(_) | Effect::Miss(_) => true,

@@ -1,11 +1,10 @@
-//! A set that grows: add one element, read all. It owns what such a set answers, and the order in
-//! which its reads must have taken place.
+//! A grow-only set with two operations: add one element, and read all elements.
 
 use std::collections::BTreeSet;
 
 use super::{Abstraction, Asked, Model, Numbering};
 
-/// Holds elements, none at first.
+/// A grow-only set, initially empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Set<E>(core::marker::PhantomData<fn(E)>);
 
@@ -15,21 +14,21 @@ impl<E> Default for Set<E> {
     }
 }
 
-/// What is asked of a set.
+/// A set operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input<E> {
-    /// Hold this element too.
+    /// Add this element.
     Add(E),
-    /// Which elements does it hold?
+    /// Read all elements.
     Read,
 }
 
-/// What a set answers.
+/// The result of a set operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output<E> {
-    /// To an addition: done.
+    /// An add succeeded.
     Added,
-    /// To a read: it holds these, in any order. A set that shows an element twice is none.
+    /// A read returned these elements, in any order. A result with duplicates is illegal.
     Elements(Vec<E>),
 }
 
@@ -72,7 +71,7 @@ impl<E: Clone + Ord + core::hash::Hash> Model for Set<E> {
     }
 }
 
-/// Elements by number, a bit for each.
+/// A bit set of interned elements.
 type Bits = Box<[u64]>;
 
 fn has(bits: &Bits, element: usize) -> bool {
@@ -81,26 +80,26 @@ fn has(bits: &Bits, element: usize) -> bool {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Effect {
-    /// Of an element that some read shows.
+    /// Adds an element that some read returns.
     Add(usize),
     AddUnread,
-    /// Of this result.
+    /// A read with this interned result.
     Read(usize),
     OpenRead,
-    /// An answer that was not to this question, or that no set gives.
+    /// A result of the wrong kind for the operation, or one with duplicates.
     Misfit,
 }
 
-/// The reads of a set that only grows take place from small to large. So at any time one result is
-/// due: what it lacks must not come yet, and what it shows may come at once, for all later reads
-/// show it too. Nothing is left to choose. (If they do not form a chain there is no order at all,
-/// and none is found.)
+/// Reads of a grow-only set must be linearized from smallest to largest, so exactly one result is
+/// due next. Elements missing from it cannot be added yet. Elements in it can be added immediately,
+/// because all later reads contain them too. The search therefore never branches. If the results do
+/// not form a chain, there is no linearization, and none is found.
 #[derive(Debug)]
 struct Chain {
     effects: Vec<Effect>,
     classes: Vec<Option<usize>>,
     results: Vec<Bits>,
-    /// The results of all reads, one for each read, from small to large.
+    /// The result of each read, from smallest to largest.
     due: Vec<usize>,
     words: usize,
 }
@@ -108,7 +107,7 @@ struct Chain {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct State {
     elements: Bits,
-    /// How many reads have taken place.
+    /// The number of reads linearized so far.
     reads: usize,
 }
 

@@ -1,29 +1,28 @@
-//! A text: write it, append to it, read all of it. It owns what such an object answers, and which
-//! beginnings of texts matter to the calls of a history.
+//! A string with three operations: write, append and read.
 
 use super::{Abstraction, Asked, Model, Numbering};
 
-/// Holds a text, empty at first.
+/// A string, initially empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Text;
 
-/// What is asked of a text.
+/// A string operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// Set the text to this.
+    /// Replace the string.
     Write(String),
-    /// Hold this too, at the end.
+    /// Append to the string.
     Append(String),
-    /// What does it hold?
+    /// Read the string.
     Read,
 }
 
-/// What a text answers.
+/// The result of a string operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// To a write or an append: done.
+    /// A write or an append succeeded.
     Written,
-    /// To a read: it holds this.
+    /// A read returned this string.
     Text(String),
 }
 
@@ -55,29 +54,29 @@ impl Model for Text {
 enum Effect<'a> {
     Write(State),
     Append(&'a [u8]),
-    /// Of the text of this number.
+    /// A read that returned the text at this index.
     Read(usize),
     OpenRead,
-    /// An answer that was not to this question.
+    /// A result of the wrong kind for the operation.
     Misfit,
 }
 
-/// Only what some read's text begins with can still become that text. All else is one state,
-/// *astray*: it is never read, and only a write leads out of it. As no answer says what a text is
-/// *not*, any other state can do what it can.
+/// Only a prefix of some read result can grow into that result. All other strings collapse into one
+/// dead state, which is never read and which only a write can leave. No result depends on a
+/// mismatch, so every other state dominates the dead one.
 #[derive(Debug)]
 struct Beginnings<'a> {
     effects: Vec<Effect<'a>>,
     classes: Vec<Option<usize>>,
-    /// What is read, in order, each once.
+    /// The distinct read results, sorted.
     texts: Vec<&'a [u8]>,
-    /// Whether calls are open, by number.
+    /// Whether each call is open.
     open: Vec<bool>,
     any_write: bool,
 }
 
-/// The texts `from..to` begin with what the object holds, which is so many bytes long; none does,
-/// if there are none.
+/// The current string is `bytes` long and is a prefix of the texts `from..to`. An empty range is
+/// the dead state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct State {
     from: usize,
@@ -102,7 +101,7 @@ impl<'a> Beginnings<'a> {
             }
             (Input::Append(text), None | Some(Output::Written)) => Effect::Append(text.as_bytes()),
             (Input::Read, Some(Output::Text(text))) => Effect::Read(
-                texts.binary_search(&text.as_bytes()).expect("all that is read is among the texts"),
+                texts.binary_search(&text.as_bytes()).expect("every read result is in texts"),
             ),
             (Input::Read, None) => Effect::OpenRead,
             _ => Effect::Misfit,
@@ -130,7 +129,7 @@ fn empty(texts: &[&[u8]]) -> State {
     State { from: 0, to: texts.len(), bytes: 0 }
 }
 
-/// What begins the same is together in the order of texts: two binary searches narrow it.
+/// Texts with a common prefix are adjacent when sorted, so two binary searches narrow the range.
 fn append(texts: &[&[u8]], state: State, text: &[u8]) -> State {
     let candidates = &texts[state.from..state.to];
     let from = candidates.partition_point(|candidate| &candidate[state.bytes..] < text);
@@ -154,7 +153,7 @@ impl Abstraction for Beginnings<'_> {
         let after = match self.effects[call] {
             Effect::Write(after) => after,
             Effect::Append(text) => append(&self.texts, *state, text),
-            // A text stands before all that begin with it.
+            // A text sorts before all of its extensions.
             Effect::Read(text) => {
                 let fits =
                     *state != ASTRAY && state.from == text && state.bytes == self.texts[text].len();
@@ -169,8 +168,8 @@ impl Abstraction for Beginnings<'_> {
         self.classes[call]
     }
 
-    /// Reads change nothing. Whoever is astray may as well write what nobody reads, and append, if
-    /// no write ever leads back.
+    /// Reads change nothing. In the dead state, writing a string that is never read is free, and so
+    /// is appending if the history has no write to leave that state.
     fn is_eager(&self, state: &State, call: usize) -> bool {
         match self.effects[call] {
             Effect::Read(_) => true,

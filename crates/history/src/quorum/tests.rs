@@ -28,7 +28,7 @@ fn absence_after_an_acknowledged_put_is_a_loss() {
     script.read(0, 5, &[]);
     let put = script.put(10, 20);
     script.read(15, 25, &[]);
-    assert_eq!(verdict(&script), [], "before it, and concurrently with it, nothing may be there");
+    assert_eq!(verdict(&script), [], "the key may be absent before and during the put");
     script.read(21, 25, &[]);
     assert_eq!(verdict(&script), lost(&script, put));
 }
@@ -221,8 +221,8 @@ fn a_finding_prints_the_operations_that_show_it() {
     );
 }
 
-/// N replicas, each with the number of the last write that it took; a write goes to W of them and a
-/// read asks R.
+/// Each of N replicas stores the ID of its last write. A write goes to W of them, and a read
+/// queries R.
 #[test]
 fn quorums_that_overlap_read_nothing_stale_and_others_do() {
     use crate::contradiction::script::Random;

@@ -1,4 +1,4 @@
-//! Values that come back and values that may, and the rule written out beside the checker.
+//! Explicit cases of legal and illegal reappearing values, and a comparison with a naive oracle.
 
 use super::*;
 use crate::contradiction::script::{PUT, Random, Script, WRITTEN};
@@ -11,7 +11,8 @@ fn found(script: &Script, keeps: Keeps) -> Vec<[OpId; 2]> {
         .collect()
 }
 
-/// A write, seen; a later one, seen; and the first again: at the moments from which the reads go.
+/// Builds a history that reads a write, then a later write during `between`, then the first write
+/// during `again`.
 fn comes_back(between: (u64, u64), again: (u64, u64)) -> (Script, OpId, OpId) {
     let mut script = Script::default();
     let v = script.put(0, 10);
@@ -29,7 +30,7 @@ fn a_value_that_comes_back_after_another_was_read_has_taken_effect_twice() {
     assert_eq!(
         found(&script, Keeps::Siblings),
         [] as [[OpId; 2]; 0],
-        "the second write knew nothing of the first"
+        "the second write did not carry the first one's context"
     );
     let text = repetitions(&script.0, Keeps::One, |_| true)[0].to_string();
     assert!(text.contains("came back") && text.lines().count() == 5, "{text}");
@@ -65,7 +66,7 @@ fn of_several_reads_the_best_ones_are_taken_and_each_write_is_told_once() {
     let (again, _) = (script.read(61, 70, &[v]), script.read(80, 85, &[v]));
     assert_eq!(found(&script, Keeps::One), [[v, again]]);
     let none = repetitions(&script.0, Keeps::One, |read| read.id != again);
-    assert_eq!(none.len(), 1, "the read after it shows it as well");
+    assert_eq!(none.len(), 1, "the next read exposes it too");
 }
 
 #[test]
@@ -75,7 +76,7 @@ fn where_siblings_are_kept_what_a_context_replaced_must_not_come_back() {
         let v = script.put(0, 10);
         let read = script.read(20, 30, &[v]);
         let context = replaces.then_some(read);
-        // Nobody knows whether it was carried out, until it is seen.
+        // The write is indeterminate until a read observes it.
         let w = script.add((1, 7), PUT, context, (40, 50), Outcome::Indeterminate);
         let siblings = [w, v];
         script.read(60, 70, &siblings[..if replaces { 1 } else { 2 }]);
@@ -85,7 +86,7 @@ fn where_siblings_are_kept_what_a_context_replaced_must_not_come_back() {
     }
 }
 
-/// The rule, word for word.
+/// A naive implementation of the rule.
 fn plainly(script: &Script, keeps: Keeps) -> Vec<OpId> {
     let operations = script.0.operations();
     let reads = || operations.iter().filter(|read| read.action == Action::Get);

@@ -1,6 +1,5 @@
-//! Writes that are asked for again by their name: a client does not know what became of one, for
-//! its answer was lost, late or says so. For the history it is one operation, from the first
-//! request to the last answer.
+//! Retries of indeterminate writes by write ID, after a response was lost, late or indeterminate.
+//! The history records one operation, from the first attempt to the last response.
 
 use core::time::Duration;
 
@@ -11,21 +10,21 @@ use super::{Clients, One, Question, Waiting};
 use crate::environment::Environment;
 use crate::environment::event::HostIndex;
 
-/// A write that has a name.
+/// The retry state of a write.
 #[derive(Clone, Copy)]
 pub(super) struct Named {
-    /// When it was asked for first.
+    /// Time of the first attempt.
     since: Duration,
-    /// How often it may be asked for again.
+    /// Remaining retries.
     left: u8,
-    /// Which process was asked for it first, and may have begun it.
+    /// The process that received the first attempt, and may have started it.
     first_asked: Option<ActorId>,
-    /// An earlier request may have taken effect, whatever the last one came to.
+    /// Whether an earlier attempt may have taken effect, regardless of the last one's outcome.
     in_doubt: bool,
 }
 
 impl Clients {
-    /// The name of a client's next write. Those who ask only once give none.
+    /// Generates the write ID of a client's next write. One-shot clients use none.
     pub(super) fn attempt(&mut self, session: usize) -> Option<Attempt> {
         let is_named = self.retries.is_some() && !self.copies && self.sessions[session].works;
         is_named.then(|| Attempt {
@@ -35,7 +34,7 @@ impl Clients {
         })
     }
 
-    /// What is kept of a request that has such a name.
+    /// Creates the retry state for an operation, if it can be retried.
     pub(super) fn named(
         &self,
         operation: &Operation,
@@ -57,8 +56,8 @@ impl Clients {
         })
     }
 
-    /// Asks again for a write that may have taken effect, through any node, unless it has no name
-    /// or was asked for often enough: then what is waited for is given back.
+    /// Retries an indeterminate write through a random node. Returns `waiting` unchanged if the
+    /// write cannot be retried or has no retries left.
     pub(super) fn ask_again(
         &mut self,
         session: usize,
@@ -90,7 +89,7 @@ impl Clients {
         None
     }
 
-    /// All who wait for an answer to a write lose patience at the same moment.
+    /// Starts a retry storm: every client with a write in flight retries it immediately.
     pub(crate) fn ask_at_once(&mut self, env: &mut Environment) {
         if !self.retries.is_some_and(|retries| retries.storms) {
             return;
@@ -105,7 +104,7 @@ impl Clients {
 }
 
 impl One {
-    /// What the client knows of it: that its last request did nothing says nothing of those before.
+    /// The outcome across all attempts: a rejection of the last says nothing about earlier ones.
     pub(super) fn known(&self, outcome: Outcome) -> Outcome {
         match outcome {
             Outcome::Rejected if self.is_in_doubt() => Outcome::Indeterminate,
@@ -113,7 +112,7 @@ impl One {
         }
     }
 
-    /// Asks another node for an operation that has certainly not begun so far.
+    /// Redirects a rejected operation to another node.
     pub(super) fn elsewhere(self, host: HostIndex, env: &Environment) -> Self {
         let first_asked = env.process(host);
         let named = self
@@ -127,7 +126,7 @@ impl One {
     }
 }
 
-/// Marks a request that is not the first.
+/// Marks a request as a retry.
 fn tried_before(
     mut operation: Operation,
     since: Duration,

@@ -1,4 +1,4 @@
-//! What a client concludes from an answer, and nothing more than that.
+//! Converts responses into history outcomes.
 
 use kvorum_history::{OpId, Outcome, Version};
 use kvorum_node::{ActorId, Failure, FailureKind, Mode, Record, Replicas, Response};
@@ -6,7 +6,7 @@ use kvorum_node::{ActorId, Failure, FailureKind, Mode, Record, Replicas, Respons
 use crate::workload::operation_of;
 use kvorum_vclock::{Dot, Timestamp};
 
-/// What a read found, and as which version where there is one.
+/// The outcome of a read that returned `record`, and its version in a last-writer-wins keyspace.
 pub(super) fn outcome_of(
     record: Option<&Record>,
     as_of_ms: u64,
@@ -19,7 +19,7 @@ pub(super) fn outcome_of(
     (outcome, (mode == Mode::Lww).then(|| version_of(record.dot())))
 }
 
-/// `wanted` is what the level asks for.
+/// `wanted` is the number of replicas that the consistency level requires.
 pub(super) fn outcome_of_read(
     response: &Response,
     wanted: u8,
@@ -31,7 +31,7 @@ pub(super) fn outcome_of_read(
             outcome_of(record.as_ref(), *as_of_ms, mode)
         }
         Response::Failed(_) => (Outcome::Failed, None),
-        other => panic!("a get is answered with a value, not {other:?}"),
+        other => panic!("unexpected response to a get: {other:?}"),
     }
 }
 
@@ -50,16 +50,16 @@ pub(super) fn outcome_of_write(response: &Response, wanted: u8) -> Outcome {
                 Outcome::Indeterminate
             }
         },
-        other => panic!("a write is answered as written, not {other:?}"),
+        other => panic!("unexpected response to a write: {other:?}"),
     }
 }
 
-/// Versions are ordered as records are: by timestamp, then by actor.
+/// Orders versions like records: by timestamp, then by actor.
 fn version_of(dot: Dot<ActorId>) -> Version {
     Version(u128::from(dot.time.to_bits()) << 64 | u128::from(dot.actor.0))
 }
 
-/// Whether a replica that holds this record knows of a version: holds it, or what replaced it.
+/// Whether `record` contains or supersedes `version`.
 pub(crate) fn knows(record: &Record, version: Version) -> bool {
     let (time, actor) = (Timestamp::from_bits((version.0 >> 64) as u64), ActorId(version.0 as u64));
     if record.is_causal() {
@@ -72,12 +72,11 @@ pub(crate) fn knows(record: &Record, version: Version) -> bool {
 pub(super) fn check_replicas(replicas: Replicas, wanted: u8) {
     assert!(
         replicas.wanted >= wanted && replicas.answered >= replicas.wanted,
-        "an operation succeeds when the {wanted} replicas that were asked for answered, not with \
-         {replicas:?}"
+        "an operation that requires {wanted} replicas succeeded with {replicas:?}"
     );
 }
 
-/// The answer of a host that has no process.
+/// The result of connecting to a host without a running process.
 pub(super) fn refused() -> Response {
     Response::Failed(Failure::new(FailureKind::Rejected, "the connection was refused"))
 }

@@ -1,5 +1,4 @@
-//! How clients scan: one page from somewhere, a whole set, a whole partition; and what a page tells
-//! of.
+//! Client scans of one page, a set or a partition, and the reads that a page adds to the history.
 
 use core::time::Duration;
 
@@ -19,7 +18,7 @@ use crate::verdict::watch::moment;
 use crate::workload::{KeyIndex, set_prefix};
 
 impl Clients {
-    /// One page, from somewhere.
+    /// Scans one page, from the start of a partition or after `key`.
     pub(super) fn scan(
         &mut self,
         session: usize,
@@ -43,7 +42,7 @@ impl Clients {
         self.ask_scan(session, host, scan, false, timeout, env);
     }
 
-    /// All elements of a set, page by page.
+    /// Scans all elements of a set, page by page.
     pub(super) fn list(
         &mut self,
         session: usize,
@@ -78,8 +77,8 @@ impl Clients {
         self.send(session, host, asked, Operation::Scan(scan), timeout, env);
     }
 
-    /// Somebody who asks only this: scans a partition to its end in all replicas, through a node.
-    /// Gives who it is, for [`Clients::has_scanned`].
+    /// Scans a whole partition through `host` with a one-shot client. Returns the session, for
+    /// [`Clients::has_scanned`].
     pub(crate) fn scan_once(
         &mut self,
         host: HostIndex,
@@ -102,7 +101,7 @@ impl Clients {
         session
     }
 
-    /// Whether somebody's last scan succeeded, if it has ended.
+    /// Whether a session's last scan succeeded, or `None` if it has not ended.
     pub(crate) fn has_scanned(&self, session: usize) -> Option<bool> {
         self.sessions[session].scanned
     }
@@ -112,8 +111,8 @@ impl Clients {
         self.sessions[session].scanned = Some(succeeded);
     }
 
-    /// A page tells of every key it covers, of those it leaves out too. Gives where the next one
-    /// begins.
+    /// Records a page as a read of every key in its range, including absent keys. Returns the
+    /// cursor of the next page.
     pub(super) fn scanned(
         &mut self,
         session: usize,
@@ -127,11 +126,11 @@ impl Clients {
             Response::Page { partition, rows, as_of_ms, next, replicas } => {
                 assert_eq!(
                     *partition, scan.partition,
-                    "a page is of the partition that was asked for"
+                    "a page must come from the requested partition"
                 );
                 let advances = next.as_ref().is_none_or(|next| scan.after.as_ref() < Some(next));
-                assert!(advances, "a page goes on behind the one before, not at {next:?}");
-                let level = scan.level.expect("clients name their levels");
+                assert!(advances, "the scan cursor must advance, but is {next:?}");
+                let level = scan.level.expect("clients always set a consistency level");
                 check_replicas(*replicas, Levels::count(level, &self.replicas) as u8);
                 (rows, next.clone(), *as_of_ms)
             }
@@ -139,7 +138,7 @@ impl Clients {
                 self.scan_ended(session, false, env);
                 return None;
             }
-            other => panic!("a scan is answered with a page, not {other:?}"),
+            other => panic!("unexpected response to a scan: {other:?}"),
         };
         for key in 0..self.keys.names().len() {
             let name = self.keys.name(key);
@@ -147,7 +146,7 @@ impl Clients {
                 && covers(scan, next.as_ref(), name.as_bytes());
             let row = |(row, _): &&(Bytes, Record)| row == name.as_bytes();
             let found = rows.iter().find(row).map(|(_, record)| record);
-            assert!(covered || found.is_none(), "a page holds only what was asked for");
+            assert!(covered || found.is_none(), "a page must contain only keys in its range");
             if covered {
                 let id = self.begin(session, host, key, Action::Get, None, invoked);
                 self.scanned.insert(id);
@@ -169,7 +168,7 @@ impl Clients {
     }
 }
 
-/// Whether a page that ends where `next` goes on tells of a key.
+/// Whether `key` is in the range of a page whose cursor is `next`.
 fn covers(scan: &Scan, next: Option<&Bytes>, key: &[u8]) -> bool {
     let after = scan.after.as_ref().is_none_or(|after| key > after);
     key.starts_with(&scan.prefix) && after && next.is_none_or(|next| key <= next)

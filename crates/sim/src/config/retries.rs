@@ -1,11 +1,10 @@
-//! How clients ask again for writes of which they do not know what became, by the name that each
-//! write has. Asking is done by `client`.
+//! Settings for retrying indeterminate writes by write ID. `client` performs the retries.
 
-/// How often, and when.
+/// The clients' retry policy for indeterminate writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retries {
-    /// How often a client asks again at most.
+    /// Maximum number of retries per write.
     pub most: u8,
-    /// Whether, when a cut heals, all clients that wait for an answer to a write ask again at once.
+    /// Whether all clients with a write in flight retry it as soon as a network partition heals.
     pub storms: bool,
 }

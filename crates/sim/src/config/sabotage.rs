@@ -1,85 +1,81 @@
-//! What the simulated shell does wrong on purpose, one thing at a time, to show that the checkers
-//! notice. Nothing of it can reach a real node: the state machines are as they are, only what they
-//! are told is a lie.
+//! Sabotages: bugs injected one at a time, to prove that the checkers detect them. They live in the
+//! simulated I/O layer, which falsifies the inputs of unmodified state machines, so they cannot
+//! affect a real node.
 
 use clap::ValueEnum;
 
-/// One thing that the simulated shell does wrong, or lies about.
+/// A bug injected into the simulated I/O layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Sabotage {
-    /// The log is reported durable, and read, before it is: it is synced only now and then, and a
-    /// loss of power takes the rest.
+    /// WAL appends are reported durable, and become readable, before they are synced. A power loss
+    /// discards them.
     DurableTooEarly,
-    /// A process that starts again keeps the actor of the one before, so that one actor is more
-    /// than one tenure.
+    /// A restarted process reuses its predecessor's actor ID, so one actor spans several
+    /// incarnations.
     SameActor,
-    /// A replica that is to merge another coordinator's write is told that it holds nothing, and so
-    /// overwrites.
+    /// A replica sees no stored record when merging another coordinator's write, and overwrites it.
     Overwrite,
-    /// A node is handed writes as if their client had asked for one replica.
+    /// Writes are downgraded to consistency level `one`.
     AckAfterOne,
-    /// Each answer to a write comes twice, once as if another node had sent it, so that telling
-    /// repetitions by their sender does not help.
+    /// Each write acknowledgement is delivered twice, once under another node's ID to defeat
+    /// deduplication.
     CountTwice,
-    /// The network repeats requests that one node forwards to another, so some are coordinated
-    /// twice. Real streams never do; should they, an old value comes back under a new dot.
+    /// The network duplicates forwarded requests, which real streams never do. A request is then
+    /// coordinated twice, and an old value returns under a new dot.
     RepeatForwards,
-    /// A node that starts again finds its data gone, more often than the quorums can spare, and
-    /// does not know.
+    /// Every restart wipes the node's data, undetected and more often than the quorums tolerate.
     WipedAtRestart,
-    /// A node whose log failed is told that all is durable.
+    /// WAL failures are hidden, and the failed writes are reported durable.
     FailureHidden,
-    /// Of ten records that are said to be durable, the store forgets one.
+    /// The store drops every tenth record, but reports it durable.
     ForgottenRecords,
-    /// The disk says that it has synced what was appended to a log, and has not.
+    /// The disk acknowledges WAL syncs without performing them.
     UnsyncedLog,
-    /// A node that may have lost acknowledged writes answers reads all the same.
+    /// A node that is recovering from data loss still serves reads.
     DoubtIgnored,
-    /// Nodes are told that their peers' clocks show what their own does, so that none finds out
-    /// that its own is wrong.
+    /// Peers' clock readings are replaced with the receiver's own, so no node detects that its
+    /// clock is wrong.
     ClockUnchecked,
-    /// Nodes are not told that others may lack something.
+    /// Nodes do not learn that their peers are recovering from data loss.
     DoubtHidden,
-    /// Votes are said to be saved before they are.
+    /// Consensus votes are reported saved before they are.
     VotesUnsaved,
-    /// A node that starts again has forgotten what it voted for, and votes all the same.
+    /// A restarted node forgets its consensus votes, and keeps voting.
     VotesForgotten,
-    /// The store keeps no hints, and says that it does.
+    /// The store drops hints, but reports them durable.
     HintsForgotten,
-    /// Nodes that compare their replicas are told that others hold the same.
+    /// Anti-entropy comparisons always report that the replicas are in sync.
     ComparisonFaked,
-    /// What a strict read sends to replicas that are behind does not arrive, and the read is told
-    /// that it did.
+    /// Read repair writes are dropped, but acknowledged to the coordinator.
     RepairSkipped,
-    /// A node that begins to fetch what it may lack says that everything is there.
+    /// A resync is reported complete as soon as it starts.
     PullSkipped,
-    /// Nodes are handed requests of clients that insist on replicas as if they did not.
+    /// Strict requests are downgraded to sloppy quorums.
     StrictIgnored,
-    /// Nodes are not told the names of writes, so that a write that is asked for again is one more.
+    /// Write IDs are stripped, so each retry becomes a new write.
     AttemptsForgotten,
-    /// Nodes are told of every retry that their process was asked first, so that each may begin the
-    /// write.
+    /// Every retry claims that the receiving process got the first attempt, so each node may start
+    /// the write again.
     RetriesBegun,
-    /// Nodes are not told of the narrow limits that they are held to.
+    /// Nodes use the default limits instead of the tight ones that are checked.
     Unlimited,
-    /// Nodes are not told that a partition gets a new holder, but for that one.
+    /// A pending replica is hidden from all nodes but itself.
     NewcomersHidden,
-    /// Whoever gets a message counts the time that it is waited for from then, however long it was
-    /// on its way.
+    /// Timeouts restart when a message arrives, ignoring its time in transit.
     DeadlinesStretched,
-    /// A replica is told that whoever asks it goes by the row that it knows itself.
+    /// Replicas treat every request as if it used their own version of the replica set.
     RowsIgnored,
-    /// A read asks a majority of the replicas that have lost nothing, instead of one of all.
+    /// Reads use a majority of the intact replicas instead of a majority of all replicas.
     SurvivorsCounted,
-    /// Who fetches what it may lack gets nothing from the first three nodes.
+    /// Resyncs receive no data from the first three nodes.
     SourcesSkipped,
-    /// What is erased of a partition that has gone is erased once more, behind what is stored when
-    /// the partition is back.
+    /// The cleanup of a partition that moved away is repeated after it moves back, erasing new
+    /// data.
     RemovalLate,
 }
 
 impl Sabotage {
-    /// Its name on the command line.
+    /// The name on the command line.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }

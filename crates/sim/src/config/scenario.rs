@@ -1,4 +1,4 @@
-//! Runs in which something particular happens besides what a seed draws.
+//! Scripted scenarios, which add specific events to a randomly generated run.
 
 use core::time::Duration;
 
@@ -12,72 +12,72 @@ use crate::environment::network::{Cut, HostSet, Weather};
 use crate::faults::{Fault, FaultRates, LosableDisks};
 use crate::workload::Mix;
 
-/// The bound of a clock's offset from its peers' median is half of what replicas allow.
+/// The maximum offset of a clock from its peers' median: half of the drift that replicas accept.
 const BOUND_MS: i64 = MAX_DRIFT.as_millis() as i64 / 2;
-/// A second after the faults begin.
+/// The time unit of scenario scripts.
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A run in which one particular thing happens.
+/// A scripted scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Scenario {
-    /// The clocks of two nodes are off all the time, either way, by almost as much as they may be.
+    /// Two nodes' clocks are permanently skewed in opposite directions, almost to the allowed
+    /// bound.
     ClocksAtTheBound,
-    /// The clock of one node leaps far beyond the bound, a second after the faults begin, and is
-    /// mended when they end.
+    /// One node's clock jumps far beyond the bound a second into the fault phase, and is corrected
+    /// when that ends.
     ClockBeyondTheBound,
-    /// One node of three, or two of five, dies a second after writing has begun, and starts again
-    /// when that has ended. Nobody reads, so that only hints bring it what it missed.
+    /// One of three nodes, or two of five, crash a second into the workload and restart after it.
+    /// There are no reads, so only hints can deliver the missed writes.
     HintedHandoff,
-    /// As in `HintedHandoff`, and a node that keeps hints dies while it delivers them.
+    /// Like `HintedHandoff`, but a node crashes while delivering its hints.
     InterruptedHandoff,
-    /// No hints are kept, and nobody reads: whatever goes wrong, only comparing replicas brings
-    /// them what they missed.
+    /// Hints are disabled and there are no reads, so only anti-entropy can deliver missed writes.
     Repair,
-    /// Three nodes of five are cut off from the other two for ten seconds, with clients on either
-    /// side.
+    /// A network partition splits five nodes three to two for ten seconds, with clients on both
+    /// sides.
     Bank,
-    /// A disk is lost, and another one set back to an old copy, so that two nodes are in doubt at a
-    /// time.
+    /// One disk is lost and another is restored from an old backup, so two nodes recover
+    /// concurrently.
     LostDisk,
-    /// A node misses what the two others acknowledge, and its clock is some seconds behind theirs.
-    /// Then one of them hangs, and the other one loses its disk.
+    /// A node whose clock is seconds behind misses writes that the other two replicas acknowledge.
+    /// Then one of those hangs, and the other loses its disk.
     LostWitness,
-    /// Replicas lose their disks and are back at once, while writes that they have answered for
-    /// are still on their way to the others.
+    /// Replicas lose their disks and restart immediately, while writes that they acknowledged are
+    /// still in flight to the other replicas.
     LostVote,
-    /// Three replicas of five take writes that the others miss. Then two of the three lose their
-    /// disks and fill slowly, while the third is still cut off from those others.
+    /// Three of five replicas accept writes that the others miss. Two of the three then lose their
+    /// disks and resync slowly, while the third stays partitioned from the others.
     TwoLostDisks,
-    /// All machines go down at once, with logs that are synced only now and then: what was
-    /// acknowledged last may be lost everywhere. They go on by themselves with what is left.
+    /// All machines lose power at once while the WAL is synced only periodically, so the latest
+    /// acknowledged writes may be lost everywhere. The cluster resumes automatically with the
+    /// remaining data.
     Blackout,
-    /// Operators change keyspaces all the time, through any node, and nodes lose what they know of
-    /// the cluster.
+    /// Operators continuously change keyspaces through random nodes, while nodes lose their cluster
+    /// state.
     Agreement,
-    /// Operators have nodes come and go all the time, through any node.
+    /// Operators continuously add and remove nodes, through random nodes.
     Growth,
-    /// As in `Growth`, while one node after the other learns of no change for some seconds.
+    /// Like `Growth`, but nodes take turns missing all layout changes for several seconds.
     StaleRows,
-    /// Clients ask again for writes of which they do not know what became, by the names of these,
-    /// and requests are often lost.
+    /// Requests are often lost, and clients retry indeterminate writes by write ID.
     RetriedWrites,
-    /// As in `RetriedWrites`, but each attempt is a write of its own, through any node, and all are
-    /// one version.
+    /// Like `RetriedWrites`, but with idempotent copies: each attempt is an independent write
+    /// through any node, and all produce the same version.
     Copies,
 }
 
 impl Scenario {
-    /// The node whose clock leaps, and by how much, in milliseconds: so far that what it should not
-    /// have minted is still out of reach when all keys are written in the end.
+    /// The node whose clock jumps, and the jump in milliseconds. It is so large that a wrongly
+    /// issued version would still win over the final writes of the run.
     pub(crate) const RUNAWAY: (usize, i64) = (1, 100_000);
 
-    /// Its name on the command line.
+    /// The name on the command line.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
     }
 
-    /// How many nodes, the last ones, die and are spared by clients: who coordinates a write when
-    /// it dies keeps no hint.
+    /// The number of nodes, counted from the end, that crash. Clients avoid them, because a
+    /// coordinator that crashes mid-write stores no hint.
     pub(crate) fn victims(self, nodes: usize) -> usize {
         match self {
             Self::HintedHandoff | Self::InterruptedHandoff => nodes / 2,
@@ -85,13 +85,13 @@ impl Scenario {
         }
     }
 
-    /// Whether hints alone must bring every acknowledged write to all of its replicas.
+    /// Whether hints alone must deliver every acknowledged write to all of its replicas.
     pub(crate) fn rests_on_hints(self) -> bool {
         matches!(self, Self::HintedHandoff | Self::InterruptedHandoff | Self::Bank)
     }
 
-    /// What happens: when, and for how long, reckoned from when the faults begin, which goes on for
-    /// `ticks`.
+    /// The scripted faults as (start, duration, fault). Starts are relative to the fault phase,
+    /// which lasts `ticks`.
     pub(crate) fn troubles(
         self,
         config: &SimConfig,
@@ -172,14 +172,14 @@ impl Scenario {
 }
 
 impl SimConfig {
-    /// Plays this scenario.
+    /// Adapts the configuration to a scenario.
     #[must_use]
     pub fn with_scenario(self, scenario: Scenario) -> Self {
         let clocks = Clocks { max_jump_ms: 0, ..self.clocks };
         let alone = Self { faults: FaultRates::NONE, clocks, rough_start: false, ..self.clone() };
         let config = match scenario {
             Scenario::ClocksAtTheBound => {
-                // What a message takes on its way counts as a part of the offset.
+                // Network delay counts towards the measured offset.
                 let most = BOUND_MS - 1_000;
                 let skew = |host| [-most, most].get(host).copied().unwrap_or(0);
                 let clocks = Clocks { max_skew_ms: most.unsigned_abs(), max_jump_ms: 0 };
@@ -191,8 +191,8 @@ impl SimConfig {
                 let FaultRates { cut, storm, pause, mean_gap, .. } = self.faults;
                 let faults = FaultRates { cut, storm, pause, mean_gap, ..FaultRates::NONE };
                 let mut mix = self.mix;
-                // That node takes values for expired long before the others do, and is asked only
-                // once.
+                // That node would expire values long before the others, and its requests must not
+                // be retried elsewhere.
                 (mix.expiring_put, mix.retries) = (0, 0);
                 mix.put = mix.put.max(1);
                 Self { faults, mix, repairs: false, ..alone.with_overlapping_levels() }
@@ -201,7 +201,7 @@ impl SimConfig {
                 let nodes = if self.nodes == 5 { 5 } else { 3 };
                 let (mode, levels) = (self.mode, Levels::QUORUM);
                 let mix = Mix { get: 0, put: 60, scan: 0, ..Mix::ORDINARY };
-                // Whoever deletes in a keyspace of siblings has read.
+                // A delete in a causal keyspace requires a read.
                 let mix = if mode == Mode::Causal { Mix { delete: 0, ..mix } } else { mix };
                 let mut limits = Limits::default();
                 if scenario == Scenario::InterruptedHandoff {
@@ -214,7 +214,7 @@ impl SimConfig {
             Scenario::Repair => {
                 let mode = self.mode;
                 let mix = Mix { get: 0, put: 60, scan: 0, ..self.mix };
-                // Whoever deletes in a keyspace of siblings has read.
+                // A delete in a causal keyspace requires a read.
                 let mix = if mode == Mode::Causal { Mix { delete: 0, ..mix } } else { mix };
                 let (nodes, replication) = (self.nodes.max(2), self.replication.max(2));
                 let config = self.with_consistency(Consistency::Strict);
@@ -225,7 +225,7 @@ impl SimConfig {
             Scenario::Agreement => {
                 let nodes = self.nodes.max(3);
                 let losable_disks = LosableDisks { known: 1, unknown: 0 };
-                // What a vote is about is over within milliseconds, so much must happen.
+                // A consensus round takes milliseconds, so faults must be frequent to hit one.
                 let faults = FaultRates {
                     mean_gap: Duration::from_millis(60),
                     crash: 40,
@@ -236,7 +236,7 @@ impl SimConfig {
                     failed_saves_permille: self.faults.failed_saves_permille,
                     ..FaultRates::NONE
                 };
-                // One disk less costs no data then.
+                // With these levels, losing one disk loses no data.
                 let levels = Levels { read: Level::One, write: Level::All };
                 let config = self.with_replication(3, nodes).with_levels(levels);
                 let config = config.with_consistency(Consistency::Strict).with_mode(Mode::Lww);
@@ -244,7 +244,8 @@ impl SimConfig {
                 let (keys, clients, limits) = (1, 1, Limits::default());
                 let config = Self { clocks, keys, clients, limits, retries: None, ..config };
                 if config.restores_voter() {
-                    // The copy is so old that its node finds out, if the others can be asked.
+                    // The backup is old enough for its node to detect the restore, if peers are
+                    // reachable.
                     let losable_disks = LosableDisks { known: 2, unknown: 1 };
                     let faults = FaultRates { losable_disks, ..FaultRates::NONE };
                     Self { faults, ticks: 10_000, rough_start: false, ..config }
@@ -271,7 +272,7 @@ impl SimConfig {
                     .with_consistency(Consistency::Strict)
                     .with_replication(nodes as u8, nodes);
                 let mut config = config.with_levels(levels);
-                // The copy is so old that its node finds out.
+                // The backup is old enough for its node to detect the restore.
                 config.faults.losable_disks = LosableDisks { known: 2, unknown: 1 };
                 let mix = Mix { get: config.mix.get.max(20), ..config.mix };
                 let (limits, ticks) = (Limits::default(), 10_000);
@@ -281,14 +282,14 @@ impl SimConfig {
                 let (nodes, replication) = (self.nodes.max(2), self.replication.max(2));
                 let config = alone.with_mode(Mode::Lww).with_consistency(Consistency::Strict);
                 let config = config.with_replication(replication, nodes);
-                // What is written in the end must win over what was lost.
+                // The final writes must supersede the lost ones.
                 let clocks = Clocks { max_skew_ms: 0, max_jump_ms: 0 };
                 let (limits, ticks) = (Limits::default(), 6000);
                 Self { clocks, limits, ticks, syncs_late: true, retries: None, ..config }
             }
             Scenario::LostWitness => {
                 let mut config = alone.with_scenario(Scenario::ClocksAtTheBound);
-                // Most voters are there all the time.
+                // Five nodes keep a majority of voters available throughout.
                 config = config.with_replication(3, 5);
                 config.faults.losable_disks = LosableDisks { known: 1, unknown: 0 };
                 let mix = Mix { get: 40, put: 60, scan: 0, ..Mix::ORDINARY };
@@ -319,8 +320,8 @@ impl SimConfig {
                     storms: self.seed.is_multiple_of(3),
                 };
                 let mix = Mix { get: 60, put: 40, ..self.mix };
-                // A record remembers a few dozen names; so many that it forgets some are not
-                // written at once.
+                // A record stores a few dozen write IDs. Limit concurrency so that none is evicted
+                // too early.
                 let (retries, clients, limits) =
                     (Some(retries), self.clients.min(8), Limits::default());
                 let mut config = self.with_overlapping_levels().with_mode(mode);
@@ -330,26 +331,24 @@ impl SimConfig {
             Scenario::Copies => {
                 let config = self.with_mode(Mode::Causal).with_scenario(Scenario::RetriedWrites);
                 let mix = Mix { expiring_put: 0, ..config.mix };
-                // A key remembers a few dozen writers of what was replaced, and each copy has one
-                // of its own.
+                // A key's context holds a few dozen actors, and each copy uses its own.
                 Self { mix, keys: 40, ticks: 3000, ..config }
             }
         };
         Self { scenario: Some(scenario), ..config }
     }
 
-    /// Whether nodes come and go.
+    /// Whether the scenario adds and removes nodes.
     pub(crate) fn grows(&self) -> bool {
         matches!(self.scenario, Some(Scenario::Growth | Scenario::StaleRows))
     }
 
-    /// Whether an old copy of a voter's disk comes back, where nodes agree on something.
+    /// Whether the `Agreement` scenario restores a voter from an old backup.
     fn restores_voter(&self) -> bool {
         self.seed.is_multiple_of(4)
     }
 
-    /// Takes three replicas or five, of which majorities read and write, and one version that
-    /// wins.
+    /// Uses three or five replicas, strict quorum reads and writes, and last-writer-wins.
     fn with_overlapping_levels(self) -> Self {
         let nodes = if self.nodes == 5 { 5 } else { 3 };
         let replication = if self.replication == 5 && nodes == 5 { 5 } else { 3 };

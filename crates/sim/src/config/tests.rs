@@ -83,12 +83,12 @@ fn disks_may_be_lost_only_where_others_keep_what_they_held_and_levels_overlap_by
     assert_eq!(lww(Level::All, Level::All, 5), (4, 4));
     assert_eq!(lww(Level::All, Level::Quorum, 3), (1, 0), "two writes overlap in one replica only");
     assert_eq!(lww(Level::One, Level::Quorum, 3), (1, 1), "reads may be stale");
-    assert_eq!(lww(Level::All, Level::One, 3), (0, 0), "nobody else need have it");
+    assert_eq!(lww(Level::All, Level::One, 3), (0, 0), "no other replica need have the write");
     let causal = of(Mode::Causal);
     assert_eq!(
         causal(Level::Quorum, Level::Quorum, 3),
         (1, 0),
-        "no write has to find out which was the newest"
+        "writes need not discover the newest version"
     );
     assert_eq!(causal(Level::All, Level::Quorum, 3), (1, 1));
     assert_eq!(causal(Level::All, Level::One, 3), (0, 0));
@@ -101,7 +101,7 @@ fn who_spares_no_disk_loses_none() {
         (0..)
             .map(SimConfig::from_seed)
             .find(|config| spares(config.clone()).known > 1)
-            .expect("some do")
+            .expect("some seed tolerates two lost disks")
     };
     assert_eq!(
         spares(drawn().with_mode(Mode::Lww).with_levels(Levels::QUORUM).with_nodes(3)),

@@ -1,6 +1,5 @@
-//! A host's records: the real storage engine on a simulated disk, opened when a process starts and
-//! gone with it. It knows what the disk was made to do wrong, and keeps what the engine reported
-//! although nobody had given it cause.
+//! A host's store: the real storage engine on a simulated disk, open for the lifetime of a process.
+//! It tracks injected disk faults, and records engine errors that no fault explains.
 
 use core::ops::Bound;
 use std::io::ErrorKind;
@@ -19,7 +18,7 @@ use crate::random::{Purpose, Random};
 
 /// The directory of the database.
 const DATABASE: &str = "db";
-/// Of a thousand recoveries so many are cut short by a loss of power, and begin again.
+/// Per-mille share of WAL recoveries that a power loss interrupts.
 const INTERRUPTED_OPENS: u16 = 100;
 
 mod trouble;
@@ -27,13 +26,13 @@ mod trouble;
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Death {
-    /// It alone: the operating system keeps what was written, synced or not.
+    /// Only the process dies. The operating system keeps all written data, synced or not.
     Killed,
-    /// With its machine, which loses any part of what was not synced.
+    /// The machine loses power, and with it an arbitrary part of the unsynced data.
     PowerLost,
 }
 
-/// What an engine did, counted over all lives.
+/// Engine counters, summed over all processes of a host.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Work {
     pub(crate) flushes: u64,
@@ -49,19 +48,19 @@ pub(crate) struct Store {
     random: Random,
     medium: SimDisk,
     pub(crate) clock: ExpiryClock,
-    /// There is one while a process runs.
+    /// Open while a process runs.
     db: Option<Db>,
     is_full: bool,
-    /// Something is going to fail, unless it has.
+    /// Whether an I/O failure has been scheduled.
     fails_soon: bool,
-    /// The engine failed, and what follows from that is no surprise.
+    /// Whether the engine has failed, so that further errors are expected.
     has_failed: bool,
     surprises: Vec<String>,
     work: Work,
 }
 
 impl Store {
-    /// An empty disk, on which nothing is open.
+    /// Creates a closed store on an empty disk.
     pub(crate) fn new(config: &SimConfig, host: HostIndex) -> Self {
         let mut random =
             Random::stream(config.seed.wrapping_add((host as u64) << 48), Purpose::Store);
@@ -83,15 +82,15 @@ impl Store {
         store
     }
 
-    /// Opens the engine, which recovers what it finds.
+    /// Opens the engine and runs its recovery.
     ///
     /// # Errors
-    /// If the disk is full or a call fails, and it may be tried again; or if what it finds is
-    /// damaged.
+    /// If the disk is full or a call fails, which can be retried, or if the data is corrupt.
     pub(crate) fn open(&mut self) -> Result<(), StoreError> {
         assert!(self.db.is_none(), "a process opens its store once");
         self.clock.set(0);
-        // Without the power goes what was not synced, which its node would have to be told.
+        // With periodic syncs, a power loss would discard unsynced writes without the node's
+        // knowledge.
         if self.random.permille(INTERRUPTED_OPENS) && !self.syncs_late {
             self.crash_soon();
             drop(self.start());
@@ -111,10 +110,11 @@ impl Store {
             .open()
     }
 
-    /// Writes batches as one group, as durably as that.
+    /// Writes batches as one group commit.
     ///
     /// # Errors
-    /// Then nobody knows what is on the disk, and nothing more is taken in.
+    /// If the write failed. The disk contents are then unknown, and the engine accepts no more
+    /// writes.
     pub(crate) fn write(
         &mut self,
         batches: Vec<Batch>,
@@ -123,10 +123,10 @@ impl Store {
         write(self.db(), batches, durability).map_err(|error| self.failure(&error))
     }
 
-    /// Does one piece of background work; whether there was any.
+    /// Runs one step of background work. Returns whether there was any.
     ///
     /// # Errors
-    /// As of [`write`](Self::write).
+    /// As for [`write`](Self::write).
     pub(crate) fn work(&mut self) -> Result<bool, StoreError> {
         let worked = self.db().run_one();
         match health(self.db()) {
@@ -161,11 +161,11 @@ impl Store {
         Ok(page)
     }
 
-    /// How many rows it holds in a keyspace.
+    /// Counts the entries in a keyspace.
     pub(crate) fn count_rows(&mut self, keyspace: KeyspaceId, partitions: u32) -> usize {
         let ranges = (0..partitions as u16)
             .map(|partition| KeyRange::of_partition(keyspace, PartitionId(partition), &[], None));
-        // What cannot be read is for others to complain of.
+        // Read errors are reported elsewhere.
         ranges.map(|range| self.scan(&range, u32::MAX).map_or(0, |page| page.rows.len())).sum()
     }
 
@@ -174,8 +174,8 @@ impl Store {
         parsed.map_err(|bad| self.damage(format!("{}: {bad}", key.escape_ascii())))
     }
 
-    /// The process is gone, perhaps in the midst of background work or of writing these batches;
-    /// unless none was running, and only the power goes.
+    /// Ends the process, possibly in the middle of background work or of writing `in_flight`. If no
+    /// process is running, only a power loss has an effect.
     pub(crate) fn die(&mut self, death: Death, in_flight: Vec<Batch>) {
         let db = self.db.take();
         if let Some(db) = &db {
@@ -193,8 +193,8 @@ impl Store {
         }
         match death {
             Death::Killed => {
-                // A database that is dropped closes itself, which a killed one does not: the last
-                // thing it does is a write that does not succeed.
+                // Dropping a database closes it cleanly, which a killed process would not do. Make
+                // that final write fail.
                 self.medium.fail(Operation::Write, 0, ErrorKind::Interrupted);
                 drop(db);
                 self.withdraw();
@@ -207,11 +207,11 @@ impl Store {
     }
 
     fn db(&self) -> &Db {
-        self.db.as_ref().expect("a process that runs has opened its store")
+        self.db.as_ref().expect("a running process has an open store")
     }
 
-    /// What the node is told of a failure. That nothing was made to fail, or to rot, is kept for
-    /// the verdict.
+    /// Converts an engine error for the node. Corruption, and errors without an injected fault, are
+    /// recorded as violations.
     fn failure(&mut self, error: &Error) -> StoreError {
         match error {
             Error::Corruption { .. } => self.damage(error.to_string()),
@@ -230,12 +230,12 @@ impl Store {
         StoreError::Corruption(what)
     }
 
-    /// What the engine reported without cause.
+    /// Engine errors that no injected fault explains.
     pub(crate) fn surprises(&self) -> &[String] {
         &self.surprises
     }
 
-    /// What the engine did.
+    /// Takes the engine counters.
     pub(crate) fn done(&mut self) -> Work {
         if let Some(metrics) = self.db.as_ref().map(Db::metrics) {
             self.count(&metrics);
@@ -243,8 +243,8 @@ impl Store {
         core::mem::take(&mut self.work)
     }
 
-    /// How many calls were made to the disk, and how many bytes written: by these, two runs of an
-    /// engine are compared.
+    /// The numbers of disk calls and bytes written, which fingerprint the engine's behaviour in the
+    /// trace.
     pub(crate) fn calls(&self) -> (u64, u64) {
         (self.medium.calls(), self.medium.bytes_written())
     }
@@ -257,18 +257,18 @@ impl Store {
     }
 }
 
-/// Hands all batches over and has them written.
+/// Submits all batches and commits them.
 fn write(db: &Db, batches: Vec<Batch>, durability: Durability) -> Result<(), Error> {
     let submitted: Result<Vec<Ticket>, Error> =
         batches.into_iter().map(|batch| db.submit(batch, durability)).collect();
     let tickets = submitted?;
     db.run_one();
     let outcome =
-        |ticket: &Ticket| ticket.poll().expect("all that was submitted is written as one group");
+        |ticket: &Ticket| ticket.poll().expect("all submitted batches commit as one group");
     tickets.iter().try_for_each(|ticket| outcome(ticket).map(drop))
 }
 
-/// Whether a database takes writes: to begin something that does nothing is the only way to ask.
+/// Checks that a database accepts writes. The only way to ask is to start an empty ingest.
 fn health(db: &Db) -> Result<(), Error> {
     db.ingest().map(drop)
 }

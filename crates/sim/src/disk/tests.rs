@@ -12,7 +12,7 @@ fn record(time: u64) -> Record {
     Record::lww(Dot { time: Timestamp::from_bits(time), actor: ActorId(1) }, Some(&[7; 400]), None)
 }
 
-/// With two shards, and open.
+/// An open disk with two shards.
 fn disk(seed: u64, sabotage: Option<Sabotage>) -> Disk {
     let config = SimConfig::from_seed(seed);
     let config = SimConfig { shards: 2, syncs_late: false, sabotage, ..config };
@@ -21,7 +21,7 @@ fn disk(seed: u64, sabotage: Option<Sabotage>) -> Disk {
     disk
 }
 
-/// A key is named after shard and sequence.
+/// Appends records whose keys are `SHARD.SEQUENCE`.
 fn append(disk: &mut Disk, shard: usize, seqs: core::ops::RangeInclusive<u64>) {
     for seq in seqs {
         disk.append(shard, LogSeq(seq), key(&format!("{shard}.{seq}")), Some(record(seq)));
@@ -101,7 +101,7 @@ fn without_sync_a_loss_of_power_takes_back_what_was_reported_durable() {
         assert!(holds(&mut disk, "0.2"));
         disk.crash(death, &mut Random::stream(seed, Purpose::Disk));
         disk.store.open().unwrap();
-        assert!(holds(&mut disk, "0.1"), "what the last real sync covered stays");
+        assert!(holds(&mut disk, "0.1"), "synced data must survive");
         !holds(&mut disk, "0.2")
     };
     assert!((0..20).any(|seed| is_lost(seed, Death::PowerLost)));
@@ -160,7 +160,7 @@ fn a_log_that_cannot_be_written_fails_for_good_and_what_it_leaves_shows_later() 
                 append(&mut disk, 0, *seq..=*seq);
                 flush(&mut disk).is_err()
             });
-            // A directory may be synced too seldom to meet its failure.
+            // Directory syncs may be too rare to hit the scheduled failure.
             let Some(last) = failed else { continue };
             assert!(!disk.begin_flush());
             assert_eq!(disk.work(), Ok(false));
@@ -169,7 +169,7 @@ fn a_log_that_cannot_be_written_fails_for_good_and_what_it_leaves_shows_later() 
             disk.store.open().unwrap();
             assert!(
                 (1..last).all(|seq| holds(&mut disk, &format!("0.{seq}"))),
-                "what was durable stays"
+                "durable data must survive"
             );
             held.push(holds(&mut disk, &format!("0.{last}")));
             append(&mut disk, 0, 1..=1);
@@ -222,11 +222,7 @@ fn an_old_copy_lacks_something_until_its_node_is_whole() {
     disk.crash(Death::PowerLost, &mut Random::stream(1, Purpose::Disk));
     disk.restore(7);
     disk.lose();
-    assert_eq!(
-        disk.lack(),
-        Some(Lack::SetBack),
-        "a node without a layout holds nothing that could be lost"
-    );
+    assert_eq!(disk.lack(), Some(Lack::SetBack), "a node without a layout has no data to lose");
     disk.is_whole();
     assert_eq!(disk.lack(), None);
 }

@@ -1,5 +1,5 @@
-//! The wall clocks of hosts: skewed all the time, jumping now and then. Monotonic time is virtual
-//! time itself.
+//! Hosts' wall clocks, with permanent skew and temporary jumps. Monotonic time is the virtual time
+//! itself.
 
 use core::time::Duration;
 
@@ -10,7 +10,7 @@ const UNIX_EPOCH_MS: u64 = 1_700_000_000_000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WallClock {
     skew_ms: i64,
-    /// The jumps that have not been undone, by the number of the trouble; the last one holds.
+    /// Active jumps with their fault IDs. Only the last one applies.
     jumps: Vec<(u32, i64)>,
 }
 
@@ -19,34 +19,34 @@ impl WallClock {
         Self { skew_ms, jumps: Vec::new() }
     }
 
-    /// Steps away from where it should be.
+    /// Applies the jump of fault `id`.
     pub(crate) fn jump(&mut self, id: u32, by_ms: i64) {
         self.jumps.push((id, by_ms));
     }
 
-    /// That jump is undone.
+    /// Undoes the jump of fault `id`.
     pub(crate) fn undo(&mut self, id: u32) {
         self.jumps.retain(|(jump, _)| *jump != id);
     }
 
-    /// All of them are.
+    /// Undoes all jumps.
     pub(crate) fn settle(&mut self) {
         self.jumps.clear();
     }
 
-    /// Milliseconds since the Unix epoch, as this clock has them.
+    /// This clock's reading, in milliseconds since the Unix epoch.
     pub(crate) fn unix_ms(&self, virtual_time: Duration) -> u64 {
         let jumped_ms = self.jumps.last().map_or(0, |(_, by_ms)| *by_ms);
         exact_unix_ms(virtual_time).saturating_add_signed(self.skew_ms + jumped_ms)
     }
 }
 
-/// What an exact wall clock shows then.
+/// The reading of an exact wall clock at `virtual_time`.
 pub(crate) fn exact_unix_ms(virtual_time: Duration) -> u64 {
     UNIX_EPOCH_MS + virtual_time.as_millis() as u64
 }
 
-/// The virtual time at which an exact wall clock shows that.
+/// The virtual time at which an exact wall clock reads `unix_ms`.
 pub(crate) fn virtual_time_of(unix_ms: u64) -> Duration {
     Duration::from_millis(unix_ms.saturating_sub(UNIX_EPOCH_MS))
 }

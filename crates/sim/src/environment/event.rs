@@ -1,5 +1,4 @@
-//! What is going to happen, and when: the queue of a run. Events of the same moment come out in the
-//! order they went in. It carries events and does not look into them.
+//! The event queue of a run. Events with the same time are delivered in insertion order.
 
 use core::time::Duration;
 use std::cmp::Reverse;
@@ -12,59 +11,59 @@ use kvorum_node::{
 
 use crate::faults::Trouble;
 
-/// The number of a computer of the cluster, from 0.
+/// The index of a host in the cluster.
 pub(crate) type HostIndex = usize;
 
-/// Which life a host is in: odd while a process runs there, even while none does. Whatever belongs
-/// to an earlier life is void.
+/// A host's generation: odd while a process runs, even while none does. Events of earlier
+/// generations are discarded.
 pub(crate) type Life = u64;
 
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// A message of a shard arrives.
+    /// A message from a shard arrives.
     Peer {
         way: Way,
         from: PeerShard,
         to: PeerShard,
         row: RowVersion,
-        /// When it was sent, and how long it was waited for from then.
+        /// The send time and timeout.
         sent: Sent,
         message: Message,
     },
-    /// A message of a control part arrives.
+    /// A message from a control plane arrives.
     Control { way: Way, message: ControlMessage },
     /// A host notices that its connection to another broke.
     Broken { at: HostIndex, life: Life, of: HostIndex },
-    /// A client's request arrives, which is waited for as long as it says from when it was sent.
+    /// A client request arrives. Its timeout counts from `at`, when it was sent.
     Request { host: HostIndex, from: ClientRef, at: Duration, request: Request },
-    /// A client is answered.
+    /// A response reaches a client.
     Response { to: ClientRef, response: Response },
-    /// A client's connection breaks: its node died, or its request or answer was lost.
+    /// A client's connection breaks: its node died, or the request or response was lost.
     Disconnected { to: ClientRef },
-    /// A client has waited long enough.
+    /// A client's timeout expires.
     GiveUp { to: ClientRef },
-    /// A client has thought of something to do.
+    /// A client's think time ends.
     Think { session: usize },
-    /// Something inside one process.
+    /// An event inside one process.
     Local { host: HostIndex, life: Life, local: Local },
-    /// An operator wants a keyspace changed.
+    /// An operator issues the next keyspace or layout change.
     Operator,
-    /// A host is the first to know that something was decided.
+    /// A host is the first to learn a consensus decision.
     Decided { host: HostIndex },
-    /// A trouble begins.
+    /// A fault starts.
     Begins(Trouble),
-    /// The trouble ends.
+    /// A fault ends.
     Ends(Trouble),
 }
 
-/// When a message was sent, and how long it is waited for from then.
+/// A message's send time, and its timeout from then.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sent {
     pub(crate) at: Duration,
     pub(crate) timeout: Duration,
 }
 
-/// From where to where a message goes, and between which lives.
+/// A message's source and destination hosts, with their generations.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Way {
     pub(crate) from: (HostIndex, Life),
@@ -73,26 +72,26 @@ pub(crate) struct Way {
 
 #[derive(Debug)]
 pub(crate) enum Local {
-    /// A shard is handed an input.
+    /// An input for a shard.
     Shard { shard: usize, input: Input },
-    /// The control part is handed an input.
+    /// An input for the control plane.
     Control(ControlInput),
-    /// A machine's timer: 0 is the control part, `i + 1` shard `i`.
+    /// A state machine's timer: 0 is the control plane, and `i + 1` is shard `i`.
     Timer { machine: usize, due: Duration },
-    /// The disk finds a record now.
+    /// A deferred point read executes.
     Load { shard: usize, op: Op, key: StoredKey, until: Duration },
-    /// The disk reads a range now.
+    /// A deferred range scan executes.
     Scan { shard: usize, op: Op, range: KeyRange, limit_bytes: u32, until: Duration },
-    /// A group of the log is written and synced.
+    /// A WAL group commit completes.
     LogFlushed,
-    /// The engine finds time for background work.
+    /// The engine runs a step of background work.
     EngineWorks,
-    /// The oldest state file under way is written, synced and renamed.
+    /// The oldest pending state file is written, synced and renamed.
     FileWritten,
 }
 
-/// A heap of moments, and the events themselves in slots of their own: they are large, and a heap
-/// moves what it holds.
+/// A priority queue of events. Events are large, so they stay in slots and the heap moves only
+/// small keys.
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     heap: BinaryHeap<Reverse<Moment>>,
@@ -101,11 +100,11 @@ pub(crate) struct Queue {
     pushed: u64,
 }
 
-/// When, as the how-many-th, and in which slot.
+/// Due time, insertion number and slot.
 type Moment = (Duration, u64, usize);
 
 impl Event {
-    /// The process it happens to, if it is one that can stand still.
+    /// The host whose pause would defer this event, if any.
     pub(crate) fn host(&self) -> Option<HostIndex> {
         match self {
             Self::Peer { way, .. } | Self::Control { way, .. } => Some(way.to.0),
@@ -132,12 +131,12 @@ impl Queue {
         self.pushed += 1;
     }
 
-    /// The next event, if it is due by then.
+    /// Pops the next event if it is due by `limit`.
     pub(crate) fn pop_by(&mut self, limit: Duration) -> Option<(Duration, Event)> {
         let Reverse((at, _, slot)) = *self.heap.peek().filter(|Reverse((at, ..))| *at <= limit)?;
         self.heap.pop();
         self.free.push(slot);
-        Some((at, self.events[slot].take().expect("what is in the heap is in its slot")))
+        Some((at, self.events[slot].take().expect("every heap entry has an event in its slot")))
     }
 }
 
@@ -158,6 +157,6 @@ mod tests {
                 },
             )
             .collect();
-        assert_eq!(order, [1, 0, 2], "and what is due later stays");
+        assert_eq!(order, [1, 0, 2], "later events stay queued");
     }
 }

@@ -1,9 +1,8 @@
-//! The network between hosts: what becomes of each message. It knows cuts, the weather, and which
-//! connections are known to be broken; it does not know what messages say, and delivers nothing
-//! itself.
+//! The network between hosts. It decides the fate of each message from the active partitions, loss
+//! rates and broken connections, without inspecting or delivering it.
 //!
-//! It is meaner than the streams that nodes really use: it loses single messages, repeats and
-//! reorders them, and delivers some to a process that started after they were sent.
+//! It is harsher than the real TCP streams: it drops, duplicates and reorders individual messages,
+//! and delivers some to a process that started after they were sent.
 
 use core::fmt;
 use core::time::Duration;
@@ -13,7 +12,7 @@ use crate::config::MOST_NODES;
 use crate::environment::event::HostIndex;
 use crate::random::Random;
 
-/// Some hosts, as bits.
+/// A bit set of hosts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct HostSet(u128);
 
@@ -32,7 +31,7 @@ impl HostSet {
         Self(1 << host)
     }
 
-    /// So many, from host 0 on.
+    /// The hosts `0..hosts`.
     pub(crate) fn first(hosts: usize) -> Self {
         (0..hosts).fold(Self::EMPTY, Self::with)
     }
@@ -45,44 +44,44 @@ impl HostSet {
         Self(self.0 & !other.0)
     }
 
-    /// Whether the host is one of them.
+    /// Whether the set contains `host`.
     #[must_use]
     pub fn contains(self, host: usize) -> bool {
         host < MOST_NODES && self.0 >> host & 1 == 1
     }
 
-    /// How many there are.
+    /// The number of hosts in the set.
     #[must_use]
     pub fn len(self) -> usize {
         self.0.count_ones() as usize
     }
 
-    /// Whether there are none.
+    /// Whether the set is empty.
     #[must_use]
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 }
 
-/// Messages between two groups of hosts do not arrive.
+/// A network partition between two groups of hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cut {
-    /// Messages from these
+    /// The senders whose messages to `to` are dropped.
     pub from: HostSet,
-    /// to these are lost.
+    /// The receivers that `from` cannot reach.
     pub to: HostSet,
-    /// So are those the other way.
+    /// Whether messages in the opposite direction are dropped too.
     pub both_ways: bool,
-    /// Connections break and cannot be made again, so senders know; otherwise messages vanish in
-    /// silence.
+    /// Whether connections are reset and refused, so that senders notice. Otherwise messages are
+    /// dropped silently.
     pub reset: bool,
 }
 
 impl fmt::Display for Cut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let arrow = if self.both_ways || self.reset { "<->" } else { "->" };
-        let how = if self.reset { "connections break" } else { "in silence" };
-        write!(f, "cut {:?} {arrow} {:?}, {how}", self.from, self.to)
+        let how = if self.reset { "connections reset" } else { "silent drops" };
+        write!(f, "network partition {:?} {arrow} {:?}, {how}", self.from, self.to)
     }
 }
 
@@ -96,25 +95,25 @@ impl Cut {
     }
 }
 
-/// How bad the network is, each in a thousand messages.
+/// Network degradation, as rates per 1,000 messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Weather {
-    /// How many are lost.
+    /// The rate of dropped messages.
     pub drop: u16,
-    /// How many are delivered twice.
+    /// The rate of duplicated messages.
     pub repeat: u16,
-    /// How many come very late: up to one and a half seconds.
+    /// The rate of messages delayed by up to 1.5 seconds.
     pub late: u16,
 }
 
-/// What becomes of a message.
+/// The fate of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// It vanishes, and nobody is told.
+    /// The message is dropped silently.
     Lost,
-    /// There is no connection: the sender knows at once.
+    /// There is no connection, and the sender learns that immediately.
     Unsent,
-    /// It arrives after so long, and perhaps once more.
+    /// The message arrives after a delay, and possibly a second time.
     Arrives { after: Duration, again: Option<Duration> },
 }
 
@@ -122,11 +121,11 @@ pub(crate) struct Network {
     random: Random,
     cuts: BTreeMap<u32, Cut>,
     storms: BTreeMap<u32, Weather>,
-    /// The worst of all storms.
+    /// The maximum rates over all active storms.
     weather: Weather,
-    /// In a thousand.
+    /// Per-mille loss rate of client requests and responses.
     lost_clients: u16,
-    /// Of each host: those whose processes it knows to be gone.
+    /// For each host, the peers that it knows to be down.
     refused: Vec<HostSet>,
 }
 
@@ -142,8 +141,8 @@ impl Network {
         }
     }
 
-    /// Decides about a message. `may_repeat` is not set for what a stream never repeats and no
-    /// receiver could tell.
+    /// Decides a message's fate. `may_repeat` is false for messages that rely on streams never
+    /// duplicating them.
     pub(crate) fn fate(&mut self, from: HostIndex, to: HostIndex, may_repeat: bool) -> Fate {
         let resets = |cut: &Cut| cut.reset && cut.blocks(from, to);
         if self.refused[from].contains(to) || self.cuts.values().any(resets) {
@@ -168,22 +167,22 @@ impl Network {
         }
     }
 
-    /// How long it takes between a client and a node.
+    /// The one-way latency between a client and a node.
     pub(crate) fn client_delay(&mut self) -> Duration {
         self.random.micros(50, 500)
     }
 
-    /// Whether a client's request or answer is lost, and its connection with it.
+    /// Decides whether a client request or response is lost, along with its connection.
     pub(crate) fn loses_client(&mut self) -> bool {
         self.random.permille(self.lost_clients)
     }
 
-    /// Whether a message that was under way when one of its ends died is lost with it.
+    /// Decides whether a message in flight is lost when one of its endpoints dies.
     pub(crate) fn dies_with_its_connection(&mut self) -> bool {
         self.random.permille(600)
     }
 
-    /// After how long the other end of a connection notices that a process died.
+    /// The delay until a peer notices that a connection is broken.
     pub(crate) fn until_noticed(&mut self) -> Duration {
         if self.random.permille(700) {
             self.random.millis(0, 5)
@@ -192,7 +191,7 @@ impl Network {
         }
     }
 
-    /// Begins a cut: the pairs whose connections break.
+    /// Starts a network partition. Returns the host pairs whose connections break.
     pub(crate) fn cut(&mut self, id: u32, cut: Cut) -> Vec<(HostIndex, HostIndex)> {
         self.cuts.insert(id, cut);
         let hosts = self.refused.len();
@@ -223,13 +222,13 @@ impl Network {
         self.weather = self.storms.values().fold(Weather::default(), worst);
     }
 
-    /// A host has noticed that another's process is gone: until that one is back, sending to it
-    /// fails at once.
+    /// Records that `at` noticed the death of `gone`. Sends to it fail immediately until it
+    /// restarts.
     pub(crate) fn refuse(&mut self, at: HostIndex, gone: HostIndex) {
         self.refused[at] = self.refused[at].with(gone);
     }
 
-    /// A process has started on a host; `down` are those without one.
+    /// Records that a process started on `host`. `down` are the hosts without a process.
     pub(crate) fn started(&mut self, host: HostIndex, down: HostSet) {
         for refused in &mut self.refused {
             *refused = refused.without(HostSet::single(host));
@@ -237,7 +236,7 @@ impl Network {
         self.refused[host] = down;
     }
 
-    /// Nothing is wrong any more, except what hosts that are down bring about.
+    /// Ends all network faults. Hosts that are down stay unreachable.
     pub(crate) fn calm(&mut self) {
         self.cuts.clear();
         self.storms.clear();

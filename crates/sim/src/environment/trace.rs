@@ -1,22 +1,22 @@
-//! The trace: everything that is delivered to a machine and everything it wants, as text, folded
-//! into a digest by which two runs are compared. It does not decide what is worth recording.
+//! The trace: every input and effect of the state machines as text, hashed into a digest for
+//! comparing runs. Callers decide which lines to record.
 
 use core::fmt::{self, Write};
 use core::time::Duration;
 
-/// Takes the lines of a trace.
+/// A callback that receives each line of a trace.
 pub type TraceSink = Box<dyn FnMut(&str)>;
 
-/// The digest of a run so far, and who is shown its lines.
+/// The running digest of a trace, and its optional sink.
 pub(crate) struct Trace {
-    /// Whether anybody wants to know.
+    /// Whether lines are recorded.
     on: bool,
     digest: Fnv,
     lines: u64,
     sink: Option<TraceSink>,
 }
 
-/// FNV-1a, eight bytes at a time: it only has to tell runs apart.
+/// FNV-1a over eight bytes at a time. It only needs to distinguish runs.
 struct Fnv(u64);
 
 impl Write for Fnv {
@@ -40,7 +40,7 @@ impl Fnv {
 }
 
 impl Trace {
-    /// A trace that is not `on` records nothing, unless somebody is shown it.
+    /// Creates a trace, which records lines if `on` is set or there is a sink.
     pub(crate) fn new(on: bool, sink: Option<TraceSink>) -> Self {
         Self { on: on || sink.is_some(), digest: Fnv(0xcbf2_9ce4_8422_2325), lines: 0, sink }
     }
@@ -52,9 +52,7 @@ impl Trace {
         }
         self.lines += 1;
         self.digest.fold(now.as_nanos() as u64);
-        self.digest
-            .write_fmt(line)
-            .expect("hashing cannot fail, and nor does a Debug implementation");
+        self.digest.write_fmt(line).expect("neither hashing nor Debug formatting can fail");
         if let Some(sink) = &mut self.sink {
             sink(&format!("{:>12.6} {line}", now.as_secs_f64()));
         }

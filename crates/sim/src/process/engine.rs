@@ -1,5 +1,4 @@
-//! The threads of a process's storage engine: the one that writes its log, and the one that works
-//! in the background.
+//! Simulates the storage engine's threads: the WAL writer and the background worker.
 
 use kvorum_node::{Fitness, Input, StoreError};
 
@@ -9,7 +8,7 @@ use crate::environment::Environment;
 use crate::environment::event::Local;
 
 impl Process {
-    /// The group under way is durable, or never will be.
+    /// Completes the current group commit, successfully or not.
     pub(super) fn log_flushed(&mut self, disk: &mut Disk, env: &mut Environment) {
         self.set_expiry_clock(disk, env);
         match disk.end_flush(env.now) {
@@ -23,7 +22,7 @@ impl Process {
         }
     }
 
-    /// The engine does a piece of background work, and the next one later.
+    /// Runs one step of background work, and schedules the next.
     pub(super) fn engine_works(&mut self, disk: &mut Disk, env: &mut Environment) {
         self.engine_is_due = false;
         self.set_expiry_clock(disk, env);
@@ -47,7 +46,7 @@ impl Process {
         disk.store.clock.set(unix_ms.unwrap_or(0));
     }
 
-    /// The engine takes in no more; all shards are told, for they share its log.
+    /// Reports an engine failure to all shards, which share its WAL.
     fn fail(&mut self, error: &StoreError, disk: &mut Disk, env: &mut Environment) {
         env.stats.failed_logs += 1;
         self.log_failed = true;

@@ -1,5 +1,5 @@
-//! What the machines of a process want, done: this is the place that the real shell fills with
-//! sockets, an engine and threads.
+//! Executes the effects of a process's state machines. The real server does this with sockets, an
+//! engine and threads.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -19,7 +19,7 @@ use crate::environment::Environment;
 use crate::environment::event::{Event, Local};
 
 impl Process {
-    /// `merges`: the effects come of another coordinator's write.
+    /// Executes a shard's effects. `merges` is set if they result from another coordinator's write.
     pub(super) fn perform(
         &mut self,
         shard: usize,
@@ -34,7 +34,7 @@ impl Process {
             self.observer.effect(shard, &effect, disk, &mut env.coverage);
             match effect {
                 Effect::Reply { to, response } => env.reply(to, response),
-                // Hints are delivered on another lane.
+                // Matches only read repair: hints use another peer connection.
                 Effect::Send {
                     to,
                     lane: Lane::Requests,
@@ -64,10 +64,10 @@ impl Process {
                     }
                 }
                 Effect::Append { seq, key, record } => {
-                    // What a node keeps in the place of others it may have minted a while before.
+                    // A hint's version may have been issued earlier.
                     let minted_now = (key.keyspace() != HINTS_KEYSPACE).then_some(env.now);
                     env.watch.versions_of(minted_now, &record);
-                    // Hints repeat what others, or this node, wrote elsewhere.
+                    // Hints duplicate writes that are recorded elsewhere.
                     if key.keyspace() != HINTS_KEYSPACE {
                         env.watch.append(self.actor, &key, &record, || disk.newest(&key));
                     }
@@ -81,7 +81,7 @@ impl Process {
                     None => {
                         inputs.push_back(Input::Loaded { op, result: self.load(&key, disk, env) });
                     }
-                    // The engine looks at some moment between the question and the answer.
+                    // The engine may read at any time between the request and the response.
                     Some(delay) if env.disk_random.permille(500) => {
                         inputs.push_back(Input::Loading { op });
                         let input = Input::Loaded { op, result: self.load(&key, disk, env) };
@@ -142,7 +142,7 @@ impl Process {
         if env.fails_load() { Err(unreadable()) } else { disk.store.scan(range, limit_bytes) }
     }
 
-    /// How long the engine takes to find something; none for what it has in memory.
+    /// The latency of an engine read, or `None` for a read from memory.
     fn disk_delay(&self, env: &mut Environment) -> Option<Duration> {
         match env.disk_random.below(100) {
             0..60 => None,
@@ -186,7 +186,7 @@ impl Process {
                 ControlEffect::SaveIdentity { boot, in_doubt, directory } => {
                     self.save(File::Identity { boot, in_doubt, directory }, disk, env);
                 }
-                // Every node keeps its identity here, whatever else it loses.
+                // Simulated nodes keep their identity, even if they lose all other state.
                 ControlEffect::TakeOver { .. } | ControlEffect::Strayed { .. } => {}
                 ControlEffect::Note(Note::InDoubt { .. }) => env.stats.doubts += 1,
                 ControlEffect::Note(Note::DoubtEnded { how }) => {
@@ -223,7 +223,7 @@ fn unreadable() -> StoreError {
     StoreError::Io("the disk could not read".to_owned())
 }
 
-/// A view that says of none of these nodes that it may lack something.
+/// Returns a copy of the view in which the selected nodes are not marked as recovering.
 fn all_sound(view: &View, which: impl Fn(NodeId) -> bool) -> Arc<View> {
     let mut view = view.clone();
     view.layout = view.layout.map(|layout| {
@@ -239,7 +239,7 @@ fn all_sound(view: &View, which: impl Fn(NodeId) -> bool) -> Arc<View> {
     Arc::new(view)
 }
 
-/// A view in which only newcomers know that they are.
+/// Returns a copy of the view without pending replicas, except for this node's own.
 fn without_newcomers(view: &View) -> Arc<View> {
     let mut view = view.clone();
     let Some(layout) = &view.layout else { return Arc::new(view) };
@@ -269,6 +269,6 @@ fn without_newcomers(view: &View) -> Arc<View> {
     );
     let changed =
         changed.and_then(|it| it.with_rows(rows).with_plan(wanted, layout.removed().clone()));
-    view.layout = Some(Arc::new(changed.expect("it was one before")));
+    view.layout = Some(Arc::new(changed.expect("derived from a valid layout")));
     Arc::new(view)
 }

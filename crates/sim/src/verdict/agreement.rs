@@ -1,5 +1,5 @@
-//! What nodes agree on, watched from outside: each version must have one content, and what an
-//! operator was told to be done must stay done. It also says which disk may lose its votes.
+//! Monitors consensus from outside: each version of the cluster state must have a single value, and
+//! an acknowledged change must never be lost.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,20 +12,20 @@ use crate::environment::event::HostIndex;
 
 #[derive(Debug, Default)]
 pub(crate) struct Agreement {
-    /// The states that nodes took for decided.
+    /// The states that nodes considered decided.
     states: BTreeMap<ClusterVersion, Arc<Cluster>>,
-    /// The versions that had more than one content.
+    /// The versions that had more than one value.
     split: BTreeSet<ClusterVersion>,
-    /// The changes that operators were told to be made, and the version that each was made in.
+    /// The acknowledged changes, each with the version that made it.
     made: Vec<(ChangeId, u64)>,
-    /// How many were answered otherwise.
+    /// The number of changes that returned an error.
     pub(crate) refused: u64,
-    /// By their tickets, the unanswered changes that may give up a host, and until when.
+    /// Pending changes that may remove a host, by ticket, with the host and a deadline.
     pub(crate) giving_up: BTreeMap<u64, (HostIndex, Duration)>,
 }
 
 impl Agreement {
-    /// A node keeps this state. Whether it is the first to.
+    /// Records that a node adopted this state. Returns whether it is the first to do so.
     pub(crate) fn adopted(&mut self, cluster: &Arc<Cluster>) -> bool {
         let is_first = !self.states.contains_key(&cluster.version);
         let known = self.states.entry(cluster.version).or_insert_with(|| Arc::clone(cluster));
@@ -35,7 +35,7 @@ impl Agreement {
         is_first
     }
 
-    /// An operator is answered.
+    /// Records the response to an operator's change.
     pub(crate) fn answered(&mut self, id: ChangeId, outcome: &ChangeOutcome) {
         self.giving_up.remove(&id.ticket);
         match outcome {
@@ -48,30 +48,33 @@ impl Agreement {
         self.states.values().next_back()
     }
 
-    /// Each state that was decided, behind the one that it has followed.
+    /// The pairs of consecutive decided states.
     pub(crate) fn steps(&self) -> impl Iterator<Item = (&Arc<Cluster>, &Arc<Cluster>)> {
         self.states
             .values()
             .filter_map(|state| Some((state, self.states.get(&state.version.next())?)))
     }
 
-    /// How many changes were made.
+    /// The number of acknowledged changes.
     pub(crate) fn made(&self) -> u64 {
         self.made.len() as u64
     }
 
-    /// What must not have happened, in words.
+    /// Describes each violation.
     pub(crate) fn wrong(&self) -> Vec<String> {
-        let split = self.split.iter().map(|version| format!("{version:?} has two contents"));
+        let split = self
+            .split
+            .iter()
+            .map(|version| format!("{version:?} was decided with two different values"));
         let Some(newest) = self.newest() else { return split.collect() };
         let lost = self.made.iter().filter(|(id, version)| {
-            // What changed nothing made no version, and is not remembered.
+            // A no-op change creates no version and is not recorded.
             let mut states = self.states.values().filter(|state| state.version.number == *version);
             states.any(|state| state.changes.contains(id)) && !newest.changes.contains(id)
         });
         let lost = lost.map(|(id, version)| {
             format!(
-                "{id:?} was answered as made in version {version}, and {:?} lacks it",
+                "{id:?} was acknowledged in version {version}, but is missing from {:?}",
                 newest.version
             )
         });

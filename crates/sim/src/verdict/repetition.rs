@@ -1,4 +1,4 @@
-//! Whether writes that were asked for again by name took effect once.
+//! Checks that writes retried by write ID take effect at most once.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::config::SimConfig;
 use crate::report::Stats;
 use crate::verdict::watch::Watch;
 
-/// Judges it by all reads but pages, which leave nothing behind in the replicas they asked.
+/// Uses all reads except scans, which do no read repair.
 pub(crate) fn judge_repetition(
     config: &SimConfig,
     clients: &Clients,
@@ -30,7 +30,7 @@ pub(crate) fn judge_repetition(
     let keeps = if config.mode == Mode::Causal { Keeps::Siblings } else { Keeps::One };
     let judged = |read: &Operation<Arc<str>>| !clients.is_of_a_scan(read.id);
     let mut found = repetitions(clients.history(), keeps, judged);
-    // Writes of those who ask but once may be minted again.
+    // Writes without a write ID may legitimately get a second version.
     found.retain(|repetition| clients.has_name(repetition.write.id));
     let excused = found.extract_if(.., |repetition| watch.has_forgotten(&repetition.write));
     stats.shown_again += excused.count() as u64;

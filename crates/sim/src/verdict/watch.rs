@@ -1,6 +1,5 @@
-//! What is watched inside nodes while they run, and no client could see: that queues stay within
-//! their bounds, and that no actor is more than one tenure. It judges with the checkers of
-//! `kvorum-history`.
+//! Monitors invariants inside nodes that clients cannot observe: queues stay within their limits,
+//! and each actor is a single incarnation. It uses the checkers of `kvorum-history`.
 
 mod given_up;
 
@@ -28,9 +27,9 @@ use given_up::GivenUp;
 /// A shard of a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// The number of the host.
+    /// The index of the host.
     pub host: HostIndex,
-    /// The number of its shard.
+    /// The index of the shard.
     pub shard: usize,
 }
 
@@ -43,44 +42,43 @@ impl fmt::Display for Place {
 type Minted = BTreeMap<usize, BTreeSet<Dot<ActorId>>>;
 
 pub(crate) struct Watch {
-    /// What was admitted while there was room is appended when its stored record has been read: so
-    /// much, if all that clients have under way is.
+    /// Allowance above the limit on undurable bytes. An admitted write is appended only after its
+    /// stored record is read, so all writes in flight may exceed the limit together.
     slack: u64,
     pub(crate) given_up: GivenUp,
     pub(crate) meter: Meter<Place>,
     pub(crate) tenures: Tenures<ActorId, StoredKey, Timestamp>,
-    /// The most entries that the context of an appended record had.
+    /// The most entries in the context of any appended record.
     pub(crate) most_context_entries: u64,
-    /// How many records had contexts larger than they may be.
+    /// The number of records whose contexts exceeded the limit.
     pub(crate) oversized_contexts: u64,
-    /// How many an operation may have under way besides itself: the reading of a stored record, and
-    /// where nodes come and go, a question to its own node, which is about to get a place.
+    /// Auxiliary operations allowed per operation: the read of a stored record and, in growth runs,
+    /// a request to its own node as a pending replica.
     besides: u64,
-    /// What was appended anywhere. A node that gives a partition away and gets it again stores once
-    /// more what it has minted.
+    /// Every version appended on any node. A node that hands off a partition and gets it back
+    /// stores its own versions again.
     stored: BTreeSet<(StoredKey, Dot<ActorId>)>,
-    /// What records have forgotten anywhere: of each actor, up to which time its versions of the
-    /// key had been replaced.
+    /// For each key and actor, the latest context entry that any record has pruned.
     pruned: BTreeMap<(Bytes, ActorId), Timestamp>,
-    /// Of each write, by the number in its value, the versions that were seen.
+    /// The versions observed for each write, by operation ID.
     minted: Minted,
-    /// What was asked for before may be lost, though it was acknowledged.
+    /// Writes invoked before this time may be lost even if they were acknowledged.
     pub(crate) may_be_lost_before: Moment,
-    /// Until when somebody waits for it.
+    /// The latest client deadline of each write.
     waited_for: BTreeMap<usize, Duration>,
-    /// The writes that were given a version later than that, and how much later.
+    /// The writes that got a version after their deadline, and by how much.
     pub(crate) late: BTreeMap<usize, Duration>,
-    /// The writes whose version lies so far ahead of the true time that other nodes refuse it.
+    /// The writes whose version is so far ahead of the true time that other nodes reject it.
     pub(crate) ahead: BTreeMap<usize, Duration>,
 }
 
 impl Watch {
     pub(crate) fn new(config: &SimConfig) -> Self {
-        // A record that keeps siblings is written with all of them.
+        // A causal record is written with all of its siblings.
         let pairs = if config.mode == Mode::Causal { MAX_SIBLINGS } else { 1 };
-        // Names of writes are remembered with the record: 32 of 24 bytes each, and how many.
+        // A record stores up to 32 write IDs of 24 bytes each, plus their count.
         let names = if config.retries.is_some() { 2 + 32 * 24 } else { 0 };
-        // Those who miss it are kept hints, of as much again.
+        // Hints for the replicas that miss a write are the same size again.
         let slack = 3 * config.clients * (config.most_pair_bytes() * pairs + names);
         let read = Levels::count(config.levels.read, &config.replicas(config.replication));
         Self {
@@ -101,7 +99,7 @@ impl Watch {
         }
     }
 
-    /// Looks at a shard after a turn.
+    /// Checks a shard's limits after a turn.
     pub(crate) fn bounds(&mut self, now: Duration, place: Place, shard: &Shard, limits: &Limits) {
         let operations = (1 + self.besides) * limits.operations as u64;
         let undurable = limits.undurable_bytes as u64 + self.slack;
@@ -112,10 +110,9 @@ impl Watch {
         observe("undurable bytes", shard.undurable_bytes(), undurable);
     }
 
-    /// A process appends a record; `before` finds the newest of that key that it had appended or
-    /// that is stored. If the dot is its own and new, it was minted, and should have absorbed the
-    /// actor's earlier one: whether it did is taken from `before`, for a record of one version does
-    /// not say what it knew.
+    /// Observes an append. `before` returns the key's previous record, durable or not. A new dot of
+    /// the process's own actor was just issued, and must have absorbed the actor's previous dot.
+    /// This is checked on `before`, because a last-writer-wins record has no context.
     pub(crate) fn append(
         &mut self,
         actor: ActorId,
@@ -145,7 +142,7 @@ impl Watch {
         }
     }
 
-    /// The record of a key forgets some of what was replaced.
+    /// Records that entries were pruned from a key's context.
     pub(crate) fn pruned(&mut self, key: &StoredKey, discards: &[Dot<ActorId>]) {
         for Dot { time, actor } in discards {
             let upto = self.pruned.entry((key.key(), *actor)).or_insert(Timestamp::MIN);
@@ -153,22 +150,22 @@ impl Watch {
         }
     }
 
-    /// Whether some record of the write's key has forgotten that it was replaced: then it may be
-    /// seen again.
+    /// Whether some record pruned the context entry that superseded this write, which allows the
+    /// write to reappear.
     pub(crate) fn has_forgotten(&self, write: &Operation<Arc<str>>) -> bool {
         let key = Bytes::copy_from_slice(write.key.as_bytes());
         let versions = self.minted.get(&write.id.0).into_iter().flatten();
         versions.into_iter().any(|version| is_pruned(&self.pruned, &key, *version))
     }
 
-    /// A client asks for a write, perhaps once more, and waits until then.
+    /// Records the deadline of an attempt of a write.
     pub(crate) fn waits(&mut self, write: usize, until: Duration) {
         let waited_for = self.waited_for.entry(write).or_default();
         *waited_for = (*waited_for).max(until);
     }
 
-    /// A record is stored or sent: whichever process minted its versions, which it does at that
-    /// moment, if it is given, and if they are new.
+    /// Observes the versions of a record that is stored or sent. If `minted_now` is given,
+    /// previously unseen versions were issued at that time.
     pub(crate) fn versions_of(&mut self, minted_now: Option<Duration>, record: &Record) {
         for version in record.versions() {
             let Some(write) = version.value.and_then(|value| operation_of(&value)) else {
@@ -189,13 +186,13 @@ impl Watch {
         }
     }
 
-    /// The writes of which more than one version was minted.
+    /// The writes that were assigned more than one version.
     pub(crate) fn minted_again(&self) -> impl Iterator<Item = (usize, &BTreeSet<Dot<ActorId>>)> {
         self.minted.iter().filter(|(_, dots)| dots.len() > 1).map(|(write, dots)| (*write, dots))
     }
 
-    /// Watches a causal record that is appended: it says itself what it has absorbed, and must not
-    /// remember too much. `before` is given if the process has minted a version in it.
+    /// Observes the append of a causal record, checking the prefix rule and the context size.
+    /// `before` is given if the process issued a version in the record.
     fn append_causal(
         &mut self,
         actor: ActorId,
@@ -212,7 +209,7 @@ impl Watch {
         if let Some(reached) = reached
             && let Some(minted) = mine.max().filter(|time| *time > reached)
         {
-            // What the record has forgotten it had absorbed before.
+            // A pruned dot was absorbed before it was pruned.
             let absorbed = |earlier: &Timestamp| {
                 let earlier_one = Dot { time: *earlier, actor };
                 *earlier <= reached || is_pruned(&self.pruned, &key.key(), earlier_one)
@@ -228,7 +225,7 @@ impl Watch {
     }
 }
 
-/// Whether a record of the key has forgotten that this version was replaced.
+/// Whether a record of the key pruned the context entry that covers this version.
 fn is_pruned(
     pruned: &BTreeMap<(Bytes, ActorId), Timestamp>,
     key: &Bytes,
@@ -238,7 +235,7 @@ fn is_pruned(
     upto.is_some_and(|upto| version.time <= *upto)
 }
 
-/// A moment of virtual time, as histories have it: in nanoseconds.
+/// Converts virtual time to a history timestamp, in nanoseconds.
 pub(crate) fn moment(now: Duration) -> Moment {
     Moment(now.as_nanos() as u64)
 }
@@ -269,7 +266,11 @@ mod tests {
         }
         let forgotten: Vec<bool> =
             history.operations().iter().map(|write| watch.has_forgotten(write)).collect();
-        assert_eq!(forgotten, [true, false, false], "a later one, and another actor's");
+        assert_eq!(
+            forgotten,
+            [true, false, false],
+            "a later write and another actor's write are not pruned"
+        );
         let elsewhere = Operation { key: Arc::from("other"), ..history.operations()[0].clone() };
         assert!(!watch.has_forgotten(&elsewhere), "another key");
     }

@@ -1,6 +1,6 @@
-//! Nodes come and go: operators ask for it through whichever node runs, one change on the other,
-//! while clients work and everything else goes wrong. In the end each partition must be where it is
-//! wanted, and nowhere else.
+//! Growth runs: operators add and remove nodes through random nodes, in overlapping changes, during
+//! the workload and other faults. At the end, every partition must be on exactly its target
+//! replicas.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -15,16 +15,16 @@ use crate::environment::event::{Event, HostIndex};
 use crate::process::Process;
 use crate::verdict::Violation;
 
-/// How long an operator waits for an answer.
+/// The timeout of an operator's command.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How long the last moves may take when all nodes are there.
+/// The time allowed for rebalancing to finish once all nodes are up.
 const MOVED_WITHIN: Duration = Duration::from_secs(120);
-/// How long a node may go on holding what it is to erase: it does one thing at a time, and may wait
-/// for a message that was lost in silence.
+/// The time allowed for cleanup. A node does one task at a time, and may be waiting for a message
+/// that was silently dropped.
 const CLEARED_WITHIN: Duration = Duration::from_secs(30);
 
 impl World {
-    /// Somebody has a node come or go, and somebody else will a little later.
+    /// Submits a random layout change, and schedules the next.
     pub(super) fn rearrange(&mut self) {
         let up: Vec<HostIndex> =
             (0..self.hosts.len()).filter(|host| self.env.is_up(*host)).collect();
@@ -68,7 +68,8 @@ impl World {
         }
     }
 
-    /// A node that is removed or replaced while it is down is given up, with all that it holds.
+    /// The host that a change may remove with its data, as happens to a node that is removed or
+    /// replaced while down.
     fn gives_up(&self, change: &NodeChange) -> Option<HostIndex> {
         let (NodeChange::Replace { old, .. } | NodeChange::Remove { name: old, .. }) = change
         else {
@@ -93,7 +94,8 @@ impl World {
         removed.map(|node| self.env.host_of(*node)).chain(asked.map(|(host, _)| *host)).collect()
     }
 
-    /// The first nodes stay, so that as many hold data as there are to be replicas.
+    /// Draws a layout change. The first nodes always stay, so that there are enough for the
+    /// replication factor.
     fn node_change(&mut self, willing: &[String]) -> Option<NodeChange> {
         let random = &mut self.env.disk_random;
         let names: Vec<String> = (0..self.hosts.len()).map(|host| format!("n{host}")).collect();
@@ -122,7 +124,7 @@ impl World {
         }
     }
 
-    /// Every partition comes to be where it is wanted.
+    /// Waits for rebalancing to finish.
     pub(super) fn end_moves(&mut self) {
         let is_settled = |host: &Host| {
             let view = host.process.as_ref().map(Process::view);
@@ -138,7 +140,7 @@ impl World {
         }
     }
 
-    /// No step of a move takes a replica from a data centre that is to keep it.
+    /// Checks that no rebalancing step removes a replica from a data centre that should keep it.
     pub(super) fn judge_steps(&mut self) {
         for (before, after) in self.env.agreement.steps() {
             let version = after.version.number;
@@ -153,7 +155,7 @@ impl World {
         }
     }
 
-    /// Who has no place in a partition holds nothing of it any more.
+    /// Checks that nodes delete the partitions that they no longer replicate.
     pub(super) fn expect_cleared(&mut self) {
         if !self.run_until(CLEARED_WITHIN, |world| world.leftovers().is_empty()) {
             let leftovers = self.leftovers();
@@ -161,7 +163,7 @@ impl World {
         }
     }
 
-    /// What nodes hold of partitions in which they have no place.
+    /// Finds keys stored on nodes that do not replicate their partition.
     fn leftovers(&mut self) -> Vec<Violation> {
         let mut leftovers = Vec::new();
         let Some(Host { process: Some(process), .. }) = self.hosts.first() else {
@@ -189,7 +191,8 @@ impl World {
     }
 }
 
-/// The partitions of which a data centre has fewer replicas than before, and than it is to have.
+/// The partitions for which a data centre has fewer replicas than both its previous and its target
+/// count.
 fn thinned<'a>(before: &'a Layout, after: &'a Layout) -> impl Iterator<Item = u16> + 'a {
     let count = |layout: &Layout, nodes: &[u16], centre: &str| {
         nodes.iter().filter(|node| *layout.members()[usize::from(**node)].dc == *centre).count()
@@ -210,8 +213,8 @@ mod tests {
 
     use super::*;
 
-    /// One partition, which nodes 2 and 3 are to hold. Even nodes stand in one data centre, odd
-    /// ones in the other.
+    /// A layout of one partition whose target replicas are nodes 2 and 3. Even and odd nodes are in
+    /// different data centres.
     fn held_by(holders: [u16; 2]) -> Layout {
         let member = |id: u64| LayoutMember {
             id: NodeId(id),

@@ -1,7 +1,7 @@
-//! The faults are over, and everything must heal in bounded time: every node must get ready and
-//! know what it lacked, every hint be delivered, every key be readable and writable through the
-//! nodes, the replicas end up equal, and nothing be left half done. What the nodes must do by
-//! themselves is waited for in `settle`; here they are asked.
+//! The healing phase, which checks liveness. After the faults, within bounded time, every node must
+//! become ready and finish recovery, every hint must be delivered, every key must be readable and
+//! writable, the replicas must converge, and no operation may be left unfinished. This module
+//! issues the requests; `settle` waits for the nodes' background work.
 
 use core::time::Duration;
 
@@ -19,23 +19,23 @@ use crate::verdict::Violation;
 use crate::verdict::watch::moment;
 use crate::workload::KeyIndex;
 
-/// How long clients may take to end what they had under way, with all they try again.
+/// The time allowed for clients to finish their operations, including retries.
 const IDLE_WITHIN: Duration = Duration::from_secs(15);
-/// How long the last reads, and the last writes, may take, with all their attempts.
+/// The time allowed for the final reads, and for the final writes, including retries.
 pub(super) const DONE_WITHIN: Duration = Duration::from_secs(30);
-/// How long they wait for one answer.
+/// The timeout of each final request.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Longer than any request may last, so that nothing is under way any more.
+/// Longer than any request timeout, so that no request is in flight afterwards.
 pub(super) const QUIET: Duration = Duration::from_secs(4);
 
 impl World {
-    /// Gives the moment from which on reads see everything. If an engine has reported what it had
-    /// no cause for, that is all.
+    /// Runs the healing phase, and returns the time from which reads must see every acknowledged
+    /// write. Stops early if an engine reported an unexpected error.
     pub(super) fn heal(&mut self) -> Moment {
         let rests_on_hints = self.config.scenario.is_some_and(Scenario::rests_on_hints);
         self.clients.stop();
         if rests_on_hints {
-            // A coordinator keeps a hint only when a replica was silent for a while.
+            // A coordinator stores a hint only after a replica has been unresponsive for a while.
             self.run_to(self.env.now + QUIET);
         }
         self.env.trace.record(self.env.now, format_args!("calm"));
@@ -46,7 +46,7 @@ impl World {
         }
         self.start_all();
         if self.hosts.iter().any(|host| !host.disk.store.surprises().is_empty()) {
-            // A node that cannot start says enough; nothing could be read through it.
+            // The engine error is reported. A node that cannot start would fail every read.
             return moment(self.env.now);
         }
         self.env.stats.hints = self.count_hints();
@@ -80,14 +80,14 @@ impl World {
             self.repair();
             self.expect_handed_over();
         } else if self.config.consistency == Consistency::Sloppy {
-            // Where stand-ins count, all that there is of a write may be a hint.
+            // With sloppy quorums, a hint may be the only copy of a write.
             self.deliver_hints();
         }
         let calm = moment(self.env.now);
         self.read_everything();
         self.scan_everything();
         self.run_to(self.env.now + QUIET);
-        // Others do not need hints, but deliver them all the same.
+        // Runs that do not depend on hints must still deliver them.
         self.deliver_hints();
         self.equalize();
         self.write_everything();
@@ -98,12 +98,12 @@ impl World {
             self.expect_cleared();
         }
         self.expect_convergence();
-        // Replicas may agree on something old.
+        // The replicas could have converged on a stale value.
         self.read_everything();
         calm
     }
 
-    /// The rows of hints on all disks.
+    /// Counts the hint entries on all disks.
     fn count_hints(&mut self) -> u64 {
         let partitions = self.config.partitions;
         let rows = self.hosts.iter_mut().map(|host| match host.process {
@@ -113,9 +113,8 @@ impl World {
         rows.sum::<usize>() as u64
     }
 
-    /// Reads every key through every node, again where it fails, for as long as that may take.
-    /// Where quorums overlap they must be enough; where they need not, only all replicas together
-    /// know everything.
+    /// Reads every key through every node, retrying failures. Reads use level `all`, and also the
+    /// run's own level if its quorums intersect.
     fn read_everything(&mut self) {
         let mut reads: Vec<(HostIndex, KeyIndex, Level)> = Vec::new();
         let replicas = self.config.replicas(self.config.replication);
@@ -132,7 +131,7 @@ impl World {
         self.read(reads, self.config.consistency);
     }
 
-    /// Reads these keys through these nodes, again where it fails.
+    /// Reads the given keys through the given nodes, retrying failures.
     pub(super) fn read(
         &mut self,
         reads: Vec<(HostIndex, KeyIndex, Level)>,
@@ -184,8 +183,8 @@ impl World {
         while !missing.is_empty() && self.env.now < until {
             missing = self.pass(missing, &write, &is_written);
             if self.config.mode == Mode::Causal {
-                // An attempt that nobody knows the end of may have left a sibling: the next must
-                // have seen it.
+                // An indeterminate attempt may have left a sibling, which the next attempt's
+                // context must cover.
                 let again = missing.iter().map(|(host, key)| (*host, *key, Level::All)).collect();
                 self.read(again, self.config.consistency);
             }
@@ -194,8 +193,8 @@ impl World {
             .extend(missing.into_iter().map(|(node, key)| Violation::Unwritable { node, key }));
     }
 
-    /// Asks until it is done, for as long as that may take; gives what is not. `is_done` tells
-    /// whether what was asked succeeded, when it has ended.
+    /// Retries requests until they succeed or time runs out, and returns those that never did.
+    /// `is_done` returns whether a request succeeded, or `None` while it is pending.
     fn until_done<T: Copy, A: Copy>(
         &mut self,
         mut missing: Vec<T>,
@@ -209,15 +208,15 @@ impl World {
         missing
     }
 
-    /// Asks for each once; gives what did not succeed.
+    /// Sends each request once, and returns those that did not succeed.
     fn pass<T: Copy, A: Copy>(
         &mut self,
         wanted: Vec<T>,
         ask: &impl Fn(&mut Self, T) -> A,
         is_done: &impl Fn(&Self, A) -> Option<bool>,
     ) -> Vec<T> {
-        // Not more at once than the narrowest limits take: asked all together again and again, they
-        // would meet overload again and again.
+        // Stay within the tightest limits. Retrying all requests at once would overload the nodes
+        // every time.
         let Limits { operations, undurable_bytes, .. } = self.config.limits;
         let at_once = (operations / 2).min(undurable_bytes / self.config.most_pair_bytes()).max(1);
         let mut missing = Vec::new();
@@ -232,8 +231,8 @@ impl World {
         missing
     }
 
-    /// No shard has kept anything for good. What nodes do by themselves may be under way at any
-    /// moment, such as erasing what they hold no more, and ends soon.
+    /// Checks that no shard leaks operations or overlay entries. Background work such as cleanup
+    /// can be active at any moment, so this waits for it to finish.
     fn expect_nothing_left(&mut self) {
         self.run_until(QUIET, |world| {
             let mut processes = world.hosts.iter().filter_map(|host| host.process.as_ref());

@@ -28,7 +28,7 @@ impl World {
         Self { forces_mistakes: true, ..self }
     }
 
-    /// Restarts one of the nodes that come and go, usually with a wrong setting. It may have been
+    /// Restarts one of the non-permanent nodes, usually with a wrong setting. It may have been
     /// removed or decommissioned by now.
     pub(super) fn restart_carelessly(&mut self) {
         let permanent = usize::from(self.config.most_replicas());
@@ -38,7 +38,7 @@ impl World {
             [Slip::None, Slip::DataCentre, Slip::Rack, Slip::NameOf(random.index(permanent))];
         self.hosts[host].settings.slip = slips[random.index(slips.len())];
         let lasts = random.millis(1, 4000);
-        // Scheduled troubles are numbered from 0.
+        // Avoid the IDs of scheduled faults, which start at 0.
         let id = self.env.identities.next() as u32 | 1 << 31;
         let fault = Fault::Crash(HostSet::single(host));
         let trouble = Trouble { id, at: self.env.now, lasts, fault };
@@ -63,7 +63,7 @@ impl World {
         }
     }
 
-    /// Restarts the nodes that come and go with their right settings.
+    /// Restarts the non-permanent nodes with their correct settings.
     pub(super) fn correct_settings(&mut self) {
         // A restored disk must be noticed before the nodes that remember it are restarted.
         self.run_to(self.env.now + SETTLE);
@@ -97,7 +97,9 @@ impl World {
                 state.changes.last().is_some_and(|it| self.commands.contains(&it.ticket));
             for node in removed.extract_if(.., |node| takes_data(layout, *node)) {
                 if !by_operator {
-                    let what = format!("removed node {node} rejoined unasked in version {version}");
+                    let what = format!(
+                        "removed node {node} rejoined without a command in version {version}"
+                    );
                     self.violations.push(Violation::Agreement(what));
                 }
             }

@@ -1,5 +1,5 @@
-//! Operators change keyspaces through whichever node runs, two at a time now and then, and nodes
-//! lose all that they know of the cluster.
+//! The consensus scenario: operators change keyspaces through random nodes, sometimes two
+//! concurrently, while nodes lose their cluster state.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -14,13 +14,13 @@ use crate::environment::network::HostSet;
 use crate::faults::{Fault, Trouble};
 use crate::verdict::Violation;
 
-/// How long an operator waits for an answer.
+/// The timeout of an operator's command.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How long it may take until all nodes know the last version.
+/// The time allowed for all nodes to learn the latest version.
 const AGREED_WITHIN: Duration = Duration::from_secs(30);
 
 impl World {
-    /// Somebody changes a keyspace, and somebody else will a little later.
+    /// Submits one or two random keyspace changes, and schedules the next.
     pub(super) fn operate(&mut self) {
         let up: Vec<HostIndex> =
             (0..self.hosts.len()).filter(|host| self.env.is_up(*host)).collect();
@@ -38,9 +38,8 @@ impl World {
         }
     }
 
-    /// Now and then, who is the first to know of a decision dies at once, with one of those who may
-    /// have voted for it, and who may lose its directory by that. Then the others must not decide
-    /// otherwise.
+    /// Sometimes crashes the first node to learn a decision, together with a possible voter for it,
+    /// which may also lose its directory. The remaining nodes must not decide a different value.
     pub(super) fn silence(&mut self, host: HostIndex) {
         let is_quiet = self.env.is_calm || self.config.faults.crash == 0;
         let is_spared = is_quiet || !self.env.disk_random.permille(400);
@@ -61,7 +60,7 @@ impl World {
         }
     }
 
-    /// Whether all others have votes, and remember them.
+    /// Whether all other hosts are voters and still have their votes.
     fn all_vote_but(&self, host: HostIndex) -> bool {
         let Some(newest) = self.env.agreement.newest() else { return false };
         let mut others = self.hosts.iter().enumerate().filter(|(other, _)| *other != host);
@@ -93,21 +92,25 @@ impl World {
         }
     }
 
-    /// All nodes know the same in the end, and what they were told was right.
+    /// Checks that all nodes end with the same cluster state, and that no acknowledged change was
+    /// lost.
     pub(super) fn judge_agreement(&mut self) {
-        // While partitions move, nodes also agree on what nobody has asked for, and may be at it.
+        // Rebalancing proposes changes of its own, and one may be in progress.
         let grows = self.config.grows();
         let patience = if grows { AGREED_WITHIN } else { Duration::ZERO };
         let know_the_same = self.run_until(patience, |world| world.versions().len() == 1);
         let mut wrong = self.env.agreement.wrong();
         if !know_the_same {
-            wrong.push(format!("nodes know different versions: {:?}", self.versions()));
+            wrong.push(format!(
+                "nodes have different versions of the cluster state: {:?}",
+                self.versions()
+            ));
         }
         self.env.stats.changes += self.env.agreement.made();
         self.violations.extend(wrong.into_iter().map(Violation::Agreement));
     }
 
-    /// The versions of the cluster's state that nodes know.
+    /// The versions of the cluster state that nodes have saved.
     fn versions(&self) -> BTreeSet<ClusterVersion> {
         let known = |host: &Host| {
             let state = host.disk.state.cluster.as_ref();

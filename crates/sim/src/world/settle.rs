@@ -1,6 +1,6 @@
-//! What nodes must do by themselves when the faults are over, in bounded time: those in doubt pull
-//! what they lack, and hints are delivered; and what must be so then, before anybody asks. It looks
-//! at disks, and asks nothing of nodes but to make replicas equal.
+//! Waits for the background work that must finish in bounded time after the faults: resyncs, hinted
+//! handoff and anti-entropy. It checks the results on the disks, and sends requests only to trigger
+//! read repair.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -19,21 +19,21 @@ use crate::environment::event::HostIndex;
 use crate::process::Process;
 use crate::verdict::Violation;
 
-/// How long a node may be in doubt when all others are there. A replica that does not answer is
-/// asked again after ten seconds, and doubt may come late.
+/// The time allowed for recovery once all nodes are up. An unresponsive replica is retried after
+/// ten seconds, and data loss may be detected late.
 const SURE_WITHIN: Duration = Duration::from_secs(60);
-/// How long hints may take. A delivery that fails again and again is put off for up to half a
-/// minute.
+/// The time allowed for hinted handoff. A repeatedly failing delivery backs off for up to 30
+/// seconds.
 const DELIVERED_WITHIN: Duration = Duration::from_secs(120);
-/// How long replicas may take to agree again by themselves.
+/// The time allowed for anti-entropy to converge.
 const REPAIRED_WITHIN: Duration = Duration::from_secs(60);
-/// Longer than nodes take to tell how many hints they keep.
+/// Longer than the interval at which nodes report their hint counts.
 const TOLD_AFTER: Duration = Duration::from_millis(250);
-/// How often it is looked whether a delivery is under way that can be interrupted.
+/// The polling interval while waiting for a handoff to interrupt.
 const WATCHED_EVERY: Duration = Duration::from_millis(5);
 
 impl World {
-    /// Nodes in doubt pull from the others, who are all there.
+    /// Waits for recovering nodes to finish their resync.
     pub(super) fn end_doubts(&mut self) {
         let is_in_doubt = |host: &Host| host.process.as_ref().is_some_and(Process::is_in_doubt);
         if !self.run_until(SURE_WITHIN, |world| !world.hosts.iter().any(is_in_doubt)) {
@@ -42,8 +42,7 @@ impl World {
         }
     }
 
-    /// All hints reach those they are for. Nodes tell how many they keep, and no row of one is left
-    /// on a disk.
+    /// Waits until nodes report no hints and no hint entry is left on any disk.
     pub(super) fn deliver_hints(&mut self) {
         let until = self.env.now + DELIVERED_WITHIN;
         loop {
@@ -80,8 +79,7 @@ impl World {
         }
     }
 
-    /// A node that keeps hints dies when it has delivered some of them, and starts again a little
-    /// later.
+    /// Crashes a node partway through delivering its hints, and restarts it shortly afterwards.
     pub(super) fn interrupt_a_handoff(&mut self) {
         let before: Vec<usize> = (0..self.hosts.len()).map(|host| self.hint_rows(host)).collect();
         let until = self.env.now + DELIVERED_WITHIN;
@@ -98,7 +96,7 @@ impl World {
         }
     }
 
-    /// All replicas come to hold the same by themselves.
+    /// Waits for the replicas to converge through anti-entropy.
     pub(super) fn repair(&mut self) {
         let until = self.env.now + REPAIRED_WITHIN;
         while self.env.now < until && !self.divergences().is_empty() {
@@ -106,11 +104,11 @@ impl World {
         }
     }
 
-    /// Every acknowledged write has arrived on the disk of every replica, and all replicas are
-    /// equal: a write that is not acknowledged leaves hints, too.
+    /// Checks that every acknowledged write is on the disk of every replica, and that all replicas
+    /// are equal. Unacknowledged writes leave hints too.
     pub(super) fn expect_handed_over(&mut self) {
         if self.has_pruned() {
-            return; // The last reads tell whether a write is lost.
+            return; // The final reads detect lost writes instead.
         }
         let version = |write: &Operation<Arc<str>>| match write.outcome {
             Outcome::Written { version } => version,
@@ -136,7 +134,7 @@ impl World {
         self.violations.extend(divergences.into_iter().map(Violation::Divergence));
     }
 
-    /// A write to all replicas made all of them equal.
+    /// Checks that the final writes to all replicas made them equal.
     pub(super) fn expect_convergence(&mut self) {
         if self.has_pruned() {
             return self.equalize();
@@ -145,14 +143,14 @@ impl World {
         self.violations.extend(divergences.into_iter().map(Violation::Divergence));
     }
 
-    /// Whether a context was kept short: then a copy may not tell what it knows, and one that still
-    /// holds what was replaced may bring it back.
+    /// Whether any context was pruned. A record then no longer shows all writes that it supersedes,
+    /// and a stale replica may resurrect one.
     fn has_pruned(&self) -> bool {
         self.env.stats.pruned > 0
     }
 
-    /// Replicas become equal when they are read: whoever is behind is repaired. It is tried again
-    /// where a repair was lost to overload.
+    /// Triggers read repair on divergent keys until the replicas are equal. Retries are needed
+    /// because overload can drop a repair.
     pub(super) fn equalize(&mut self) {
         let until = self.env.now + DONE_WITHIN;
         loop {
@@ -172,11 +170,10 @@ impl World {
         }
     }
 
-    /// The keys of which replicas hold different versions.
+    /// The keys whose replicas hold different versions.
     pub(super) fn divergences(&mut self) -> Vec<Divergence<Arc<str>, HostIndex>> {
-        // What a copy remembers of replaced versions depends on when it last pruned; what it tells
-        // a reader does not.
-        // Nor does it matter whether a copy's compaction has removed a long-expired value yet.
+        // Compare versions only: contexts depend on when each replica last pruned. Also ignore
+        // long-expired values, which compaction removes at different times.
         let expired_by = exact_unix_ms(self.env.now) - MAX_DRIFT.as_millis() as u64;
         let told = |record: Record| {
             record.without_expired(expired_by).unwrap_or(record).versions().collect::<Vec<_>>()
@@ -186,7 +183,7 @@ impl World {
         )
     }
 
-    /// What the disk of each replica of each key holds.
+    /// Reads each key's record from the disk of each of its replicas.
     fn copies(&mut self) -> Vec<(Arc<str>, HostIndex, Option<Record>)> {
         let Some(Host { process: Some(process), .. }) = self.hosts.first() else {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! Trouble, carried out: processes die and start again, connections break, disks and clocks
-//! misbehave. What happens when was drawn by `faults`.
+//! Executes the fault schedule from `faults`: crashes and restarts, broken connections, and disk
+//! and clock faults.
 
 use std::collections::BTreeSet;
 
@@ -107,8 +107,8 @@ impl World {
         }
     }
 
-    /// Whether, with this one, not more disks than may lack something at a time. What a node holds
-    /// that an operator has given up is lost, too, until others have taken its places.
+    /// Whether the cluster tolerates this data loss in addition to the current ones. A removed node
+    /// counts as a lost disk until its replicas are rebuilt elsewhere.
     pub(super) fn can_spare(&mut self, host: HostIndex, lack: Lack) -> bool {
         let mut removed = self.removed();
         if !self.is_tolerable(host, lack, &removed) {
@@ -136,8 +136,8 @@ impl World {
         known <= most.known && unknown <= most.unknown
     }
 
-    /// Whether another process runs, which remembers this node and knows what came of its votes.
-    /// Otherwise no node can tell an old copy from a restart, and a version is decided once more.
+    /// Whether another running process remembers this node and knows the outcome of its votes.
+    /// Otherwise a restored backup looks like a restart, and a version could be decided twice.
     fn is_remembered(&self, host: HostIndex) -> bool {
         let newest =
             self.hosts[host].disk.accepted().into_iter().chain(self.env.agreement.newest());
@@ -148,8 +148,8 @@ impl World {
         })
     }
 
-    /// Whether nobody would be left who remembers a node that was set back and may not have heard
-    /// of that yet.
+    /// Whether crashing `dying` would leave no process that remembers a restored node, which may
+    /// not have detected the restore yet.
     fn would_forget(&self, dying: HostSet) -> bool {
         let hosts = || 0..self.hosts.len();
         let remembers = |other: HostIndex| !dying.contains(other) && self.env.is_up(other);
@@ -159,13 +159,13 @@ impl World {
             .any(|host| !hosts().any(|other| other != host && remembers(other)))
     }
 
-    /// Kills a process, and keeps it from starting until that is over.
+    /// Kills a process and keeps it down until the fault ends.
     fn take_down(&mut self, host: HostIndex, death: Death) {
         self.env.hold_down(host, true);
         self.crash(host, death);
     }
 
-    /// One trouble less keeps a host down; after the last it starts.
+    /// Releases one hold on a host, and starts it if that was the last.
     fn let_up(&mut self, host: HostIndex) {
         if !self.env.hold_down(host, false) {
             self.start(host);
@@ -182,8 +182,7 @@ impl World {
         self.each_of(HostSet::first(self.hosts.len()), Self::start);
     }
 
-    /// Starts a process, unless its store cannot be opened; then that is tried again when the
-    /// trouble is over.
+    /// Starts a process. If its store cannot be opened, the start is retried when the fault ends.
     fn start(&mut self, host: HostIndex) {
         if self.env.is_up(host) {
             return;
@@ -201,7 +200,7 @@ impl World {
         *process = Some(Process::start(settings, disk, &mut self.env));
     }
 
-    /// A process dies; or, if there is none, no more than the power goes.
+    /// Crashes a host's process. If none is running, only a power loss has an effect.
     pub(super) fn crash(&mut self, host: HostIndex, death: Death) {
         let Host { disk, process, .. } = &mut self.hosts[host];
         let (calls, bytes) = disk.store.calls();
@@ -224,8 +223,7 @@ impl World {
         }
     }
 
-    /// A process whose log has failed goes on only when it is started again, by whoever keeps it
-    /// running; and so does one that could not start.
+    /// Restarts a process whose WAL failed or that could not start, as a supervisor would.
     pub(super) fn restart_if_failed(&mut self, host: HostIndex) {
         if self.hosts[host].process.as_ref().is_some_and(Process::has_failed) {
             let death =
@@ -237,7 +235,7 @@ impl World {
         }
     }
 
-    /// A host will notice that its connection to another is broken.
+    /// Schedules `at` to notice that its connection to `of` is broken.
     fn break_connection(&mut self, at: HostIndex, of: HostIndex) {
         if at != of && self.env.is_up(at) {
             let life = self.env.life(at);

@@ -1,6 +1,5 @@
-//! Operators change keyspaces while proposers and voters crash, are cut off and lose their
-//! directories: each version has one content, and nothing that was answered is lost. Breaking any
-//! rule is found out.
+//! Consensus: operators change keyspaces while proposers and voters crash, are partitioned and lose
+//! their directories. Each version must have one value, and no acknowledged change may be lost.
 
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
 
@@ -21,7 +20,7 @@ fn nodes_agree_whatever_happens_to_proposers_and_voters() {
     assert!(total.changes > 200 && total.lost_disks > 10, "{total}");
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

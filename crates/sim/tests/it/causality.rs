@@ -1,5 +1,5 @@
-//! Whole runs in a keyspace that keeps siblings: what breaks causality is found out, and a thousand
-//! restarts neither lose a write nor let contexts grow.
+//! Runs in a causal keyspace: causality violations are detected, and 1,000 restarts neither lose a
+//! write nor let contexts grow without bound.
 
 use core::time::Duration;
 
@@ -9,7 +9,7 @@ use kvorum_sim::{Clocks, FaultRates, Levels, Mix, Report, Sabotage, SimConfig, r
 
 use crate::common::{assert_clean, is_found_out, lie};
 
-/// Breaks the system, and wants to see it found out within so many seeds that causality is broken.
+/// Asserts that the causality checker detects an injected bug within `seeds` seeds.
 fn breaks_causality(seeds: u64, change: impl Fn(SimConfig) -> SimConfig) -> Report {
     is_found_out(seeds, &["causality"], |config| change(config).with_mode(Mode::Causal))
 }
@@ -36,7 +36,7 @@ fn a_store_that_forgets_breaks_causality() {
 
 #[test]
 fn levels_that_do_not_overlap_are_found_out() {
-    // All reads are judged, not the last ones alone.
+    // All reads are checked, not only the final ones.
     let report = breaks_causality(200, |config| {
         SimConfig { mix: Mix::ORDINARY, sabotage: Some(Sabotage::AckAfterOne), ..config }
             .with_levels(Levels::QUORUM)
@@ -44,7 +44,7 @@ fn levels_that_do_not_overlap_are_found_out() {
     assert!(report.config.replication > 1);
 }
 
-/// Three nodes that die and start again all the time, with whatever they had not synced.
+/// Three nodes that crash and restart continuously, losing unsynced data.
 fn restless(seed: u64, seconds: u64) -> SimConfig {
     let mean_gap = Duration::from_millis(600);
     SimConfig {
@@ -64,19 +64,19 @@ fn restless(seed: u64, seconds: u64) -> SimConfig {
     .with_levels(Levels::QUORUM)
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
-    /// The prefix rule: a coordinator dies when its write has reached others and not its own log,
-    /// starts again, and writes once more. Under its old actor a context with the later dot would
-    /// erase the earlier write, which its reader never saw: it has asked that node alone.
+    /// The prefix rule: a coordinator crashes after its write reached other replicas but not its
+    /// own WAL, restarts, and writes again. With the old actor ID, a context with the later dot
+    /// erases the earlier write, which a client that read only that node never saw.
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn an_actor_that_outlives_its_process_loses_a_write() {
         let levels = Levels { read: Level::One, write: Level::Quorum };
-        // Many keys, so that nobody else's write brings the lost one back before. A strict read of
-        // another node would do so, too.
+        // Use many keys and sloppy reads, so that neither another write nor a strict read restores
+        // the lost write first.
         let config = |seed| {
             let config =
                 restless(seed, 60).with_levels(levels).with_consistency(Consistency::Sloppy);
@@ -87,10 +87,7 @@ mod long {
             let report = run(config(*seed));
             report.violations.iter().any(|violation| violation.kind() == "causality")
         };
-        assert!(
-            (0..100).any(|seed| loses(&seed)),
-            "a hundred runs did not show that a write is lost"
-        );
+        assert!((0..100).any(|seed| loses(&seed)), "100 runs did not lose a write");
         for seed in 0..5 {
             let healthy = run(SimConfig { sabotage: None, ..config(seed) });
             assert_clean(&healthy);
@@ -105,9 +102,8 @@ mod long {
         let stats = &report.stats;
         assert!(stats.crashes >= 1000 && stats.undurable_appends > 500, "{stats}");
         assert!(stats.acknowledged > 3000 && stats.reads > 3000, "{stats}");
-        // That each record keeps to the bound, and that no actor mints a dot twice, is watched at
-        // every append.
-        assert!(stats.pruned > 100, "so many tenures write that contexts must be pruned: {stats}");
+        // The context limit and the uniqueness of dots are checked at every append.
+        assert!(stats.pruned > 100, "this many incarnations must force context pruning: {stats}");
         assert!(stats.context_entries <= CONTEXT_ENTRIES as u64 + 10, "{stats}");
     }
 }

@@ -1,4 +1,4 @@
-//! What tests of whole runs share: a run that found nothing, and a broken one that is found out.
+//! Shared assertions: that a run is clean, and that an injected bug is detected.
 
 use core::ops::Range;
 
@@ -16,7 +16,8 @@ pub(crate) fn assert_reaches(config: SimConfig, count: fn(Coverage) -> u64) {
     assert!(count(coverage) > 0, "seed {seed} misses its scenario; pin another: {coverage:?}");
 }
 
-/// Plays a scenario with these seeds, in which nothing may be found. Gives what happened in all.
+/// Runs a scenario with each seed, asserts that all runs are clean, and returns the summed
+/// counters.
 pub(crate) fn clean_runs(seeds: Range<u64>, scenario: Scenario) -> Stats {
     let mut total = Stats::default();
     for seed in seeds {
@@ -27,8 +28,8 @@ pub(crate) fn clean_runs(seeds: Range<u64>, scenario: Scenario) -> Stats {
     total
 }
 
-/// Breaks the system, and wants to see it found out within so many seeds, by a checker of one of
-/// these kinds.
+/// Asserts that one of the checkers in `by` detects an injected bug within `seeds` seeds, and
+/// returns the failing report.
 pub(crate) fn is_found_out(
     seeds: u64,
     by: &[&str],
@@ -37,7 +38,7 @@ pub(crate) fn is_found_out(
     let found = (0..seeds)
         .map(|seed| run(break_it(SimConfig::from_seed(seed))))
         .find(|report| report.violations.iter().any(|violation| by.contains(&violation.kind())));
-    found.unwrap_or_else(|| panic!("{seeds} seeds did not show that the system is broken"))
+    found.unwrap_or_else(|| panic!("{seeds} seeds did not expose the injected bug"))
 }
 
 pub(crate) fn lie(sabotage: Sabotage) -> impl Fn(SimConfig) -> SimConfig {

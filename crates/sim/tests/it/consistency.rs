@@ -1,5 +1,5 @@
-//! What clients that insist on replicas are promised, and what those get that do not: stale reads
-//! exactly where levels leave room for them, and in a cut, service on one side or on both.
+//! Strict and sloppy quorums: reads are stale exactly when quorums need not intersect, and a
+//! network partition leaves one side or both available.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -13,10 +13,10 @@ use kvorum_sim::{Fault, Levels, Report, Sabotage, Scenario, SimConfig, Stats, ru
 
 use crate::common::{assert_clean, is_found_out, lie};
 
-/// Three replicas, a level of each kind.
+/// Every consistency level for three replicas.
 const THREE: [Level; 3] = [Level::One, Level::Two, Level::All];
 
-/// How many stale reads some runs with these levels show.
+/// Counts the stale reads in runs with these consistency levels.
 fn stale_reads_with(read: Level, write: Level, seeds: Range<u64>) -> usize {
     let config = |seed| {
         SimConfig::from_seed(seed).with_mode(Mode::Lww).with_consistency(Consistency::Strict)
@@ -30,8 +30,8 @@ fn clients_that_do_not_get_the_replicas_they_insist_on_are_found_out() {
     is_found_out(200, &["quorum", "durability", "causality"], lie(Sabotage::StrictIgnored));
 }
 
-/// Who was served through the cut-off nodes 3 and 4, and had asked when the cut was a while old:
-/// how often where these hold a majority of the replicas, one of them, and none.
+/// Operations that succeeded through the minority side (nodes 3 and 4) during the network
+/// partition, by whether that side holds a majority, one or none of the key's replicas.
 #[derive(Debug, Default)]
 struct Minority {
     majority: usize,
@@ -42,8 +42,11 @@ struct Minority {
 impl Minority {
     fn count(&mut self, report: &Report) {
         let is_cut = |fault: &Fault| matches!(fault, Fault::Cut(_));
-        let cut =
-            report.schedule.iter().find(|trouble| is_cut(&trouble.fault)).expect("there is a cut");
+        let cut = report
+            .schedule
+            .iter()
+            .find(|trouble| is_cut(&trouble.fault))
+            .expect("the scenario has a network partition");
         let lasts = cut.at..cut.at + cut.lasts;
         let is_served = |operation: &&Operation<Arc<str>>| {
             let began = Duration::from_nanos(operation.invoked.0);
@@ -62,16 +65,16 @@ impl Minority {
     }
 }
 
-/// Runs of the bank that is cut in two, which keep every promise; and who was served in the smaller
-/// part.
+/// Runs the `Bank` scenario, asserts that it is clean, and counts the operations served by the
+/// minority side.
 fn bank(consistency: Consistency) -> (Minority, Stats) {
     let (mut minority, mut total) = (Minority::default(), Stats::default());
     for seed in 0..20 {
         let report = run(SimConfig::from_seed(seed)
             .with_consistency(consistency)
             .with_scenario(Scenario::Bank));
-        // That all replicas are equal as soon as hints are delivered, and none lacks an
-        // acknowledged write, belongs to that.
+        // This includes that all replicas are equal, with every acknowledged write, once hints are
+        // delivered.
         assert_clean(&report);
         minority.count(&report);
         total.add(&report.stats);
@@ -79,7 +82,7 @@ fn bank(consistency: Consistency) -> (Minority, Stats) {
     (minority, total)
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -90,15 +93,13 @@ mod long {
             for (w, write) in (1..).zip(THREE) {
                 let found = stale_reads_with(read, write, 0..12);
                 match (r + w > 3, w + w > 3) {
-                    (true, true) => assert_eq!(
-                        found, 0,
-                        "R = {read}, W = {write} leaves no room for stale reads"
-                    ),
-                    (false, _) => {
-                        assert!(found > 0, "R = {read}, W = {write} leaves room for stale reads");
+                    (true, true) => {
+                        assert_eq!(found, 0, "R = {read}, W = {write} must not allow stale reads")
                     }
-                    // A read meets every write, but which of two blind ones is the later, clocks
-                    // say.
+                    (false, _) => {
+                        assert!(found > 0, "R = {read}, W = {write} should allow stale reads");
+                    }
+                    // Reads see every write, but clocks order blind writes.
                     (true, false) => {}
                 }
             }

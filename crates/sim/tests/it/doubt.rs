@@ -1,5 +1,5 @@
-//! Nodes that may have lost acknowledged writes: they cost nothing as long as others have what they
-//! lack, and leave doubt when they have pulled it; and lies about that are found out.
+//! Recovery from data loss: no acknowledged write is lost while other replicas have it, and
+//! recovery ends after a resync. Bugs in this protocol are detected.
 
 use core::time::Duration;
 
@@ -11,8 +11,8 @@ use kvorum_sim::{
 
 use crate::common::{assert_clean, clean_runs, is_found_out, lie};
 
-/// Three replicas, writes to all, reads of one: all disks but one may be lost at a time, if their
-/// nodes answer no reads.
+/// Three replicas, writes at `all` and reads at `one`. Two disks can be lost at a time, provided
+/// that their nodes serve no reads.
 fn two_disks_of_three_are_lost(config: SimConfig) -> SimConfig {
     let levels = Levels { read: Level::One, write: Level::All };
     let config =
@@ -57,8 +57,8 @@ fn what_is_written_after_all_went_down_counts_again() {
     });
 }
 
-/// One of three disks is lost, which leaves a write that was acknowledged by two replicas in one;
-/// and clocks are as wrong as they may be.
+/// One of three disks is lost, leaving a quorum write on a single replica, while clocks are at the
+/// skew bound.
 fn one_disk_of_three_is_lost(config: SimConfig) -> SimConfig {
     let config = config.with_scenario(Scenario::ClocksAtTheBound).with_replication(3, 3);
     let losable_disks = LosableDisks { known: 1, unknown: 0 };
@@ -75,8 +75,8 @@ fn a_pull_that_fetches_nothing_is_found_out() {
     });
 }
 
-/// It takes writes, and cannot tell their coordinators which version was the newest: clocks decide
-/// then.
+/// The recovering node accepts writes but cannot report the newest version to their coordinators,
+/// so clocks decide the order.
 #[test]
 fn a_node_whose_doubt_the_others_do_not_know_of_is_found_out() {
     is_found_out(60, &["quorum"], |config| {
@@ -111,7 +111,7 @@ fn who_fetches_from_only_some_of_the_others_is_found_out() {
     });
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -127,8 +127,8 @@ mod long {
         let mut five = 0;
         for seed in 0..80 {
             let report = run(SimConfig::from_seed(seed).with_scenario(Scenario::LostDisk));
-            // That no read, which asks one replica, misses an acknowledged write is judged in the
-            // whole run.
+            // This checks throughout the run that no single-replica read misses an acknowledged
+            // write.
             assert_clean(&report);
             let Stats { lost_disks, restored_disks, doubts, pulled, acknowledged, .. } =
                 report.stats;

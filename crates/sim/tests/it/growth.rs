@@ -1,5 +1,5 @@
-//! Nodes come and go while everything else goes wrong: nothing is lost or stale, and everything
-//! ends up where it is wanted. Each rule that this rests on is needed.
+//! Adding and removing nodes under faults: no write is lost, no read is stale, and every partition
+//! reaches its target replicas. Sabotages show that each rule of the protocol is needed.
 
 use kvorum_node::Consistency;
 use kvorum_quorum::Level;
@@ -17,33 +17,34 @@ fn partitions_move_and_no_write_is_lost() {
     assert!(total.layouts > 100 && total.crashes > 100 && total.acknowledged > 5000, "{total}");
 }
 
-/// In this run all machines go down again and again, before nodes have raised their clocks'
-/// ceilings.
+/// In this run, all machines repeatedly lose power before nodes have raised their clock high-water
+/// marks.
 #[test]
 fn hints_of_processes_that_end_early_are_delivered() {
     assert_reaches(config(40_000_105), |it| it.hints_under_reused_ceiling);
 }
 
-/// In this run a node reads from itself what its log, which has failed, has never stored.
+/// In this run, a node reads a key locally whose write its failed WAL never stored.
 #[test]
 fn a_node_whose_log_has_failed_refuses_itself_what_is_not_durable() {
     assert_reaches(config(60_000_387), |it| it.reads_of_failed_writes);
 }
 
-/// In this run a node is yet to compare partitions with others when it loses its places in them.
+/// In this run, a node stops replicating partitions while its anti-entropy requests for them are
+/// pending.
 #[test]
 fn a_node_fetches_nothing_of_a_partition_that_it_has_handed_on() {
     assert_reaches(config(98_000_384), |it| it.partitions_lost_during_repair);
 }
 
-/// In this run a node is given up by a vote that is finished much later. Meanwhile the other
-/// replica must keep its disk.
+/// In this run, a node's removal is decided long after it was proposed. Meanwhile the other replica
+/// must keep its disk.
 #[test]
 fn a_node_that_may_have_been_given_up_counts_as_a_lost_disk() {
     assert_reaches(config(110_400_084), |it| it.losses_skipped_for_pending_removal);
 }
 
-/// In this run nodes of both data centres come and go at the same time.
+/// In this run, nodes join and leave in both data centres at the same time.
 #[test]
 fn a_write_to_each_data_centre_leaves_none_out_while_partitions_move() {
     let config = SimConfig { keys: 23, clients: 14, ..config(97_000_336) };
@@ -51,7 +52,8 @@ fn a_write_to_each_data_centre_leaves_none_out_while_partitions_move() {
     assert_reaches(config, |it| it.moves_in_several_centres);
 }
 
-/// In this run the only replica of a data centre is declared lost while it runs behind a cut.
+/// In this run, a data centre's only replica is removed as lost while it is running behind a
+/// network partition.
 #[test]
 fn a_node_that_is_given_up_alive_answers_reads_of_one_replica_with_old_values() {
     let report = run(SimConfig { keys: 12, clients: 9, ..config(97_000_336) });
@@ -63,7 +65,7 @@ fn a_node_that_is_given_up_alive_answers_reads_of_one_replica_with_old_values() 
 
 #[test]
 fn a_newcomer_that_has_not_fetched_everything_is_found_out() {
-    // About one seed in twenty shows it.
+    // About one seed in 20 exposes it.
     is_found_out(200, &["durability", "quorum", "causality", "convergence"], |config| {
         lie(Sabotage::PullSkipped)(config.with_scenario(Scenario::Growth))
     });
@@ -76,7 +78,7 @@ fn who_does_not_know_of_newcomers_is_found_out() {
     });
 }
 
-/// Runs are so long that partitions go, are erased, and come back.
+/// The runs are long enough for partitions to move away, be cleaned up, and move back.
 #[test]
 fn a_removal_that_comes_behind_the_return_of_its_partition_is_found_out() {
     let found = is_found_out(200, &["durability", "quorum", "causality"], |config| {
@@ -93,7 +95,7 @@ fn a_node_that_goes_by_old_rows_costs_no_write() {
     assert!(total.layouts > 20 && total.sent_again > 0, "{total}");
 }
 
-/// Nothing else goes wrong, and a node that has lost its place would answer reads all by itself.
+/// No other faults, and reads at `one`, so that a former replica could serve them alone.
 fn stale_reads_of_one(config: SimConfig) -> SimConfig {
     let levels = Levels { read: Level::One, write: Level::All };
     let config = config.with_consistency(Consistency::Strict).with_levels(levels);
@@ -103,7 +105,7 @@ fn stale_reads_of_one(config: SimConfig) -> SimConfig {
 
 #[test]
 fn replicas_that_answer_under_any_row_are_found_out() {
-    // About one seed in thirty shows it.
+    // About one seed in 30 exposes it.
     let found = is_found_out(200, &["durability", "quorum", "causality"], |config| {
         lie(Sabotage::RowsIgnored)(stale_reads_of_one(config))
     });

@@ -1,5 +1,5 @@
-//! Hinted handoff: what replicas missed is brought to them by hints alone, also when those who keep
-//! them die while they do; and a store that forgets hints is found out.
+//! Hinted handoff: hints alone deliver missed writes, even if their holder crashes during delivery.
+//! A store that drops hints is detected.
 
 use kvorum_sim::{Report, Sabotage, Scenario, SimConfig, Stats, run};
 
@@ -16,14 +16,14 @@ fn a_store_that_forgets_hints_is_found_out() {
     let found = is_found_out(10, &["handoff"], |config| {
         lie(Sabotage::HintsForgotten)(config.with_scenario(Scenario::HintedHandoff))
     });
-    // Where stand-ins count, that loses what was acknowledged.
+    // With sloppy quorums, dropping hints loses acknowledged writes.
     assert!(found.complaint().contains("--scenario hinted-handoff"), "{}", found.complaint());
     is_found_out(300, &["durability", "causality"], |config| {
         lie(Sabotage::HintsForgotten)(config.with_consistency(kvorum_node::Consistency::Sloppy))
     });
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -32,7 +32,7 @@ mod long {
     fn hints_alone_bring_a_node_what_it_missed() {
         let (mut total, mut five) = (Stats::default(), 0);
         for report in scenario(Scenario::HintedHandoff) {
-            // Nobody has read when the disks are compared.
+            // The disks are compared before any read.
             assert_clean(&report);
             five += u64::from(report.config.nodes == 5);
             assert_eq!(

@@ -1,4 +1,4 @@
-//! Whole runs of the simulation: clean ones, and broken ones that must be found out.
+//! Whole simulation runs: correct clusters must pass, and injected bugs must be detected.
 
 mod agreement;
 mod causality;

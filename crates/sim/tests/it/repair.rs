@@ -1,5 +1,4 @@
-//! Replicas that are compared with each other agree again by themselves, whatever went wrong; and
-//! without that they do not.
+//! Anti-entropy makes replicas converge after any faults. Without it, they stay divergent.
 
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
 
@@ -27,7 +26,7 @@ fn a_comparison_that_is_faked_is_found_out() {
     });
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -40,6 +39,6 @@ mod long {
             let report = run(SimConfig { repairs: false, ..config(seed) });
             missing += u64::from(!report.violations.is_empty());
         }
-        assert!(missing > seeds / 2, "{missing} of {seeds} seeds were found to miss something");
+        assert!(missing > seeds / 2, "only {missing} of {seeds} seeds failed without anti-entropy");
     }
 }

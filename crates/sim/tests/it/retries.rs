@@ -1,5 +1,5 @@
-//! Clients that do not know what became of a write, and ask again for it by its name: it takes
-//! effect once; and a shell that forgets names is found out.
+//! Indeterminate writes that are retried by write ID take effect at most once. Stripping the IDs is
+//! detected.
 
 use kvorum_node::Mode;
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
@@ -25,7 +25,7 @@ fn retries_that_begin_where_nothing_is_found_are_found_out() {
 fn names_that_are_forgotten_are_found_out() {
     let forgets = |mode| move |config| lie(Sabotage::AttemptsForgotten)(retried(mode)(config));
     is_found_out(100, &["repetition"], forgets(Mode::Lww));
-    // The same write stands beside itself, or what was replaced is shown again.
+    // The write becomes its own sibling, or a superseded value reappears.
     is_found_out(100, &["causality", "repetition"], forgets(Mode::Causal));
 }
 
@@ -35,13 +35,14 @@ fn copied(config: SimConfig) -> SimConfig {
 
 #[test]
 fn writers_behind_a_read_that_ends_a_check_wait_for_the_next() {
-    // Found once: a writer went on beside another read of the stored record, and the node panicked.
+    // Regression: a writer proceeded during another load of the stored record, and the node
+    // panicked.
     let config =
         SimConfig::from_seed(94).with_mode(Mode::Causal).with_scenario(Scenario::RetriedWrites);
     assert_reaches(config, |it| it.chained_loads);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -55,7 +56,7 @@ mod long {
                 assert_clean(&report);
                 total.add(&report.stats);
             }
-            // Asking again is of use, too.
+            // Retries must also resolve some writes.
             assert!(
                 total.asked_again > 3000 && total.confirmed > 500 && total.acknowledged > 10_000,
                 "{total}"
@@ -73,7 +74,7 @@ mod long {
             total.add(&report.stats);
         }
         assert!(total.asked_again > 500 && total.acknowledged > 5_000, "{total}");
-        // A node that does not know copies has them stand beside themselves.
+        // If nodes ignore the copy marker, the attempts become siblings of each other.
         is_found_out(100, &["repetition"], |config| {
             lie(Sabotage::AttemptsForgotten)(copied(config))
         });

@@ -1,5 +1,5 @@
-//! Whole runs: that healthy clusters pass, that each lie of the shell is found out, and that a seed
-//! repeats itself. The parts have their own tests beside them.
+//! Whole runs: correct clusters pass, each sabotage is detected, and seeds are deterministic. Unit
+//! tests are next to their modules.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -22,7 +22,7 @@ fn all_are_clean(seeds: Range<u64>) {
         assert_clean(&report);
         total.add(&report.stats);
     }
-    // It says something only if there was something to lose, and enough went wrong to lose it.
+    // A clean run is meaningful only with enough writes and enough faults.
     assert!(total.acknowledged > 30_000 && total.reads > 30_000, "{total}");
     assert!(
         total.indeterminate > 5000 && total.rejected > 5000 && total.forwarded > 5000,
@@ -49,7 +49,7 @@ fn a_hundred_seeds_keep_every_promise() {
     all_are_clean(0..115);
 }
 
-/// A run in which nothing goes wrong.
+/// A run without faults.
 fn calm(config: SimConfig) -> SimConfig {
     SimConfig {
         faults: FaultRates::NONE,
@@ -73,7 +73,7 @@ fn a_calm_cluster_acknowledges_almost_everything() {
         assert_clean(&report);
         let Stats { acknowledged, indeterminate, rejected, failed_reads, .. } = report.stats;
         assert!(acknowledged > 100, "{}", report.stats);
-        // Now and then a disk stalls for longer than an impatient client waits.
+        // A disk occasionally stalls for longer than a short client timeout.
         assert!((indeterminate + rejected + failed_reads) * 50 <= acknowledged, "{}", report.stats);
     }
 }
@@ -127,7 +127,7 @@ fn a_wrong_clock_that_nobody_checks_is_found_out() {
 
 #[test]
 fn a_network_that_repeats_forwarded_requests_is_found_out() {
-    // Where there are many nodes, few of them hold the key that is asked for.
+    // With many nodes, most requests have to be forwarded.
     let broken = lie(Sabotage::RepeatForwards);
     is_found_out(200, &["durability", "quorum", "causality"], |config| {
         broken(config.with_nodes(8))
@@ -147,7 +147,7 @@ fn a_log_whose_failure_is_hidden_is_found_out() {
 #[test]
 fn a_disk_that_syncs_no_log_is_found_out() {
     is_found_out(500, &["durability", "quorum"], lie(Sabotage::UnsyncedLog));
-    // The engine itself notices what is missing in the midst of a log.
+    // The engine itself detects a gap in the middle of a WAL.
     is_found_out(500, &["engine"], lie(Sabotage::UnsyncedLog));
 }
 
@@ -168,7 +168,7 @@ fn twenty_seeds_repeat_themselves_and_no_other() {
     }
     digests.sort_unstable();
     digests.dedup();
-    assert_eq!(digests.len(), 20, "different seeds live different lives");
+    assert_eq!(digests.len(), 20, "different seeds must have different digests");
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn showing_the_trace_or_keeping_its_digest_changes_nothing() {
 
 #[test]
 fn a_bad_run_shrinks_to_a_short_one_with_few_faults() {
-    // What goes wrong in the first seeds does so late, and cannot be shown in half of the time.
+    // Skip the first seeds, whose violations occur too late to reproduce in half the time.
     let lies = lie(Sabotage::WipedAtRestart);
     let found =
         is_found_out(500, &["durability"], |config| lies(SimConfig::from_seed(config.seed + 6)));
@@ -203,7 +203,7 @@ fn a_bad_run_shrinks_to_a_short_one_with_few_faults() {
         least.complaint()
     );
     let again = run(least.config.clone());
-    assert_eq!(again.stats, least.stats, "the least run is one that can be replayed");
+    assert_eq!(again.stats, least.stats, "the shrunk run must be reproducible");
 }
 
 #[test]
@@ -224,13 +224,13 @@ fn a_complaint_tells_how_to_see_it_again_and_what_went_wrong() {
         complaint.contains("replay with: cargo run") && complaint.contains("fault   0"),
         "{complaint}"
     );
-    assert!(complaint.contains("was asked of n"), "{complaint}");
+    assert!(complaint.contains("was sent to n"), "{complaint}");
 }
 
 #[test]
 fn what_stands_still_goes_on_in_the_order_it_was_told() {
-    // Pauses overlap here, and some last until the calm. A shard that was handed an old view after
-    // a new one would never again serve.
+    // Pauses overlap here, and some last until the healing phase. A shard that received an old view
+    // after a new one would never serve again.
     let faults = FaultRates {
         mean_gap: Duration::from_millis(100),
         pause: 20,
@@ -261,7 +261,7 @@ fn faults_end_and_the_cluster_heals_even_after_a_rough_start() {
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -313,14 +313,14 @@ mod long {
     fn a_clock_far_beyond_the_bound_coordinates_nothing_and_harms_nobody() {
         let (mut refused, mut acknowledged) = (0, 0);
         for report in scenario(Scenario::ClockBeyondTheBound) {
-            // That the node coordinates again when its clock is mended belongs to that: all keys
-            // are written through all nodes.
+            // This includes that the node coordinates again once its clock is corrected: the final
+            // writes go through all nodes.
             assert_clean(&report);
             let leaps = |trouble: &&Trouble| matches!(trouble.fault, Fault::ClockJump { .. });
             let Some(leap) = report.schedule.iter().find(leaps) else {
-                panic!("no clock leaps: {}", report.complaint())
+                panic!("no clock jumps: {}", report.complaint())
             };
-            // What is asked for at the very end may arrive when the clock is mended.
+            // A request sent at the very end may arrive after the clock is corrected.
             let until = leap.at + leap.lasts - Duration::from_millis(100);
             let from = leap.at + Duration::from_millis(600);
             let meanwhile = |operation: &&Operation<Arc<str>>| {
@@ -332,7 +332,7 @@ mod long {
                     matches!(write.outcome, Outcome::Written { .. }),
                     report.asked[write.id.0] == 1,
                 );
-                // In a larger cluster it forwards what is not its own.
+                // In a larger cluster, the node forwards writes of keys that it does not replicate.
                 assert!(
                     !(is_done && beyond) || report.config.nodes > 3,
                     "{write}: {}",
@@ -344,14 +344,14 @@ mod long {
         }
         assert!(
             refused > 1000 && acknowledged > 5000,
-            "{refused} refused, {acknowledged} acknowledged elsewhere"
+            "{refused} rejected, {acknowledged} acknowledged elsewhere"
         );
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn an_answer_that_counts_twice_is_found_out() {
-        // In a short run less time is left for a repair to bring the lost copy back.
+        // A short run leaves less time for repair to restore the lost copy.
         is_found_out(500, &["durability"], |config| {
             lie(Sabotage::CountTwice)(SimConfig { ticks: 1500, ..config })
         });

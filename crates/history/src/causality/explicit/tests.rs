@@ -40,7 +40,7 @@ fn a_context_stands_for_replaced_versions_too() {
 }
 
 #[test]
-#[should_panic(expected = "a number names one write")]
+#[should_panic(expected = "write IDs must be unique")]
 fn a_number_is_not_used_twice() {
     let mut register = Register::default();
     register.write(1, &CausalHistory::default());
@@ -48,8 +48,8 @@ fn a_number_is_not_used_twice() {
     register.write(1, &CausalHistory::default());
 }
 
-/// Some registers that have seen some of the same writes, and beside each all versions that ever
-/// reached it.
+/// Generates registers with overlapping writes, each paired with every version that it has
+/// received.
 fn draw(random: &mut Random) -> Vec<(Register, Vec<ExplicitVersion<u32>>)> {
     let mut replicas = vec![(Register::default(), Vec::new()); 3];
     let mut context = CausalHistory::default();

@@ -1,5 +1,5 @@
-//! A store of three replicas of explicit histories, with clients, delays, losses and faults of its
-//! own, which writes down what its clients see.
+//! A three-replica store built on explicit causal histories, with delays, message loss and
+//! injectable bugs. It records the history that its clients observe.
 
 use std::collections::BTreeMap;
 
@@ -10,22 +10,22 @@ use crate::{Action, History, Moment, OpId, Outcome};
 const N: usize = 3;
 const CLIENTS: usize = 4;
 const STEPS: usize = 260;
-/// How far the clocks that judge expiry may be off.
+/// Maximum error of the clocks that evaluate expiry.
 const CLOCK_BOUND: u64 = 3;
 
-/// What is wrong with the store.
+/// A bug injected into the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     None,
-    /// Writes replace nothing.
+    /// Writes ignore their context and supersede nothing.
     ContextIgnored,
     /// A read returns one sibling at most.
     SiblingDropped,
-    /// A replica forgets its tombstones at once.
+    /// A replica drops its tombstones immediately.
     TombstoneForgotten,
-    /// A replica forgets all that it holds, now and then.
+    /// A replica occasionally loses a key's whole state.
     WriteForgotten,
-    /// A write replaces everything at the replicas that take it.
+    /// A write supersedes every version on the replicas that receive it.
     LastWriterWins,
     /// Reads ask one replica only.
     WeakReads,
@@ -67,14 +67,13 @@ struct Cluster {
     now: u64,
     history: History<u8>,
     replicas: Vec<BTreeMap<u8, Register>>,
-    /// Messages under way to replicas: they may arrive late or never.
+    /// In-flight messages to replicas. They may be delayed or lost.
     under_way: Vec<(usize, u8, ExplicitVersion<OpId>)>,
-    /// When each put that expires does so, by a clock that nobody sees.
+    /// The true expiry time of each put with a TTL.
     expires: BTreeMap<OpId, u64>,
 }
 
-/// A run: random clients and losses, then a calm in which everything arrives, and a last read of
-/// each key.
+/// Runs random clients with message loss, lets the replicas converge, and finally reads each key.
 pub(super) fn run(seed: u64, fault: Fault) -> History<u8> {
     let mut cluster = Cluster {
         fault,
@@ -140,7 +139,7 @@ impl Cluster {
         }
     }
 
-    /// Some message arrives, or is lost.
+    /// Delivers or drops a random in-flight message.
     fn arrive(&mut self, lost_percent: u64) {
         if !self.under_way.is_empty() {
             let message = self.random.index(self.under_way.len());
@@ -178,7 +177,7 @@ impl Cluster {
                 client.key = u8::from(self.random.chance(30));
                 self.begin(client)
             }
-            // The client knows no more: the messages go on, or not.
+            // The client gives up. Its messages may still be delivered.
             State::Writing { id, version, left, .. } if self.random.chance(8) => {
                 self.under_way
                     .extend(left.into_iter().map(|replica| (replica, key, version.clone())));
@@ -271,7 +270,7 @@ fn rebuilt(register: &Register, keep: impl Fn(OpId) -> bool) -> Register {
     kept
 }
 
-/// A copy of the history with another outcome of one operation.
+/// Copies the history, replacing the outcome of one operation.
 pub(super) fn with_outcome(history: &History<u8>, of: OpId, outcome: Outcome) -> History<u8> {
     let mut changed = History::default();
     for operation in history.operations() {
@@ -293,7 +292,7 @@ pub(super) fn with_outcome(history: &History<u8>, of: OpId, outcome: Outcome) ->
     changed
 }
 
-/// A copy of the history with a few operations that ended otherwise.
+/// Copies the history, mutating the outcomes of a few random operations.
 pub(super) fn mutated(history: &History<u8>, random: &mut Random) -> History<u8> {
     let mut changed = with_outcome(history, OpId(usize::MAX), Outcome::Failed);
     for _ in 0..1 + random.below(3) {

@@ -1,11 +1,12 @@
-//! The rules of causality word by word: pasts as sets, every pair looked at.
+//! A naive oracle for the causality rules: pasts are explicit sets, and every pair of operations is
+//! compared.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::{Anomaly, Impossible, Kind};
 use crate::{Action, History, Moment, OpId, Operation, Outcome};
 
-/// An anomaly without its proof: the read, the word for it and the value or missing write.
+/// An anomaly without its witnesses: the read, the anomaly's name, and the value or missing write.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Finding {
     read: OpId,
@@ -76,7 +77,8 @@ fn is_tombstone(write: &Operation<u8>, read: &Operation<u8>) -> bool {
         }
 }
 
-/// Everything that is wrong, each missing and each replaced value in the first read that shows it.
+/// Finds all anomalies. Each lost or resurrected value is reported at the first read that exposes
+/// it.
 pub(super) fn examine(history: &History<u8>) -> BTreeSet<Finding> {
     let pasts = pasts(history);
     let mut reads: Vec<_> =
@@ -147,7 +149,7 @@ pub(super) fn examine(history: &History<u8>) -> BTreeSet<Finding> {
         assert_eq!(
             missing.is_empty(),
             maximal.is_empty(),
-            "if any is missing, one that is in no other's past is"
+            "if any write is missing, so is a maximal one"
         );
         for x in maximal {
             let saw = |earlier: &Operation<u8>| {
@@ -169,8 +171,7 @@ pub(super) fn examine(history: &History<u8>) -> BTreeSet<Finding> {
     found
 }
 
-/// The puts that an acknowledged write which was over before that read has in its past, and that
-/// have not expired.
+/// The puts in the past of a write that was acknowledged before `read` was invoked.
 pub(super) fn replaced(history: &History<u8>, read: OpId) -> Vec<OpId> {
     let pasts = pasts(history);
     let read = &history.operations()[read.0];
@@ -180,7 +181,7 @@ pub(super) fn replaced(history: &History<u8>, read: OpId) -> Vec<OpId> {
     history.operations().iter().filter(before).flat_map(|write| pasts[&write.id].clone()).collect()
 }
 
-/// Whether a delete or an expiring put that may still take effect has it in its past.
+/// Whether `put` is in the past of a delete or an expiring put that may still take effect.
 pub(super) fn is_hidden_by_an_open_delete(history: &History<u8>, put: OpId) -> bool {
     let end =
         Operation { completed: Some(Moment(u64::MAX)), ..history.operations()[put.0].clone() };

@@ -1,6 +1,5 @@
-//! Random histories of one object: clients that take turns at random, each operation taking effect
-//! at one moment between its invocation and its return. They are linearizable, until an answer is
-//! changed.
+//! Generates random histories of one object, in which each operation takes effect atomically
+//! between its invocation and its return. They are linearizable until a result is mutated.
 
 use crate::linearizability::Call;
 use crate::model::{Model, Register, Set, Text, register, set, text};
@@ -18,7 +17,7 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// Below a limit.
+    /// Returns a number in `0..limit`.
     pub(crate) fn below(&mut self, limit: u64) -> u64 {
         self.next() % limit
     }
@@ -28,19 +27,19 @@ impl Random {
     }
 }
 
-/// What is asked of an object.
+/// Parameters of a generated workload.
 pub(crate) struct Load {
     pub(crate) operations: usize,
     pub(crate) clients: u64,
-    /// How long an operation takes at most.
+    /// Maximum time from invocation to effect, and from effect to return.
     pub(crate) longest: u64,
-    /// How long a client waits at most.
+    /// Maximum think time of a client.
     pub(crate) pause: u64,
     pub(crate) unknown_percent: u64,
     pub(crate) read_percent: u64,
-    /// Of what is not a read: compare-and-set, append.
+    /// Share of the non-reads that use the second kind of update: compare-and-set or append.
     pub(crate) second_percent: u64,
-    /// How many values there are; each is written once, if none is given.
+    /// The number of distinct values. With `None`, every written value is unique.
     pub(crate) values: Option<u64>,
 }
 
@@ -50,7 +49,7 @@ impl Load {
     }
 }
 
-/// A model that can be played with.
+/// A model for which histories can be generated.
 pub(crate) trait Play:
     Model<Input: Clone + core::fmt::Debug, Output: Clone + core::fmt::Debug>
 {
@@ -68,7 +67,7 @@ pub(crate) trait Play:
         random: &mut Random,
         all: &[Call<Self::Input, Self::Output>],
     );
-    /// What no read ever finds.
+    /// A result that no read can return.
     fn absurd(&self) -> Self::Output;
 }
 
@@ -85,7 +84,7 @@ pub(crate) fn history<M: Play>(model: &M, load: &Load, random: &mut Random) -> C
         let effect = invoked + random.below(load.longest + 1);
         let completed = effect + random.below(load.longest + 1);
         let is_known = !random.chance(load.unknown_percent);
-        // What is unknown may take effect much later, or never.
+        // An indeterminate operation may take effect much later, or never.
         let takes_effect = is_known || random.chance(60);
         let effect = if is_known || random.chance(50) {
             effect
@@ -115,7 +114,7 @@ pub(crate) fn history<M: Play>(model: &M, load: &Load, random: &mut Random) -> C
     calls.into_iter().map(Option::unwrap).collect()
 }
 
-/// Changes the answer of one call that has one, from this call on.
+/// Mutates one result, of the call at position `from` in invocation order or a later one.
 pub(crate) fn falsify<M: Play>(model: &M, calls: &mut Calls<M>, from: usize, random: &mut Random) {
     let all = calls.clone();
     let mut order: Vec<_> = (0..calls.len()).collect();
@@ -131,7 +130,7 @@ pub(crate) fn falsify<M: Play>(model: &M, calls: &mut Calls<M>, from: usize, ran
     }
 }
 
-/// One read finds what it cannot find: the first that is invoked from this call on.
+/// Gives an impossible result to the first read at or after position `from` in invocation order.
 pub(crate) fn make_absurd<M: Play>(model: &M, calls: &mut Calls<M>, from: usize) {
     let absurd = model.absurd();
     let is_read =
@@ -186,7 +185,7 @@ impl Play for Register<u64> {
                 *value = match all[random.below(all.len() as u64) as usize].input {
                     register::Input::Write(other) => other,
                     register::Input::Cas { .. } => self.initial,
-                    // What nobody writes.
+                    // A value that is never written.
                     register::Input::Read => u64::MAX,
                 }
             }

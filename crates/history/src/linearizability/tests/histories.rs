@@ -1,4 +1,4 @@
-//! Histories of keys as registers.
+//! Tests of `check_history`, which treats keys as registers.
 
 use crate::linearizability::{Unexplained, check_history};
 use crate::operation::{Action, Expiry, History, Moment, OpId, Outcome};
@@ -6,7 +6,7 @@ use crate::operation::{Action, Expiry, History, Moment, OpId, Outcome};
 const PUT: Action = Action::Put { expiry: None };
 const WRITTEN: Outcome = Outcome::Written { version: None };
 
-/// One operation after the other: key, action, outcome.
+/// Builds a sequential history from (key, action, outcome) triples.
 fn history(operations: Vec<(&'static str, Action, Outcome)>) -> History<&'static str> {
     let mut history = History::default();
     for (at, (key, action, outcome)) in operations.into_iter().enumerate() {
@@ -22,7 +22,7 @@ fn read(ids: &[usize]) -> Outcome {
     Outcome::Read(ids.iter().map(|id| OpId(*id)).collect())
 }
 
-/// The operation that is stuck, with its key.
+/// The key and ID of the operation that cannot be linearized.
 fn stuck(operations: Vec<(&'static str, Action, Outcome)>) -> Option<(&'static str, usize)> {
     let stuck = check_history(&history(operations)).err()?;
     match stuck.reason {
@@ -91,7 +91,7 @@ fn siblings_and_unknown_values_never_fit() {
 }
 
 #[test]
-#[should_panic(expected = "a value that expires is none of a register's")]
+#[should_panic(expected = "the register model does not support expiry")]
 fn a_put_that_expires_is_the_callers_mistake() {
     let expiry = Some(Expiry { earliest: Moment(1), latest: Moment(2) });
     let _ = stuck(vec![("a", Action::Put { expiry }, WRITTEN)]);

@@ -1,5 +1,5 @@
-//! Large histories: what the search bears. The ones that are ignored measure, with
-//! `cargo test --release -p kvorum-history large -- --ignored --nocapture`.
+//! Scalability tests with large histories. The ignored tests are benchmarks; run them with `cargo
+//! test --release -p kvorum-history large -- --ignored --nocapture`.
 
 use super::generate::{Calls, Load, Play, Random, falsify, history, make_absurd};
 use crate::linearizability::search::{self, Reach, Verdict};
@@ -7,7 +7,7 @@ use crate::linearizability::timeline::Timeline;
 use crate::linearizability::{Unexplained, check, solve};
 use crate::model::{Register, Set, Text};
 
-/// Ten clients that hardly ever pause, a thousand operations.
+/// 1,000 operations from ten clients with almost no think time.
 const BUSY: Load = Load {
     operations: 1000,
     clients: 10,
@@ -19,13 +19,13 @@ const BUSY: Load = Load {
     values: None,
 };
 
-/// What is wrong with a history.
+/// The mutation applied to a history.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Wrong {
     Nothing,
-    /// Some answer was changed, four fifths down the way. It may still fit.
+    /// A result 80% of the way through is changed. The history may still be linearizable.
     Changed,
-    /// Some answer, four fifths down the way, never fits.
+    /// A result 80% of the way through is impossible.
     Absurd,
 }
 
@@ -40,7 +40,7 @@ fn build<M: Play>(model: &M, load: &Load, wrong: Wrong, seed: u64) -> Calls<M> {
     calls
 }
 
-/// Checks some histories and says, if asked, how long the slowest took.
+/// Checks generated histories. If `measures` is set, prints the time of the slowest check.
 fn bear<M: Play>(what: &str, model: &M, load: &Load, measures: bool) {
     for wrong in [Wrong::Nothing, Wrong::Changed, Wrong::Absurd] {
         let (mut slowest, mut stuck) = (0.0_f64, 0);
@@ -63,14 +63,18 @@ fn bear<M: Play>(what: &str, model: &M, load: &Load, measures: bool) {
         }
         if measures {
             println!(
-                "{what}, {wrong:?}: {stuck} of 4 stuck, the slowest {:.0} ms",
+                "{what}, {wrong:?}: {stuck} of 4 not linearizable, slowest {:.0} ms",
                 slowest * 1000.0
             );
         }
     }
 }
 
-#[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "it measures")]
+#[expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "benchmarks need a real clock"
+)]
 fn now() -> f64 {
     use std::sync::LazyLock;
     use std::time::Instant;
@@ -78,15 +82,15 @@ fn now() -> f64 {
     START.elapsed().as_secs_f64()
 }
 
-/// The loads that differ in what makes a search hard.
+/// Checks workloads that vary the parameters that make the search hard.
 fn bear_all<M: Play>(what: &str, model: &M, clients: u64, second_percent: u64, measures: bool) {
     for values in [None, Some(5)] {
         for read_percent in [10, 50] {
             for unknown_percent in [0, 10] {
                 let values_text = values.map_or("unique".into(), |values| format!("{values}"));
                 let name = format!(
-                    "{what}, {clients} clients, {values_text} values, {read_percent} % reads, \
-                     {unknown_percent} % unknown"
+                    "{what}, {clients} clients, {values_text} values, {read_percent}% reads, \
+                     {unknown_percent}% indeterminate"
                 );
                 bear(
                     &name,
@@ -137,7 +141,7 @@ fn a_search_that_forgets_layers_comes_to_the_same_verdict() {
 }
 
 #[test]
-#[ignore = "measures"]
+#[ignore = "benchmark"]
 fn how_long_a_thousand_operations_take() {
     bear_all("set", &Set::default(), 10, 0, true);
     bear_all("text of appends", &Text, 10, 100, true);
@@ -147,22 +151,23 @@ fn how_long_a_thousand_operations_take() {
 }
 
 #[test]
-#[ignore = "measures"]
+#[ignore = "benchmark"]
 fn how_long_many_clients_take() {
     for clients in [20, 30] {
         bear_all("set", &Set::default(), clients, 0, true);
         bear_all("text of appends", &Text, clients, 100, true);
     }
     for unknown_percent in [0, 10] {
-        let name =
-            format!("register, 20 clients, unique values, 50 % reads, {unknown_percent} % unknown");
+        let name = format!(
+            "register, 20 clients, unique values, 50% reads, {unknown_percent}% indeterminate"
+        );
         bear(&name, &Register { initial: 0 }, &Load { clients: 20, unknown_percent, ..BUSY }, true);
     }
 }
 
 #[test]
-#[ignore = "measures"]
+#[ignore = "benchmark"]
 fn how_long_a_hundred_thousand_operations_on_one_key_take() {
     let load = Load { operations: 100_000, ..BUSY };
-    bear("register of 100 000", &Register { initial: 0 }, &load, true);
+    bear("register, 100,000 operations", &Register { initial: 0 }, &load, true);
 }

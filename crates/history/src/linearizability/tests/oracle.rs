@@ -1,4 +1,4 @@
-//! Small random histories against the definition, word by word: all orders are tried.
+//! Compares the checker with a brute-force oracle that tries every order of small random histories.
 
 use super::generate::{Calls, Load, Play, Random, falsify, history};
 use crate::linearizability::search::{self, Reach, Verdict};
@@ -7,7 +7,7 @@ use crate::linearizability::{Stuck, Unexplained, check, linearize, solve};
 use crate::model::{Model, Register, Set, Text};
 use crate::operation::Moment;
 
-/// Whether what is left of the calls has an order from this state on.
+/// Whether the calls not in `done` can be linearized from `state`.
 fn has_order<M: Play>(
     model: &M,
     calls: &Calls<M>,
@@ -40,7 +40,7 @@ fn is_linearizable<M: Play>(model: &M, calls: &Calls<M>) -> bool {
     has_order(model, calls, &mut Vec::new(), &model.initial())
 }
 
-/// The shortest beginning that has no order: the call it ends with, and all calls in it.
+/// The shortest non-linearizable prefix: the call whose return ends it, and all of its calls.
 fn shortest<M: Play>(model: &M, calls: &Calls<M>) -> Option<(usize, Vec<usize>)> {
     let mut returns: Vec<(Moment, usize)> = (0..calls.len())
         .filter_map(|index| Some((calls[index].returned.as_ref()?.0, index)))
@@ -58,8 +58,8 @@ fn shortest<M: Play>(model: &M, calls: &Calls<M>) -> Option<(usize, Vec<usize>)>
     })
 }
 
-/// Holds that an order obeys real time and the model, and has all calls that returned, up to this
-/// one.
+/// Asserts that `order` respects real time and the model, and contains every call that returned
+/// before `but`.
 pub(super) fn assert_explains<M: Play>(
     model: &M,
     calls: &Calls<M>,
@@ -84,7 +84,7 @@ pub(super) fn assert_explains<M: Play>(
         let output = returned(*index).map(|(_, output)| output);
         state = model
             .step(&state, &calls[*index].input, output)
-            .expect("the order explains every answer");
+            .expect("the order must allow every result");
     }
     assert!(
         within.iter().all(|index| order.contains(index) || returned(*index).is_none()),
@@ -92,7 +92,7 @@ pub(super) fn assert_explains<M: Play>(
     );
 }
 
-/// The model without its own abstraction.
+/// Wraps a model to use the default abstraction instead of its own.
 struct Bare<M>(M);
 
 impl<M: Model> Model for Bare<M> {
@@ -150,7 +150,7 @@ fn compare<M: Play>(model: M, rounds: u64, load: impl Fn(&mut Random) -> Load) {
             expected.is_none(),
             "seed {seed}, without abstraction"
         );
-        // With no memory to spare the nearest layers come first, now and then or always.
+        // With a tiny memory budget, the search sometimes or always takes the nearest layer first.
         let timeline = Timeline::new(&calls);
         let reach = Reach { many: random.below(3) as usize, ..search::LONG };
         let verdict = solve(&model.0, &calls, &timeline, reach);
@@ -159,14 +159,14 @@ fn compare<M: Play>(model: M, rounds: u64, load: impl Fn(&mut Random) -> Load) {
             expected.is_none(),
             "seed {seed}, {reach:?}"
         );
-        // Being lenient finds less, and nothing that is not there.
+        // The lenient search may miss violations, but has no false positives.
         if let Verdict::Stuck { .. } = solve(&model.0, &calls, &timeline, search::LENIENT) {
             assert!(expected.is_some(), "seed {seed}, lenient");
             lenient += 1;
         }
     }
     println!(
-        "linearizable and not: {verdicts:?}; also not if open calls may be used again: {lenient}"
+        "linearizable, not linearizable: {verdicts:?}; refuted by the lenient search: {lenient}"
     );
     assert!(lenient > verdicts[1] / 2, "{lenient}");
     assert!(verdicts.iter().all(|count| *count > rounds / 8), "{verdicts:?}");

@@ -1,4 +1,4 @@
-//! Rules of the calls themselves, by hand.
+//! Explicit test cases for the linearizability rules.
 
 use crate::linearizability::{Call, Stuck, Unexplained, check, linearize};
 use crate::model::register::{Input, Output, Register};
@@ -106,8 +106,8 @@ fn unknown_calls_may_build_on_each_other() {
 
 #[test]
 fn the_shortest_beginning_does_not_know_the_answers_to_come() {
-    // The compare-and-set will say that it missed. But when the first read returns it may still
-    // have swapped: it is its own return that cannot be passed.
+    // The compare-and-set eventually reports a mismatch. When the first read returns, it could
+    // still have swapped, so the violation is at its own return.
     let calls = [cas(0, 1, false, 0, 10), read(1, 1, 2), write(3, 3, 4)];
     let stuck = stuck(&calls);
     assert_eq!((stuck.call, stuck.prefix.len()), (0, 3));

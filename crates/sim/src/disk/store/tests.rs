@@ -49,7 +49,8 @@ fn what_was_written_goes_through_tables_and_outlives_every_death() {
         for number in 1..=60 {
             put(&mut store, number).unwrap();
             while number % 3 == 0 && store.work().unwrap() {}
-            // What a process that dies had in memory, the next one writes to a table at once.
+            // After a crash, the next process immediately flushes the recovered memtable to a
+            // table.
             if number % 30 == 0 {
                 store.die(if seed % 2 == 0 { Death::Killed } else { Death::PowerLost }, Vec::new());
                 store.open().unwrap();
@@ -71,7 +72,7 @@ fn damage_is_a_surprise_and_a_planned_failure_is_none() {
     store.fail(Operation::Sync);
     let failed = (1..=10).find_map(|number| put(&mut store, number).err());
     assert!(matches!(failed, Some(StoreError::Io(_))), "{failed:?}");
-    assert!(matches!(put(&mut store, 11), Err(StoreError::Io(_))), "nothing more is taken in");
+    assert!(matches!(put(&mut store, 11), Err(StoreError::Io(_))), "later writes must fail too");
     assert!(store.surprises().is_empty());
     store.die(Death::PowerLost, Vec::new());
     store.open().unwrap();
@@ -79,7 +80,7 @@ fn damage_is_a_surprise_and_a_planned_failure_is_none() {
         put(&mut store, number).unwrap();
     }
     store.db().flush().unwrap();
-    // What was written a moment ago is in memory, and stays right.
+    // Restart, so that reads cannot be served from memory.
     store.die(Death::Killed, Vec::new());
     store.open().unwrap();
     let tables = store.medium.list(Path::new(DATABASE)).unwrap();
@@ -97,7 +98,7 @@ fn a_failure_that_nobody_planned_is_a_surprise() {
     assert!(put(&mut store, 1).is_err());
     assert_eq!(store.surprises().len(), 1);
     assert!(put(&mut store, 2).is_err());
-    assert_eq!(store.surprises().len(), 1, "what follows from it is none");
+    assert_eq!(store.surprises().len(), 1, "follow-up errors are expected");
 }
 
 #[test]
@@ -157,5 +158,5 @@ fn the_same_seed_makes_the_same_calls() {
     };
     let all: Vec<_> = (0..20).map(lives).collect();
     assert_eq!(all, (0..20).map(lives).collect::<Vec<_>>());
-    assert!(all.iter().any(|other| *other != all[0]), "another seed leaves something else");
+    assert!(all.iter().any(|other| *other != all[0]), "different seeds must leave different data");
 }

@@ -1,5 +1,4 @@
-//! What goes wrong with a store's disk, and what becomes of what is on it. When, is drawn
-//! elsewhere.
+//! Fault injection for a store's disk. The fault schedule decides the timing.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -12,14 +11,14 @@ use kvorum_lsm::disk::sim::{Operation, SimDisk, SyncCall};
 use super::Store;
 use crate::config::sabotage::Sabotage;
 
-/// A file beside the database, see [`Store::withdraw`].
+/// A scratch file next to the database; see [`Store::withdraw`].
 const SCRATCH: &str = "scratch";
-/// A planned failure meets one of the next so many calls of its kind.
+/// A scheduled failure hits one of this many next calls of its kind.
 const FAILS_WITHIN: u64 = 4;
 
 impl Store {
-    /// The machine crashes in the midst of one of the next calls: the first few more often than
-    /// later ones, since a write of a group is two and a recovery is many.
+    /// Schedules a machine crash during one of the next disk calls. Early calls are more likely,
+    /// because a group commit takes two calls and a recovery takes many.
     pub(super) fn crash_soon(&mut self) {
         let most = 2 << self.random.below(5);
         self.medium.crash_at(self.medium.calls() + 1 + self.random.below(most));
@@ -30,7 +29,7 @@ impl Store {
         self.adopt(self.medium.crash(seed));
     }
 
-    /// Goes on with another medium, which has no faults yet.
+    /// Switches to another medium, and reapplies the active faults.
     fn adopt(&mut self, medium: SimDisk) {
         self.medium = medium;
         self.fails_soon = false;
@@ -38,7 +37,8 @@ impl Store {
             self.fill();
         }
         if self.sabotage == Some(Sabotage::UnsyncedLog) {
-            // A log's first sync is that of its header; without that it would be missed at once.
+            // Let a WAL's first sync, of its header, through. Without it the sabotage would be
+            // detected immediately.
             let begun = Mutex::new(BTreeSet::new());
             let is_log =
                 |call: &SyncCall<'_>| call.path.extension().is_some_and(|kind| kind == "log");
@@ -51,26 +51,26 @@ impl Store {
         }
     }
 
-    /// All data is gone, while no process runs.
+    /// Erases all data while no process runs.
     pub(crate) fn lose(&mut self) {
         let medium = SimDisk::new(self.random.next());
         let made = medium.create(Path::new(SCRATCH)).and_then(|_| medium.sync_dir(Path::new("")));
-        made.expect("a new disk does nothing wrong");
+        made.expect("a new disk has no faults");
         self.adopt(medium);
     }
 
-    /// A copy of the disk, as it would be found if the power went now.
+    /// A copy of the disk as a power loss would leave it now.
     pub(crate) fn copy(&mut self) -> SimDisk {
         self.medium.crash(self.random.next())
     }
 
-    /// Puts an earlier copy in place of the disk, while no process runs.
+    /// Replaces the disk with an earlier copy while no process runs.
     pub(crate) fn restore(&mut self, copy: SimDisk) {
-        assert!(self.db.is_none(), "a disk is exchanged while nothing uses it");
+        assert!(self.db.is_none(), "the store must be closed to replace its disk");
         self.adopt(copy);
     }
 
-    /// There is little room left, or none; or as much as anybody wants.
+    /// Leaves little or no free space, or removes the limit.
     pub(crate) fn set_full(&mut self, is_full: bool) {
         self.is_full = is_full;
         if is_full {
@@ -85,14 +85,14 @@ impl Store {
         self.medium.fill_after(self.random.below(most));
     }
 
-    /// One of the next syncs fails.
+    /// Makes one of the next syncs fail.
     pub(crate) fn fail_sync(&mut self) {
         let operation =
             if self.random.permille(800) { Operation::Sync } else { Operation::SyncDir };
         self.fail(operation);
     }
 
-    /// One of the next writes fails.
+    /// Makes one of the next writes fail.
     pub(crate) fn fail_write(&mut self) {
         self.fail(Operation::Write);
     }
@@ -102,10 +102,11 @@ impl Store {
         self.fails_soon = true;
     }
 
-    /// What was to fail and has not been asked for need not. The simulated disk forgets no plan, so
-    /// all of it fails here, where nobody cares.
+    /// Cancels the scheduled failures that have not fired. The simulated disk cannot unschedule
+    /// them, so this triggers them on the scratch file.
     pub(crate) fn withdraw(&mut self) {
-        let scratch = self.medium.open(Path::new(SCRATCH)).expect("no opening is made to fail");
+        let scratch =
+            self.medium.open(Path::new(SCRATCH)).expect("faults are never injected into open");
         for _ in 0..FAILS_WITHIN {
             drop(scratch.write_all_at(&[b"?"], 0));
             drop(scratch.sync());

@@ -1,6 +1,7 @@
-//! Nodes that an operator has declared lost, though they run behind a cut. The others go on without
-//! them, and nobody can tell them. A read that they can answer all by themselves may be stale, as
-//! long as the node that is asked has not heard of that. Every other read is judged.
+//! Tracks nodes that an operator removed as lost while they were still running behind a network
+//! partition. The cluster continues without them, and cannot notify them. A read may be stale if
+//! they can serve it alone and its coordinator has not learned of the removal. All other reads are
+//! checked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,11 +9,11 @@ use kvorum_history::{Moment, Operation};
 use kvorum_node::{ClientRef, NodeId, Request, View, partition_of_request};
 
 pub(crate) struct GivenUp {
-    /// How many replicas a read asks at least.
+    /// The minimum number of replicas that a read queries.
     read_replicas: usize,
-    /// The last epoch in which a node was given up.
+    /// The last layout epoch that lists each node as removed.
     epochs: BTreeMap<NodeId, u64>,
-    /// Which client has asked such a node, and when.
+    /// The session and time of each request that removed nodes could have served alone.
     asked: BTreeSet<(u64, Moment)>,
 }
 
@@ -21,7 +22,7 @@ impl GivenUp {
         Self { read_replicas, epochs: BTreeMap::new(), asked: BTreeSet::new() }
     }
 
-    /// Some node goes by this view from now on.
+    /// Observes a view that a node has published.
     pub(crate) fn published(&mut self, view: &View) {
         let Some(layout) = &view.layout else { return };
         for node in layout.removed() {
@@ -30,7 +31,7 @@ impl GivenUp {
         }
     }
 
-    /// A request comes to a node with this view.
+    /// Observes a request arriving at a node with this view.
     pub(crate) fn requested(
         &mut self,
         view: &View,
@@ -47,7 +48,7 @@ impl GivenUp {
         }
     }
 
-    /// Whether they alone may have answered this read.
+    /// Whether removed nodes alone may have served this read.
     pub(crate) fn may_have_answered<K>(&self, read: &Operation<K>) -> bool {
         let until = read.completed.unwrap_or(read.invoked);
         self.asked.range((read.process, read.invoked)..=(read.process, until)).next().is_some()
