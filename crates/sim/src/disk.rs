@@ -223,7 +223,7 @@ impl Disk {
         now: Duration,
     ) -> Result<BTreeMap<usize, LogSeq>, StoreError> {
         if self.log.failed {
-            return Ok(BTreeMap::new()); // The WAL failed in the meantime, and the process already knows.
+            return Ok(BTreeMap::new()); // The process already knows of the failure.
         }
         let group = mem::take(&mut self.log.flushing);
         assert!(group > 0, "a group commit must be in progress");
