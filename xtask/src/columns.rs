@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, bail};
 
 /// The maximum line length, in characters.
-const LONGEST: usize = 100;
+const MAX_COLUMNS: usize = 100;
 /// The folders to check, in addition to the files in the root.
 const FOLDERS: [&str; 7] = ["docs", "crates", "bin", "benches", "examples", "tests", "xtask"];
 
@@ -33,12 +33,12 @@ pub(crate) fn check(root: &Path) -> Result<()> {
         let text =
             fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
         let name = path.strip_prefix(root).unwrap_or(path).display();
-        let is_page = path.extension().is_some_and(|extension| extension == "md");
-        let found = too_long(&text, is_page);
+        let is_markdown = path.extension().is_some_and(|extension| extension == "md");
+        let found = too_long(&text, is_markdown);
         wrong.extend(found.map(|(line, length)| format!("{name}:{line} has {length} characters")));
     }
     if !wrong.is_empty() {
-        bail!("lines with more than {LONGEST} characters:\n  {}", wrong.join("\n  "));
+        bail!("lines with more than {MAX_COLUMNS} characters:\n  {}", wrong.join("\n  "));
     }
     Ok(())
 }
@@ -71,13 +71,13 @@ fn is_text(path: &Path) -> bool {
 }
 
 /// The line number and length of each line that is too long.
-fn too_long(text: &str, is_page: bool) -> impl Iterator<Item = (usize, usize)> {
+fn too_long(text: &str, is_markdown: bool) -> impl Iterator<Item = (usize, usize)> {
     let mut fence: Option<&str> = None;
     (1..).zip(text.lines()).filter_map(move |(number, line)| {
         let length = line.chars().count();
-        let Some(content) = content(line, is_page) else {
+        let Some(content) = content(line, is_markdown) else {
             fence = None;
-            return (length > LONGEST).then_some((number, length));
+            return (length > MAX_COLUMNS).then_some((number, length));
         };
         let marks = ["```", "~~~"].into_iter().find(|marks| content.starts_with(marks));
         let is_code = fence.is_some() || marks.is_some();
@@ -88,14 +88,14 @@ fn too_long(text: &str, is_page: bool) -> impl Iterator<Item = (usize, usize)> {
         };
         let is_word = !content.trim_end().contains(char::is_whitespace);
         let may_be_long = is_code || content.starts_with('|') || is_word;
-        (length > LONGEST && !may_be_long).then_some((number, length))
+        (length > MAX_COLUMNS && !may_be_long).then_some((number, length))
     })
 }
 
 /// The text of a Markdown or comment line, without its prefix. `None` for code.
-fn content(line: &str, is_page: bool) -> Option<&str> {
+fn content(line: &str, is_markdown: bool) -> Option<&str> {
     let line = line.trim_start();
-    if is_page {
+    if is_markdown {
         return Some(line);
     }
     Some(line.strip_prefix("//")?.trim_start_matches(['/', '!']).trim_start())
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn no_code_may_be_too_long_and_comments_are_as_pages_are() {
+    fn code_has_no_exemptions_and_comments_follow_markdown() {
         let long = "x ".repeat(60);
         let found = |text: &str| too_long(text, false).map(|(line, _)| line).collect::<Vec<_>>();
         assert_eq!(found(&format!("let a = {long};\n    // {long}\n")), [1, 2]);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_broken_may_be_long() {
+    fn unwrappable_lines_are_exempt() {
         let long = "x ".repeat(60);
         let address = format!("https://example.org/{}", "x".repeat(100));
         assert_eq!(found(&format!("| {long}|\n```text\n{long}\n```\n{address}\n")), []);
@@ -139,13 +139,13 @@ mod tests {
     }
 
     #[test]
-    fn a_block_ends_where_its_own_marks_come_again() {
+    fn a_fence_ends_at_its_matching_marker() {
         let long = "x ".repeat(60);
         assert_eq!(found(&format!("~~~text\n```\n{long}\n~~~\n{long}\n")), [(5, 120)]);
     }
 
     #[test]
-    fn a_long_line_fails_the_check_wherever_the_page_lies() {
+    fn a_long_line_in_a_nested_folder_fails_the_check() {
         let root = std::env::temp_dir().join(format!("kvorum-columns-{}", std::process::id()));
         let folder = root.join("docs/internals");
         fs::create_dir_all(&folder).unwrap();

@@ -117,12 +117,12 @@ fn ci(root: &Path) -> Result<()> {
     step("tests", || cargo(root, &["test", "--workspace", "--locked"], &[]))?;
     // Tests in modules named `long`, which `cargo test` skips. They are CPU-bound, so run at most
     // one per CPU.
-    let processors = std::thread::available_parallelism().map_or(1, usize::from).to_string();
+    let cpus = std::thread::available_parallelism().map_or(1, usize::from).to_string();
     step("long tests", || {
         cargo(
             root,
             &["test", "--workspace", "--locked", "--tests", "--", "--ignored", "long::"],
-            &[("RUST_TEST_THREADS", &processors)],
+            &[("RUST_TEST_THREADS", &cpus)],
         )
     })
 }

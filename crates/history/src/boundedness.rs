@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn places_and_quantities_are_kept_apart() {
+    fn locations_and_quantities_are_independent() {
         let mut meter = meter(&[("queue", reading(1, 2, 1)), ("hints", reading(1, 1, 1))]);
         meter.observe(Moment(1), &0, "queue", 1, 1);
         let peaks: Vec<_> =

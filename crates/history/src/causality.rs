@@ -43,7 +43,7 @@ pub use anomaly::{Anomaly, Kind};
 pub use explicit::{CausalHistory, ExplicitRegister, ExplicitVersion};
 
 pub use crate::contradiction::Impossible;
-use crate::contradiction::{by_key, judged_reads};
+use crate::contradiction::{by_key, selected_reads};
 use crate::{History, Operation};
 
 /// The result of checking a history.
@@ -105,7 +105,7 @@ pub fn examine<K: Ord + Clone>(
 ) -> Findings<K> {
     let mut found = Vec::new();
     for operations in by_key(history).values() {
-        let reads = judged_reads(operations, &judged);
+        let reads = selected_reads(operations, &judged);
         if !reads.is_empty() {
             sweep::sweep(history, operations, &reads, &mut found);
         }

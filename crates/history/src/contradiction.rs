@@ -120,7 +120,7 @@ pub(crate) fn by_key<K: Ord>(history: &History<K>) -> BTreeMap<&K, Vec<&Operatio
 }
 
 /// The reads of one key that `judged` selects, in invocation order.
-pub(crate) fn judged_reads<'a, K>(
+pub(crate) fn selected_reads<'a, K>(
     operations: &[&'a Operation<K>],
     judged: &impl Fn(&Operation<K>) -> bool,
 ) -> Vec<Read<'a, K>> {
@@ -138,21 +138,21 @@ pub(crate) fn contradictions<K: Ord + Clone>(
 ) -> Vec<Contradiction<K>> {
     let mut found = Vec::new();
     for operations in by_key(history).values() {
-        let reads = judged_reads(operations, &judged);
+        let reads = selected_reads(operations, &judged);
         if reads.is_empty() {
             continue;
         }
         let mut writes = Writes::new(operations, order);
         for read in reads {
             writes.advance(read.operation.invoked);
-            judge(history, &writes, read, &mut found);
+            check_read(history, &writes, read, &mut found);
         }
     }
     found.sort_by_key(|contradiction| contradiction.read.id);
     found
 }
 
-fn judge<K: Ord + Clone>(
+fn check_read<K: Ord + Clone>(
     history: &History<K>,
     writes: &Writes<'_, K>,
     read: Read<'_, K>,

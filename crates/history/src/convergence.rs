@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_replicas_are_grouped_by_what_they_hold_the_largest_group_first() {
+    fn replicas_are_grouped_by_copy_largest_group_first() {
         let copies = [
             ("a", 1, Some(4)),
             ("b", 1, Some(9)),

@@ -30,7 +30,7 @@ pub use history::{StuckKey, check_history};
 
 use crate::model::{Asked, Model};
 use crate::operation::Moment;
-use search::{Reach, Verdict};
+use search::{Limits, Verdict};
 use timeline::Timeline;
 
 /// One operation of one process on the object.
@@ -205,7 +205,7 @@ fn solve<M: Model>(
     model: &M,
     calls: &[Call<M::Input, M::Output>],
     timeline: &Timeline,
-    reach: Reach,
+    limits: Limits,
 ) -> Verdict {
     let asked: Vec<_> = timeline
         .spans()
@@ -216,7 +216,7 @@ fn solve<M: Model>(
             Asked { input, output: span.returned.and(returned.as_ref()).map(|(_, output)| output) }
         })
         .collect();
-    match search::search(&model.abstraction(&asked), timeline, reach) {
+    match search::search(&model.abstraction(&asked), timeline, limits) {
         Verdict::Linearized(order) => Verdict::Linearized(
             order.into_iter().map(|number| timeline.spans()[number].call).collect(),
         ),
@@ -242,7 +242,7 @@ fn shortest<M: Model>(
     let mut step = 1;
     while good + 1 < bad {
         let middle = next.clamp(good + 1, bad - 1);
-        match decide(model, calls, &timeline.beginning(middle)) {
+        match decide(model, calls, &timeline.prefix(middle)) {
             Verdict::Linearized(found) => (good, order) = (middle, found),
             Verdict::Stuck { .. } => bad = middle,
             Verdict::Undecided(_) => {
@@ -254,13 +254,13 @@ fn shortest<M: Model>(
         next = if is_bounded { good + (bad - good) / 2 } else { good + step };
         step *= 2;
     }
-    let beginning = timeline.beginning(bad);
+    let prefix = timeline.prefix(bad);
     let ends = |span: &&timeline::Span| span.returned == Some(bad - 1);
     let last =
-        beginning.spans().iter().find(ends).expect("a non-linearizable prefix ends with a return");
+        prefix.spans().iter().find(ends).expect("a non-linearizable prefix ends with a return");
     Stuck {
         call: last.call,
-        prefix: beginning.spans().iter().map(|span| span.call).collect(),
+        prefix: prefix.spans().iter().map(|span| span.call).collect(),
         linearized: order,
         is_shortest,
     }

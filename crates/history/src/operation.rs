@@ -211,11 +211,11 @@ impl<K> History<K> {
     ///
     /// # Panics
     /// If the operation is not a put with an expiry.
-    pub fn narrow_expiry(&mut self, id: OpId, told: Expiry) {
+    pub fn narrow_expiry(&mut self, id: OpId, narrowed: Expiry) {
         let Action::Put { expiry: Some(expiry) } = &mut self.operations[id.0].action else {
             panic!("the operation must be a put with an expiry");
         };
-        *expiry = told;
+        *expiry = narrowed;
     }
 
     /// The operations, in ID order.

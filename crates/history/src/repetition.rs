@@ -16,7 +16,7 @@
 use core::fmt;
 use std::collections::BTreeMap;
 
-use crate::contradiction::{Read, by_key, judged_reads};
+use crate::contradiction::{Read, by_key, selected_reads};
 use crate::{History, Moment, OpId, Operation};
 
 /// The conflict resolution of a store.
@@ -75,10 +75,10 @@ pub fn repetitions<K: Ord + Clone>(
 ) -> Vec<Repetition<K>> {
     let mut found = Vec::new();
     for operations in by_key(history).values() {
-        let reads = Reads::of(judged_reads(operations, &judged));
+        let reads = Reads::of(selected_reads(operations, &judged));
         match keeps {
-            Keeps::One => replaced_by_later_ones(history, &reads, &mut found),
-            Keeps::Siblings => replaced_by_contexts(history, operations, &reads, &mut found),
+            Keeps::One => find_in_registers(history, &reads, &mut found),
+            Keeps::Siblings => find_in_siblings(history, operations, &reads, &mut found),
         }
     }
     found.sort_by_key(|repetition| (repetition.again.id, repetition.write.id));
@@ -108,13 +108,13 @@ impl<'a, K> Reads<'a, K> {
     }
 
     /// The first read of `value` invoked after `moment`.
-    fn begun_after(&self, value: OpId, moment: Moment) -> Option<Read<'a, K>> {
+    fn invoked_after(&self, value: OpId, moment: Moment) -> Option<Read<'a, K>> {
         let reads = self.of.get(&value)?;
         reads.get(reads.partition_point(|read| read.operation.invoked <= moment)).copied()
     }
 }
 
-fn replaced_by_later_ones<K: Clone>(
+fn find_in_registers<K: Clone>(
     history: &History<K>,
     reads: &Reads<'_, K>,
     found: &mut Vec<Repetition<K>>,
@@ -142,13 +142,13 @@ fn replaced_by_later_ones<K: Clone>(
         let after = shown.partition_point(|(begun, ..)| *begun <= first.completed);
         let others = first_to_end.get(after).filter(|(_, other, _)| other != value);
         let Some((_, by, between)) = others else { continue };
-        if let Some(again) = reads.begun_after(*value, between.completed) {
+        if let Some(again) = reads.invoked_after(*value, between.completed) {
             report(history, write, (first, *by, *between, again), found);
         }
     }
 }
 
-fn replaced_by_contexts<K: Clone>(
+fn find_in_siblings<K: Clone>(
     history: &History<K>,
     operations: &[&Operation<K>],
     reads: &Reads<'_, K>,
@@ -169,7 +169,7 @@ fn replaced_by_contexts<K: Clone>(
     }
     for (value, (first, by, between)) in shown {
         let Some(write) = history.get(value) else { continue };
-        if let Some(again) = reads.begun_after(value, between.completed) {
+        if let Some(again) = reads.invoked_after(value, between.completed) {
             report(history, write, (first, by, between, again), found);
         }
     }

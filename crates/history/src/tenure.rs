@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dots_that_increase_upon_a_state_that_has_absorbed_the_last_are_fine() {
+    fn increasing_dots_that_absorb_their_predecessors_pass() {
         let mut tenures = Tenures::default();
         for time in 1..5 {
             tenures.minted(&'a', &"k", time, |earlier| *earlier == time - 1);

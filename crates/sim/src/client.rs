@@ -1,8 +1,8 @@
 //! Simulated clients: they issue requests, time out, retry, and record the history. They see nodes
 //! only through responses, which the checkers validate later.
 
-mod again;
 mod outcome;
+mod retry;
 mod scan;
 
 use core::time::Duration;
@@ -26,15 +26,15 @@ use crate::environment::event::{Event, HostIndex};
 use crate::random::{Purpose, Random};
 use crate::verdict::watch::moment;
 use crate::workload::{KeyIndex, Keys, Mix, Task, value_of};
-use again::Named;
 pub(crate) use outcome::knows;
 use outcome::{outcome_of_read, outcome_of_write, refused};
+use retry::RetryState;
 
 /// Delay until a client notices that its node has died. Responses that the node had already sent
 /// arrive first.
-const UNTIL_DISCONNECTED: Duration = Duration::from_millis(1);
+const DISCONNECT_DELAY: Duration = Duration::from_millis(1);
 /// How long a client waits for a response beyond the request's timeout.
-const PATIENCE: Duration = Duration::from_millis(100);
+const RESPONSE_GRACE: Duration = Duration::from_millis(100);
 
 pub(crate) struct Clients {
     random: Random,
@@ -60,18 +60,18 @@ pub(crate) struct Clients {
     /// The reads in the history that come from scan pages.
     scanned: BTreeSet<OpId>,
     /// The writes that may be retried.
-    has_names: BTreeSet<OpId>,
+    retryable: BTreeSet<OpId>,
     levels: Levels,
     consistency: Consistency,
     /// The minimum number of replicas in each data centre.
     replicas: Vec<u8>,
     /// Whether writes acknowledged by fallback nodes may be lost in this run.
-    distrusts_stand_ins: bool,
+    may_lose_fallback_writes: bool,
     /// Whether some values are long.
     padded: bool,
     /// The maximum clock offset.
     max_offset: Duration,
-    at_work: bool,
+    running: bool,
 }
 
 /// One client, with at most one request in flight.
@@ -81,7 +81,7 @@ struct Session {
     requests: u64,
     waiting: Option<Waiting>,
     /// Whether this is a workload client that loops, as opposed to a one-shot client.
-    works: bool,
+    loops: bool,
     /// Whether the last scan succeeded, once it has ended.
     scanned: Option<bool>,
     /// The last read of each key, and the context that it returned.
@@ -92,10 +92,10 @@ struct Waiting {
     request: u64,
     host: HostIndex,
     timeout: Duration,
-    asked: Question,
+    asked: Query,
 }
 
-enum Question {
+enum Query {
     One(One),
     Scan {
         scan: Scan,
@@ -111,7 +111,7 @@ struct One {
     operation: Operation,
     /// Remaining retries on another node after a rejection.
     retries: u8,
-    named: Option<Named>,
+    retry_state: Option<RetryState>,
 }
 
 impl Clients {
@@ -119,7 +119,7 @@ impl Clients {
         Self {
             random: Random::stream(config.seed, Purpose::Client),
             sessions: (0..config.clients)
-                .map(|_| Session { works: true, ..Session::default() })
+                .map(|_| Session { loops: true, ..Session::default() })
                 .collect(),
             history: History::default(),
             asked: Vec::new(),
@@ -136,14 +136,14 @@ impl Clients {
             copies: config.scenario == Some(Scenario::Copies),
             names: Random::stream(config.seed, Purpose::Names),
             scanned: BTreeSet::new(),
-            has_names: BTreeSet::new(),
+            retryable: BTreeSet::new(),
             levels: config.levels,
             consistency: config.consistency,
             replicas: config.replicas(config.replication),
-            distrusts_stand_ins: config.may_lose_stand_ins(),
+            may_lose_fallback_writes: config.may_lose_fallback_writes(),
             padded: config.writes_long_values(),
             max_offset: config.clocks.max_offset(),
-            at_work: false,
+            running: false,
         }
     }
 
@@ -164,11 +164,11 @@ impl Clients {
     }
 
     /// Whether a write may be retried after an indeterminate outcome.
-    pub(crate) fn has_name(&self, write: OpId) -> bool {
-        self.has_names.contains(&write)
+    pub(crate) fn is_retryable(&self, write: OpId) -> bool {
+        self.retryable.contains(&write)
     }
 
-    pub(crate) fn is_of_a_scan(&self, read: OpId) -> bool {
+    pub(crate) fn is_from_scan(&self, read: OpId) -> bool {
         self.scanned.contains(&read)
     }
 
@@ -183,20 +183,20 @@ impl Clients {
 
     /// Starts the workload.
     pub(crate) fn start(&mut self, env: &mut Environment) {
-        self.at_work = true;
+        self.running = true;
         for session in 0..self.sessions.len() {
-            self.rest(session, env);
+            self.schedule_next(session, env);
         }
     }
 
     /// Stops issuing new operations. Those in flight still complete.
     pub(crate) fn stop(&mut self) {
-        self.at_work = false;
+        self.running = false;
     }
 
     /// Schedules a client's next operation after a random think time.
-    fn rest(&mut self, session: usize, env: &mut Environment) {
-        if self.at_work && self.sessions[session].works {
+    fn schedule_next(&mut self, session: usize, env: &mut Environment) {
+        if self.running && self.sessions[session].loops {
             let thinks = self.random.micros(0, 30_000);
             env.after(thinks, Event::Think { session });
         }
@@ -204,7 +204,7 @@ impl Clients {
 
     /// Issues a client's next operation once its think time has passed.
     pub(crate) fn think(&mut self, session: usize, env: &mut Environment) {
-        if !self.at_work {
+        if !self.running {
             return;
         }
         let host = self.random.index(self.asked_first);
@@ -242,7 +242,7 @@ impl Clients {
         timeout: Duration,
         env: &mut Environment,
     ) -> OpId {
-        let session = self.newcomer();
+        let session = self.one_shot_session();
         self.get(session, host, key, level, consistency, timeout, env)
     }
 
@@ -255,7 +255,7 @@ impl Clients {
         timeout: Duration,
         env: &mut Environment,
     ) -> OpId {
-        let session = self.newcomer();
+        let session = self.one_shot_session();
         // In a causal keyspace, only a context that covers all siblings supersedes them.
         let seen = self.last_reads.get(&key).filter(|_| self.mode == Mode::Causal).cloned();
         if self.random.permille(200) && (self.mode == Mode::Lww || seen.is_some()) {
@@ -265,7 +265,7 @@ impl Clients {
         }
     }
 
-    fn newcomer(&mut self) -> usize {
+    fn one_shot_session(&mut self) -> usize {
         self.sessions.push(Session::default());
         self.sessions.len() - 1
     }
@@ -316,7 +316,7 @@ impl Clients {
             level: Some(level),
             consistency: Some(consistency),
         };
-        self.ask_one(session, host, id, operation, timeout, env)
+        self.send_one(session, host, id, operation, timeout, env)
     }
 
     #[expect(clippy::too_many_arguments, reason = "the parameters of one request")]
@@ -352,10 +352,10 @@ impl Clients {
             context,
             consistency: Some(consistency),
             attempt: self.attempt(session),
-            copy: (self.copies && self.sessions[session].works)
+            copy: (self.copies && self.sessions[session].loops)
                 .then(|| Copied { number: 0, at_ms: exact_unix_ms(env.now) }),
         };
-        self.ask_one(session, host, id, operation, timeout, env)
+        self.send_one(session, host, id, operation, timeout, env)
     }
 
     #[expect(clippy::too_many_arguments, reason = "the parameters of one request")]
@@ -380,10 +380,10 @@ impl Clients {
             consistency: Some(consistency),
             attempt: self.attempt(session),
         };
-        self.ask_one(session, host, id, operation, timeout, env)
+        self.send_one(session, host, id, operation, timeout, env)
     }
 
-    fn ask_one(
+    fn send_one(
         &mut self,
         session: usize,
         host: HostIndex,
@@ -392,15 +392,15 @@ impl Clients {
         timeout: Duration,
         env: &mut Environment,
     ) -> OpId {
-        let named = self.named(&operation, host, env);
-        if named.is_some() {
-            self.has_names.insert(id);
+        let retry_state = self.retry_state(&operation, host, env);
+        if retry_state.is_some() {
+            self.retryable.insert(id);
         }
-        let asked = Question::One(One {
+        let asked = Query::One(One {
             id,
             operation: operation.clone(),
             retries: self.mix.retries,
-            named,
+            retry_state,
         });
         self.send(session, host, asked, operation, timeout, env);
         id
@@ -414,7 +414,7 @@ impl Clients {
         &mut self,
         session: usize,
         host: HostIndex,
-        asked: Question,
+        asked: Query,
         operation: Operation,
         timeout: Duration,
         env: &mut Environment,
@@ -423,7 +423,7 @@ impl Clients {
         assert!(client.waiting.is_none(), "a client has one request in flight at a time");
         client.requests += 1;
         client.waiting = Some(Waiting { request: client.requests, host, timeout, asked });
-        if let Some(Waiting { asked: Question::One(One { id, .. }), .. }) = &client.waiting {
+        if let Some(Waiting { asked: Query::One(One { id, .. }), .. }) = &client.waiting {
             env.watch.waits(id.0, env.now + timeout);
         }
         let to = ClientRef { session: session as u64, request: client.requests };
@@ -437,13 +437,13 @@ impl Clients {
         }
         let request = Request { keyspace: self.keyspace, timeout, operation };
         env.after(delay, Event::Request { host, from: to, at: env.now, request });
-        env.after(timeout + PATIENCE, Event::GiveUp { to });
+        env.after(timeout + RESPONSE_GRACE, Event::GiveUp { to });
     }
 
     /// Handles a request that found no process. The connection breaks, and the client cannot know
     /// whether the request was read. Only a refused connection is a definite failure.
-    pub(crate) fn bounced(&mut self, to: ClientRef, env: &mut Environment) {
-        env.after(UNTIL_DISCONNECTED, Event::Disconnected { to });
+    pub(crate) fn on_bounce(&mut self, to: ClientRef, env: &mut Environment) {
+        env.after(DISCONNECT_DELAY, Event::Disconnected { to });
     }
 
     /// Breaks the connections of the clients that are waiting for a node that has died.
@@ -451,7 +451,7 @@ impl Clients {
         for (session, client) in (0..).zip(&self.sessions) {
             if let Some(waiting) = client.waiting.as_ref().filter(|waiting| waiting.host == host) {
                 let to = ClientRef { session, request: waiting.request };
-                env.after(UNTIL_DISCONNECTED, Event::Disconnected { to });
+                env.after(DISCONNECT_DELAY, Event::Disconnected { to });
             }
         }
     }
@@ -463,13 +463,13 @@ impl Clients {
     /// Stops waiting for a response.
     pub(crate) fn give_up(&mut self, to: ClientRef, env: &mut Environment) {
         let Some(waiting) = self.take_waiting(to) else { return };
-        let Some(waiting) = self.ask_again(to.session as usize, waiting, env) else { return };
+        let Some(waiting) = self.retry_write(to.session as usize, waiting, env) else { return };
         match waiting.asked {
-            Question::One(One { id, .. }) if self.reads(id) => self.end(id, Outcome::Failed, env),
-            Question::One(One { id, .. }) => self.end(id, Outcome::Indeterminate, env),
-            Question::Scan { .. } => self.scan_ended(to.session as usize, false, env),
+            Query::One(One { id, .. }) if self.reads(id) => self.end(id, Outcome::Failed, env),
+            Query::One(One { id, .. }) => self.end(id, Outcome::Indeterminate, env),
+            Query::Scan { .. } => self.scan_ended(to.session as usize, false, env),
         }
-        self.rest(to.session as usize, env);
+        self.schedule_next(to.session as usize, env);
     }
 
     fn reads(&self, id: OpId) -> bool {
@@ -477,14 +477,14 @@ impl Clients {
     }
 
     /// Handles a response.
-    pub(crate) fn answered(&mut self, to: ClientRef, response: Response, env: &mut Environment) {
+    pub(crate) fn on_response(&mut self, to: ClientRef, response: Response, env: &mut Environment) {
         let Some(Waiting { request, host, timeout, asked }) = self.take_waiting(to) else { return };
         let session = to.session as usize;
         match asked {
-            Question::One(one) => {
+            Query::One(one) => {
                 let One { id, retries, .. } = one;
                 // Each attempt may have set a different expiry time.
-                if one.is_in_doubt() {
+                if one.is_indeterminate() {
                     env.stats.confirmed += u64::from(matches!(response, Response::Written { .. }));
                 } else {
                     self.narrow_expiry(id, &response);
@@ -507,31 +507,31 @@ impl Clients {
                     // An operation that definitely had no effect can be retried on another node.
                     let another = (host + 1 + self.random.index(self.hosts)) % self.hosts;
                     let operation = one.operation.clone();
-                    let asked = Question::One(one.elsewhere(another, env));
+                    let asked = Query::One(one.redirect(another, env));
                     env.stats.retried += 1;
                     return self.send(session, another, asked, operation, timeout, env);
                 }
                 if outcome == Outcome::Indeterminate {
-                    let waiting = Waiting { request, host, timeout, asked: Question::One(one) };
-                    if self.ask_again(session, waiting, env).is_none() {
+                    let waiting = Waiting { request, host, timeout, asked: Query::One(one) };
+                    if self.retry_write(session, waiting, env).is_none() {
                         return;
                     }
                 }
-                let promises_nothing = self.distrusts_stand_ins
+                let promises_nothing = self.may_lose_fallback_writes
                     && matches!(&response, Response::Written { replicas, .. } if replicas.sloppy);
                 self.end(id, if promises_nothing { Outcome::Indeterminate } else { outcome }, env);
             }
-            Question::Scan { scan, invoked, to_the_end } => {
+            Query::Scan { scan, invoked, to_the_end } => {
                 if let Some(next) = self
                     .scanned(session, host, &scan, invoked, &response, env)
                     .filter(|_| to_the_end)
                 {
                     let scan = Scan { after: Some(next), ..scan };
-                    return self.ask_scan(session, host, scan, true, timeout, env);
+                    return self.send_scan(session, host, scan, true, timeout, env);
                 }
             }
         }
-        self.rest(session, env);
+        self.schedule_next(session, env);
     }
 
     /// Asserts that a write supersedes the version in its context, regardless of clocks and of the

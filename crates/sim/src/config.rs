@@ -153,13 +153,13 @@ impl Levels {
     /// R + W > N lets a read see every acknowledged write. W + W > N lets a blind write find the
     /// newest acknowledged version and supersede it. Without both, reads may be stale and clocks
     /// decide.
-    fn spare_overlaps(self, replicas: &[u8]) -> (i32, i32) {
+    fn quorum_slack(self, replicas: &[u8]) -> (i32, i32) {
         let count = |level| Self::count(level, replicas);
         let (all, read, write) = (count(Level::All), count(self.read), count(self.write));
         let writes_meet = write + write - all - 1;
         if self == Self::BY_CENTRE {
             let centres = replicas.iter().filter(|count| **count > 0);
-            let meet = centres.map(|count| Self::QUORUM.spare_overlaps(&[*count]).0);
+            let meet = centres.map(|count| Self::QUORUM.quorum_slack(&[*count]).0);
             return (meet.min().unwrap_or(-1), writes_meet);
         }
         (read + write - all - 1, writes_meet)
@@ -174,7 +174,7 @@ impl Levels {
     /// such node needs one more replica in the read/write intersection and, under last-writer-wins,
     /// in the write/write intersection.
     pub(crate) fn losable_disks(self, replicas: &[u8], mode: Mode) -> LosableDisks {
-        let (reads_meet, writes_meet) = self.spare_overlaps(replicas);
+        let (reads_meet, writes_meet) = self.quorum_slack(replicas);
         let survive = Self::count(self.write, replicas) - 1;
         let are_strict = self.are_strict(replicas, mode);
         let overlap = if mode == Mode::Lww { reads_meet.min(writes_meet) } else { reads_meet };
@@ -185,7 +185,7 @@ impl Levels {
     /// Whether stale reads are forbidden: read quorums intersect write quorums and, under
     /// last-writer-wins, write quorums intersect each other.
     pub(crate) fn are_strict(self, replicas: &[u8], mode: Mode) -> bool {
-        let (reads_meet, writes_meet) = self.spare_overlaps(replicas);
+        let (reads_meet, writes_meet) = self.quorum_slack(replicas);
         reads_meet >= 0 && (mode == Mode::Causal || writes_meet >= 0)
     }
 }
@@ -270,43 +270,44 @@ impl SimConfig {
     /// disks.
     #[must_use]
     pub fn with_replication(self, replication: u8, nodes: usize) -> Self {
-        Self { nodes, replication, ..self }.with_disks_that_can_be_spared()
+        Self { nodes, replication, ..self }.with_tolerable_disk_loss()
     }
 
     /// Sets the consistency levels.
     #[must_use]
     pub fn with_levels(self, levels: Levels) -> Self {
-        Self { levels, ..self }.with_disks_that_can_be_spared()
+        Self { levels, ..self }.with_tolerable_disk_loss()
     }
 
     /// Sets the keyspace mode. A causal keyspace is created after bootstrap.
     #[must_use]
     pub fn with_mode(self, mode: Mode) -> Self {
         let rough_start = self.rough_start && mode == Mode::Lww;
-        Self { mode, rough_start, ..self }.with_disks_that_can_be_spared()
+        Self { mode, rough_start, ..self }.with_tolerable_disk_loss()
     }
 
     /// Selects strict or sloppy quorums.
     #[must_use]
     pub fn with_consistency(self, consistency: Consistency) -> Self {
-        Self { consistency, ..self }.with_disks_that_can_be_spared()
+        Self { consistency, ..self }.with_tolerable_disk_loss()
     }
 
     /// Caps disk losses at the number that the cluster tolerates. With sloppy quorums, even seeds
     /// lose no disks, so that writes acknowledged by fallback nodes can be checked too.
-    pub(crate) fn with_disks_that_can_be_spared(mut self) -> Self {
+    pub(crate) fn with_tolerable_disk_loss(mut self) -> Self {
         if self.consistency == Consistency::Sloppy && self.seed.is_multiple_of(2) {
             self.faults.losable_disks = LosableDisks::NONE;
         }
         let of = |replicas: Vec<u8>| self.levels.losable_disks(&replicas, self.mode);
-        let spared = self.placings().map(of).fold(self.faults.losable_disks, LosableDisks::least);
+        let spared =
+            self.replica_splits().map(of).fold(self.faults.losable_disks, LosableDisks::least);
         self.faults.losable_disks = spared;
         self
     }
 
     /// Whether writes acknowledged by fallback nodes may be lost. A lost disk takes its hints with
     /// it. They may be the only copies of such a write, and no replica knows of them.
-    pub(crate) fn may_lose_stand_ins(&self) -> bool {
+    pub(crate) fn may_lose_fallback_writes(&self) -> bool {
         self.consistency == Consistency::Sloppy && self.faults.losable_disks != LosableDisks::NONE
     }
 
@@ -333,14 +334,14 @@ impl SimConfig {
     }
 
     /// The highest replication factor during the run. Growth scenarios may raise it by one.
-    pub(crate) fn most_replicas(&self) -> u8 {
+    pub(crate) fn max_replicas(&self) -> u8 {
         let grows = self.grows();
         self.replication + u8::from(grows && usize::from(self.replication) < self.nodes)
     }
 
     /// The replica counts per data centre, for each replication factor in the run.
-    fn placings(&self) -> impl Iterator<Item = Vec<u8>> {
-        (self.replication..=self.most_replicas()).map(|replication| self.replicas(replication))
+    fn replica_splits(&self) -> impl Iterator<Item = Vec<u8>> {
+        (self.replication..=self.max_replicas()).map(|replication| self.replicas(replication))
     }
 
     /// Whether the operator also makes mistakes, as in a quarter of the growth runs.
@@ -363,7 +364,7 @@ impl SimConfig {
     }
 
     /// The size of the largest entry that clients write, including storage overhead.
-    pub(crate) fn most_pair_bytes(&self) -> usize {
+    pub(crate) fn max_entry_bytes(&self) -> usize {
         if self.writes_long_values() { 512 } else { 64 }
     }
 
@@ -371,16 +372,17 @@ impl SimConfig {
     pub(crate) fn is_strict(&self) -> bool {
         self.consistency == Consistency::Strict
             && self.scenario != Some(Scenario::Blackout)
-            && self.placings().all(|replicas| self.levels.are_strict(&replicas, self.mode))
+            && self.replica_splits().all(|replicas| self.levels.are_strict(&replicas, self.mode))
     }
 
     /// Whether the at-most-once checker applies. A strict read leaves its result on a majority,
     /// which intersects all later reads and writes only if those use majorities too.
-    pub(crate) fn judges_repetition(&self) -> bool {
+    pub(crate) fn checks_repetition(&self) -> bool {
         let is_majority = |level| {
             let count = |level, replicas: &[u8]| Levels::count(level, replicas);
-            let mut placings = self.placings();
-            placings.all(|replicas| count(level, &replicas) == count(Level::Quorum, &replicas))
+            let mut replica_splits = self.replica_splits();
+            replica_splits
+                .all(|replicas| count(level, &replicas) == count(Level::Quorum, &replicas))
         };
         let meet =
             self.is_strict() && is_majority(self.levels.read) && is_majority(self.levels.write);
@@ -391,7 +393,7 @@ impl SimConfig {
     /// linearizable register, unless values expire. Multiple replicas are not, and a moving
     /// partition has two: a write that finds a newer version is reissued above it, so it takes
     /// effect twice if a read saw its first version.
-    pub(crate) fn judges_linearizability(&self) -> bool {
+    pub(crate) fn checks_linearizability(&self) -> bool {
         let is_one_replica = self.replication == 1 && self.consistency == Consistency::Strict;
         let stays = !self.grows();
         self.mode == Mode::Lww && is_one_replica && stays && self.mix.expiring_put == 0

@@ -22,7 +22,7 @@ use crate::random::Random;
 mod expiry;
 pub(crate) mod store;
 
-use store::{Death, Store};
+use store::{CrashKind, Store};
 
 /// The WAL sync interval when not every commit is synced.
 const SYNC_EVERY: Duration = Duration::from_millis(500);
@@ -36,7 +36,7 @@ pub(crate) struct Disk {
     pub(crate) in_doubt: Option<Arc<str>>,
     pub(crate) directory: DirectoryId,
     /// The data loss that the node has not yet resynced.
-    lack: Option<Lack>,
+    data_loss: Option<DataLoss>,
     /// The store ID that the node expects, and (`marker`) the one found in the store, if any.
     store_id: u64,
     marker: Option<u64>,
@@ -53,7 +53,7 @@ pub(crate) struct Disk {
     slow: u32,
     full: u32,
     /// Whether saving the cluster state fails, while other writes succeed.
-    pub(crate) refuses_state: bool,
+    pub(crate) state_saves_fail: bool,
     backups: BTreeMap<u32, Backup>,
     /// The clock high-water mark from which the latest process that stored hints started.
     pub(crate) hinted_from: Option<Timestamp>,
@@ -61,11 +61,11 @@ pub(crate) struct Disk {
 
 /// Why a disk is missing writes that its node acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lack {
+pub(crate) enum DataLoss {
     /// The disk was lost, and its node knows that.
     Lost,
     /// The disk was restored from an old backup, which its node may not detect.
-    SetBack,
+    Restored,
 }
 
 /// A copy of a disk.
@@ -111,11 +111,11 @@ pub(crate) enum File {
 
 /// The outcome of saving a state file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Saving {
+pub(crate) enum SaveOutcome {
     Done,
     Failed,
     /// The file was replaced, but the save is reported as failed.
-    DoneAllTheSame,
+    DoneButReportedFailed,
 }
 
 impl Log {
@@ -132,7 +132,7 @@ impl Disk {
             ceiling: Timestamp::MIN,
             in_doubt: None,
             directory,
-            lack: None,
+            data_loss: None,
             store_id: 0,
             marker: None,
             store: Store::new(config, host),
@@ -145,7 +145,7 @@ impl Disk {
             erased: BTreeSet::new(),
             slow: 0,
             full: 0,
-            refuses_state: false,
+            state_saves_fail: false,
             backups: BTreeMap::new(),
             hinted_from: None,
         }
@@ -162,11 +162,11 @@ impl Disk {
             return false;
         }
         (self.store_id, self.marker) = (new_id, Some(new_id));
-        let doubts = self.has_layout() && self.in_doubt.is_none();
-        if doubts {
+        let starts_recovery = self.has_layout() && self.in_doubt.is_none();
+        if starts_recovery {
             self.in_doubt = Some("its store is gone".into());
         }
-        doubts
+        starts_recovery
     }
 
     fn has_layout(&self) -> bool {
@@ -179,8 +179,8 @@ impl Disk {
     }
 
     /// The data loss that the node has not yet resynced.
-    pub(crate) fn lack(&self) -> Option<Lack> {
-        self.lack
+    pub(crate) fn data_loss(&self) -> Option<DataLoss> {
+        self.data_loss
     }
 
     /// Queues a record for the WAL, or an erasure if `record` is `None`.
@@ -311,7 +311,7 @@ impl Disk {
 
     /// Completes the oldest pending state file. Returns the resulting input, and whether another
     /// file is queued.
-    pub(crate) fn end_file(&mut self, outcome: Saving) -> (ControlInput, bool) {
+    pub(crate) fn end_file(&mut self, outcome: SaveOutcome) -> (ControlInput, bool) {
         let file = self.files.pop_front().expect("a state file must be pending");
         let version = if let File::State { version, .. } = &file { Some(*version) } else { None };
         let error = "the disk refused".to_owned();
@@ -320,10 +320,10 @@ impl Disk {
             File::State { .. } | File::Ceiling(_) => ControlInput::SaveFailed { version, error },
         };
         let input = match outcome {
-            _ if self.refuses_state && version.is_some() => failed,
-            Saving::Done => self.replace(file),
-            Saving::Failed => failed,
-            Saving::DoneAllTheSame => {
+            _ if self.state_saves_fail && version.is_some() => failed,
+            SaveOutcome::Done => self.replace(file),
+            SaveOutcome::Failed => failed,
+            SaveOutcome::DoneButReportedFailed => {
                 self.replace(file);
                 failed
             }
@@ -350,8 +350,8 @@ impl Disk {
     }
 
     /// Records that the node has finished its resync.
-    pub(crate) fn is_whole(&mut self) {
-        self.lack = None;
+    pub(crate) fn mark_resynced(&mut self) {
+        self.data_loss = None;
     }
 
     pub(crate) fn is_slow(&self) -> bool {
@@ -372,10 +372,10 @@ impl Disk {
     }
 
     /// Clears all disk faults.
-    pub(crate) fn calm(&mut self) {
-        (self.slow, self.full, self.refuses_state) = (0, 0, false);
+    pub(crate) fn clear_faults(&mut self) {
+        (self.slow, self.full, self.state_saves_fail) = (0, 0, false);
         self.store.set_full(false);
-        self.store.withdraw();
+        self.store.cancel_failures();
     }
 
     /// Erases all data while no process runs. Identity and layout are stored elsewhere and survive.
@@ -385,7 +385,7 @@ impl Disk {
         self.store.lose();
         if self.has_layout() {
             // A node without a layout held no replicas.
-            self.lack = Some(Lack::Lost);
+            self.data_loss = Some(DataLoss::Lost);
         }
     }
 
@@ -417,20 +417,20 @@ impl Disk {
         (self.in_doubt, self.directory) = (in_doubt, directory);
         (self.store_id, self.marker) = (store_id, marker);
         self.store.restore(medium);
-        self.lack = Some(Lack::SetBack);
+        self.data_loss = Some(DataLoss::Restored);
     }
 
     /// Simulates a crash. The group commit in progress may reach the disk fully or partly, and so
     /// may the state file being written. Returns the number of appends that were not yet durable.
-    pub(crate) fn crash(&mut self, death: Death, random: &mut Random) -> u64 {
+    pub(crate) fn crash(&mut self, death: CrashKind, random: &mut Random) -> u64 {
         let in_flight = self.batches(self.log.flushing);
         self.store.die(death, in_flight);
         if self.sabotage == Some(Sabotage::WipedAtRestart) {
             self.store.lose();
         }
-        if self.syncs_late && death == Death::PowerLost && self.has_layout() {
+        if self.syncs_late && death == CrashKind::PowerLost && self.has_layout() {
             self.in_doubt.get_or_insert_with(|| "its machine went down".into());
-            self.lack.get_or_insert(Lack::Lost);
+            self.data_loss.get_or_insert(DataLoss::Lost);
         }
         if let Some(file) = mem::take(&mut self.files).pop_front()
             && random.permille(500)

@@ -18,7 +18,7 @@ use crate::config::SimConfig;
 use crate::config::sabotage::Sabotage;
 use crate::coverage::Coverage;
 use crate::environment::clock::WallClock;
-use crate::environment::event::{Event, HostIndex, Life, Local, Queue, Sent, Way};
+use crate::environment::event::{Event, Generation, HostIndex, Local, Queue, Route, Sent};
 use crate::environment::network::{Fate, HostSet, Network};
 use crate::environment::trace::{Trace, TraceSink};
 use crate::random::{Purpose, Random};
@@ -39,7 +39,7 @@ pub(crate) struct Environment {
     pub(crate) identities: Random,
     pub(crate) sabotage: Option<Sabotage>,
     /// Whether the fault phase has ended.
-    pub(crate) is_calm: bool,
+    pub(crate) faults_ended: bool,
     /// Per-mille failure rates of state file saves and (`failed_loads`) store reads.
     failed_saves: u16,
     failed_loads: u16,
@@ -50,13 +50,13 @@ pub(crate) struct Environment {
 struct Entry {
     id: NodeId,
     address: Address,
-    life: Life,
+    generation: Generation,
     /// The current or most recent process.
     process: Option<ActorId>,
     clock: WallClock,
     /// The end of the process's pause, and the events deferred until then, in arrival order.
     paused_until: Option<Duration>,
-    put_off: VecDeque<Event>,
+    deferred: VecDeque<Event>,
     /// The number of active faults that keep the host down.
     held_down: u32,
 }
@@ -69,14 +69,14 @@ impl Environment {
         let entry = |host| Entry {
             id: NodeId(identities.next()),
             address: format!("n{host}:7401").into(),
-            life: 0,
+            generation: 0,
             process: None,
             clock: WallClock::new(match (&config.skews, shape.below(2 * skew + 1)) {
                 (Some(skews), _) => skews.get(host).copied().unwrap_or(0),
                 (None, drawn) => drawn as i64 - skew as i64,
             }),
             paused_until: None,
-            put_off: VecDeque::new(),
+            deferred: VecDeque::new(),
             held_down: 0,
         };
         let hosts = (0..config.nodes).map(entry).collect();
@@ -99,7 +99,7 @@ impl Environment {
             failed_loads: config.faults.failed_loads_permille,
             slow_disks: config.slow_disks,
             sabotage: config.sabotage,
-            is_calm: false,
+            faults_ended: false,
             hosts,
         }
     }
@@ -119,12 +119,12 @@ impl Environment {
             .expect("nodes only address members of their cluster")
     }
 
-    pub(crate) fn life(&self, host: HostIndex) -> Life {
-        self.hosts[host].life
+    pub(crate) fn generation(&self, host: HostIndex) -> Generation {
+        self.hosts[host].generation
     }
 
     pub(crate) fn is_up(&self, host: HostIndex) -> bool {
-        self.life(host) % 2 == 1
+        self.generation(host) % 2 == 1
     }
 
     /// The actor ID by which clients know the host's current or most recent process.
@@ -137,17 +137,17 @@ impl Environment {
     }
 
     /// Advances the host's generation when a process starts or dies.
-    pub(crate) fn next_life(&mut self, host: HostIndex) -> Life {
+    pub(crate) fn next_generation(&mut self, host: HostIndex) -> Generation {
         let entry = &mut self.hosts[host];
-        entry.life += 1;
+        entry.generation += 1;
         // Requeue the deferred events. Local ones die with the process, but messages may reach its
         // successor.
         if entry.paused_until.take().is_some() {
-            for event in entry.put_off.drain(..) {
+            for event in entry.deferred.drain(..) {
                 self.queue.push(self.now, event);
             }
         }
-        entry.life
+        entry.generation
     }
 
     pub(crate) fn down(&self) -> HostSet {
@@ -185,17 +185,17 @@ impl Environment {
         let entry = &mut self.hosts[host];
         if entry.paused_until.is_some_and(|until| until <= self.now) {
             entry.paused_until = None;
-            for event in entry.put_off.drain(..) {
+            for event in entry.deferred.drain(..) {
                 self.queue.push(self.now, event);
             }
         }
     }
 
     /// Defers an event for a paused process, or returns it if it can run now.
-    pub(crate) fn put_off(&mut self, event: Event) -> Option<Event> {
+    pub(crate) fn defer(&mut self, event: Event) -> Option<Event> {
         match event.host() {
             Some(host) if self.hosts[host].paused_until.is_some() => {
-                self.hosts[host].put_off.push_back(event);
+                self.hosts[host].deferred.push_back(event);
                 None
             }
             _ => Some(event),
@@ -203,9 +203,9 @@ impl Environment {
     }
 
     /// Ends all faults and resumes paused processes.
-    pub(crate) fn calm(&mut self) {
-        self.is_calm = true;
-        self.network.calm();
+    pub(crate) fn clear_faults(&mut self) {
+        self.faults_ended = true;
+        self.network.clear_faults();
         (self.failed_saves, self.failed_loads) = (0, 0);
         for host in 0..self.hosts.len() {
             let entry = &mut self.hosts[host];
@@ -236,8 +236,8 @@ impl Environment {
 
     /// Schedules an event inside a process. It is discarded if the process dies first.
     pub(crate) fn local(&mut self, host: HostIndex, delay: Duration, local: Local) {
-        let life = self.life(host);
-        self.after(delay, Event::Local { host, life, local });
+        let generation = self.generation(host);
+        self.after(delay, Event::Local { host, generation, local });
     }
 
     /// The time left until a message's deadline when it arrives.
@@ -273,8 +273,8 @@ impl Environment {
         }
     }
 
-    fn way(&self, from: HostIndex, to: HostIndex) -> Way {
-        Way { from: (from, self.life(from)), to: (to, self.life(to)) }
+    fn route(&self, from: HostIndex, to: HostIndex) -> Route {
+        Route { from: (from, self.generation(from)), to: (to, self.generation(to)) }
     }
 
     /// Sends a message to a shard. Returns `false` if the sender knows that it was not sent.
@@ -286,25 +286,32 @@ impl Environment {
         timeout: Duration,
         message: &Message,
     ) -> bool {
-        let way = self.way(self.host_of(from.node), self.host_of(to.node));
+        let route = self.route(self.host_of(from.node), self.host_of(to.node));
         let is_forward = matches!(message, Message::Forward { .. });
         self.stats.forwarded += u64::from(is_forward);
         // A forwarded request has no dot, so a duplicate would be written twice; see the README.
         let may_repeat = !is_forward || self.sabotage == Some(Sabotage::RepeatForwards);
-        let fate = self.network.fate(way.from.0, way.to.0, may_repeat);
+        let fate = self.network.fate(route.from.0, route.to.0, may_repeat);
         let sent = Sent { at: self.now, timeout };
-        self.carry_out(fate, || Event::Peer { way, from, to, row, sent, message: message.clone() })
+        self.apply_fate(fate, || Event::Peer {
+            route,
+            from,
+            to,
+            row,
+            sent,
+            message: message.clone(),
+        })
     }
 
     /// Sends a message to a control plane. Failures are not reported.
     pub(crate) fn send_control(&mut self, from: HostIndex, to: &Address, message: &ControlMessage) {
         let Some(to) = self.hosts.iter().position(|host| host.address == *to) else { return };
-        let way = self.way(from, to);
+        let route = self.route(from, to);
         let fate = self.network.fate(from, to, true);
-        self.carry_out(fate, || Event::Control { way, message: as_bytes_and_back(message) });
+        self.apply_fate(fate, || Event::Control { route, message: round_trip(message) });
     }
 
-    fn carry_out(&mut self, fate: Fate, event: impl Fn() -> Event) -> bool {
+    fn apply_fate(&mut self, fate: Fate, event: impl Fn() -> Event) -> bool {
         match fate {
             Fate::Unsent => {
                 self.stats.unsent += 1;
@@ -328,11 +335,11 @@ impl Environment {
 
     /// Whether a message reaches its destination: a process must be running there, and the message
     /// must survive any restart of either end.
-    pub(crate) fn arrives(&mut self, way: Way) -> bool {
-        let unbroken = self.way(way.from.0, way.to.0);
-        let survives = (way.from == unbroken.from && way.to == unbroken.to)
+    pub(crate) fn arrives(&mut self, route: Route) -> bool {
+        let unbroken = self.route(route.from.0, route.to.0);
+        let survives = (route.from == unbroken.from && route.to == unbroken.to)
             || !self.network.dies_with_its_connection();
-        let arrives = self.is_up(way.to.0) && survives;
+        let arrives = self.is_up(route.to.0) && survives;
         self.stats.dropped += u64::from(!arrives);
         arrives
     }
@@ -349,7 +356,7 @@ impl Environment {
 }
 
 /// Round-trips gossip messages through their wire encoding, as between real nodes.
-fn as_bytes_and_back(message: &ControlMessage) -> ControlMessage {
+fn round_trip(message: &ControlMessage) -> ControlMessage {
     let mut arrives = message.clone();
     if let ControlBody::Gossip(gossip) = &mut arrives.body {
         let mut bytes = Vec::with_capacity(gossip.encoded_len());

@@ -164,24 +164,27 @@ fn replay(config: SimConfig, options: &Options) -> bool {
         let mut out = BufWriter::new(std::io::stdout());
         Box::new(move |line: &str| drop(writeln!(out, "{line}"))) as TraceSink
     });
-    say(format_args!("{config:?}"));
+    print_line(format_args!("{config:?}"));
     let began = now();
     let Ok(report) = catch_unwind(AssertUnwindSafe(|| World::new(config, sink).run())) else {
         return false;
     };
     let seconds = began.elapsed().as_secs_f64();
-    say(format_args!("{}", report.stats));
+    print_line(format_args!("{}", report.stats));
     if report.trace_lines > 0 {
-        say(format_args!("trace     {} lines, digest {:016x}", report.trace_lines, report.digest));
+        print_line(format_args!(
+            "trace     {} lines, digest {:016x}",
+            report.trace_lines, report.digest
+        ));
     }
-    tell_speed(&report.stats, report.virtual_time, seconds);
+    print_speed(&report.stats, report.virtual_time, seconds);
     let clean = report.violations.is_empty();
     if clean {
-        say(format_args!("verdict   no violations"));
+        print_line(format_args!("verdict   no violations"));
     } else {
-        say(format_args!("{}", report.complaint()));
+        print_line(format_args!("{}", report.complaint()));
         if !options.trace {
-            say(format_args!(
+            print_line(format_args!(
                 "\nsmallest failing run: {}",
                 shrink(report, SHRINK_TRIES).complaint()
             ));
@@ -193,7 +196,7 @@ fn replay(config: SimConfig, options: &Options) -> bool {
 fn search(seeds: Range<u64>, options: &Options) -> bool {
     let (count, began) = (seeds.end - seeds.start, now());
     let (mut total, mut virtual_time, mut bad) = (Stats::default(), Duration::ZERO, Vec::new());
-    let (mut told, mut done) = (began, 0);
+    let (mut last_progress, mut done) = (began, 0);
     let ends = |began: std::time::Duration| {
         options.minutes.is_some_and(|minutes| began.as_secs() >= 60 * minutes)
     };
@@ -209,13 +212,13 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
                 virtual_time += report.virtual_time;
                 if !report.violations.is_empty() {
                     bad.push(seed);
-                    tell_least(report);
+                    print_shrunk(report);
                 }
             }
             Err(_) => bad.push(seed),
         }
-        if told.elapsed() > Duration::from_secs(5) {
-            told = now();
+        if last_progress.elapsed() > Duration::from_secs(5) {
+            last_progress = now();
             eprintln!(
                 "{done} of {count} seeds, {} failed, {:.0} virtual minutes",
                 bad.len(),
@@ -224,28 +227,31 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
         }
     }
     let seconds = began.elapsed().as_secs_f64();
-    say(format_args!("{total}"));
-    say(format_args!(
+    print_line(format_args!("{total}"));
+    print_line(format_args!(
         "total     {done} seeds, {:.1} virtual minutes",
         virtual_time.as_secs_f64() / 60.0
     ));
-    tell_speed(&total, virtual_time, seconds);
+    print_speed(&total, virtual_time, seconds);
     match bad.len() {
-        0 => say(format_args!("verdict   no violations")),
-        found => say(format_args!("verdict   {found} seeds failed: {bad:?}")),
+        0 => print_line(format_args!("verdict   no violations")),
+        found => print_line(format_args!("verdict   {found} seeds failed: {bad:?}")),
     }
     bad.is_empty()
 }
 
 /// Shrinks a failing run and prints the result.
-fn tell_least(report: Report) {
+fn print_shrunk(report: Report) {
     let (seed, config) = (report.config.seed, report.config.replay());
-    say(format_args!("seed {seed} failed: {config}"));
-    say(format_args!("smallest failing run: {}\n", shrink(report, SHRINK_TRIES).complaint()));
+    print_line(format_args!("seed {seed} failed: {config}"));
+    print_line(format_args!(
+        "smallest failing run: {}\n",
+        shrink(report, SHRINK_TRIES).complaint()
+    ));
 }
 
-fn tell_speed(stats: &Stats, virtual_time: Duration, seconds: f64) {
-    say(format_args!(
+fn print_speed(stats: &Stats, virtual_time: Duration, seconds: f64) {
+    print_line(format_args!(
         "speed     {} events in {seconds:.2} s: {:.0} events/s, {:.0} virtual seconds per second",
         stats.events,
         stats.events as f64 / seconds,
@@ -254,7 +260,7 @@ fn tell_speed(stats: &Stats, virtual_time: Duration, seconds: f64) {
 }
 
 /// Prints a line, ignoring errors such as a pipe closed by `head`.
-fn say(line: Arguments<'_>) {
+fn print_line(line: Arguments<'_>) {
     drop(writeln!(std::io::stdout(), "{line}"));
 }
 

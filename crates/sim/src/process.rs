@@ -24,7 +24,7 @@ use kvorum_ring::PartitionId;
 
 use crate::config::sabotage::Sabotage;
 use crate::coverage::Observer;
-use crate::disk::{Disk, Saving};
+use crate::disk::{Disk, SaveOutcome};
 use crate::environment::Environment;
 use crate::environment::event::{HostIndex, Local};
 use crate::verdict::watch::Place;
@@ -46,7 +46,7 @@ pub(crate) struct Settings {
     pub(crate) shards: u16,
     pub(crate) dc: String,
     pub(crate) rack: usize,
-    pub(crate) slip: Slip,
+    pub(crate) misconfiguration: Misconfiguration,
     /// Whether the node joins without an operator's command.
     pub(crate) joins: bool,
     /// The only peer protocol version that the node supports.
@@ -58,7 +58,7 @@ pub(crate) struct Settings {
 
 /// The setting that an operator gets wrong when starting a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Slip {
+pub(crate) enum Misconfiguration {
     None,
     DataCentre,
     Rack,
@@ -93,11 +93,11 @@ impl Process {
         let actor =
             if env.sabotage == Some(Sabotage::SameActor) { ActorId(settings.id.0) } else { fresh };
         env.set_process(settings.host, actor);
-        let (name, dc, rack) = match settings.slip {
-            Slip::None => (settings.host, &*settings.dc, settings.rack),
-            Slip::DataCentre => (settings.host, "stray", settings.rack),
-            Slip::Rack => (settings.host, &*settings.dc, 99),
-            Slip::NameOf(other) => (other, &*settings.dc, settings.rack),
+        let (name, dc, rack) = match settings.misconfiguration {
+            Misconfiguration::None => (settings.host, &*settings.dc, settings.rack),
+            Misconfiguration::DataCentre => (settings.host, "stray", settings.rack),
+            Misconfiguration::Rack => (settings.host, &*settings.dc, 99),
+            Misconfiguration::NameOf(other) => (other, &*settings.dc, settings.rack),
         };
         let meta = MemberMeta {
             client: format!("n{}:7400", settings.host).into(),
@@ -184,12 +184,12 @@ impl Process {
         }
         process.perform_control(effects, disk, env);
         process.set_timer(0, env);
-        process.let_engine_work(disk, env);
+        process.schedule_engine_work(disk, env);
         process
     }
 
     /// Whether the node reports that it is recovering from possible data loss.
-    pub(crate) fn is_in_doubt(&self) -> bool {
+    pub(crate) fn is_recovering(&self) -> bool {
         self.control.figures().in_doubt
     }
 
@@ -234,14 +234,14 @@ impl Process {
         env: &mut Environment,
     ) {
         if env.sabotage == Some(Sabotage::AckAfterOne)
-            && !env.is_calm
+            && !env.faults_ended
             && let Operation::Put { level, .. } | Operation::Delete { level, .. } =
                 &mut request.operation
         {
             *level = Some(Level::One);
         }
         if env.sabotage == Some(Sabotage::SurvivorsCounted)
-            && !env.is_calm
+            && !env.faults_ended
             && let Some(partition) = partition_of_request(&request, self.view())
             && let Operation::Get { level, .. } = &mut request.operation
         {
@@ -249,7 +249,7 @@ impl Process {
             *level = NonZeroU8::new(survivors as u8 / 2 + 1).map(Level::Number);
         }
         if env.sabotage == Some(Sabotage::StrictIgnored)
-            && !env.is_calm
+            && !env.faults_ended
             && let Operation::Get { consistency, .. }
             | Operation::Put { consistency, .. }
             | Operation::Delete { consistency, .. } = &mut request.operation
@@ -350,9 +350,9 @@ impl Process {
             Local::EngineWorks => self.engine_works(disk, env),
             Local::FileWritten => {
                 let outcome = match disk.is_full() || env.fails_save() {
-                    false => Saving::Done,
-                    true if env.disk_random.permille(300) => Saving::DoneAllTheSame,
-                    true => Saving::Failed,
+                    false => SaveOutcome::Done,
+                    true if env.disk_random.permille(300) => SaveOutcome::DoneButReportedFailed,
+                    true => SaveOutcome::Failed,
                 };
                 let (input, more) = disk.end_file(outcome);
                 if more {

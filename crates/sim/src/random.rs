@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_drawn_lies_within_its_bounds() {
+    fn random_values_are_within_their_bounds() {
         let mut random = Random::stream(1, Purpose::Client);
         let drawn: Vec<u64> = (0..1000).map(|_| random.below(3)).collect();
         assert!(

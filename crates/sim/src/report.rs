@@ -319,28 +319,28 @@ impl SimConfig {
     pub fn replay(&self) -> String {
         let drawn = Self::from_seed(self.seed);
         let mut command = format!("cargo run -p kvorum-sim -- --seed {}", self.seed);
-        let mut said = drawn.clone();
+        let mut expressed = drawn.clone();
         if self.nodes != drawn.nodes {
-            said = said.with_nodes(self.nodes);
+            expressed = expressed.with_nodes(self.nodes);
             command.push_str(&format!(" --nodes {}", self.nodes));
         }
-        if self.replication != said.replication {
-            said = said.with_replication(self.replication, self.nodes);
+        if self.replication != expressed.replication {
+            expressed = expressed.with_replication(self.replication, self.nodes);
             command.push_str(&format!(" --replication {}", self.replication));
         }
-        if self.mode != said.mode && self.scenario.is_none() {
-            said = said.with_mode(self.mode);
+        if self.mode != expressed.mode && self.scenario.is_none() {
+            expressed = expressed.with_mode(self.mode);
             command.push_str(&format!(" --mode {}", self.mode));
         }
-        if self.consistency != said.consistency {
-            said = said.with_consistency(self.consistency);
+        if self.consistency != expressed.consistency {
+            expressed = expressed.with_consistency(self.consistency);
             command.push_str(&format!(" --consistency {}", self.consistency));
         }
         if let Some(scenario) = self.scenario {
-            said = said.with_scenario(scenario);
+            expressed = expressed.with_scenario(scenario);
             command.push_str(&format!(" --scenario {}", scenario.name()));
         }
-        if self.ticks != said.ticks {
+        if self.ticks != expressed.ticks {
             command.push_str(&format!(" --ticks {}", self.ticks));
         }
         if let Some(only) = &self.only_faults {
@@ -352,8 +352,8 @@ impl SimConfig {
         }
         command.push_str(" --trace");
         let Self { ticks, only_faults, sabotage, traced, .. } = self.clone();
-        let said = Self { ticks, only_faults, sabotage, traced, ..said };
-        if format!("{said:?}") != format!("{self:?}") {
+        let expressed = Self { ticks, only_faults, sabotage, traced, ..expressed };
+        if format!("{expressed:?}") != format!("{self:?}") {
             command.push_str(&format!(" (approximate; the exact configuration was {self:?})"));
         }
         command

@@ -15,41 +15,41 @@ const SHORTEST_TICKS: u64 = 50;
 #[must_use]
 pub fn shrink(report: Report, tries: u32) -> Report {
     let Some(kind) = report.violations.first().map(crate::Violation::kind) else { return report };
-    let mut search = Search { kind, tries, least: report };
+    let mut search = Search { kind, tries, smallest: report };
     search.fewer_ticks();
     search.fewer_faults();
     search.fewer_ticks();
-    search.least
+    search.smallest
 }
 
 struct Search {
     kind: &'static str,
     tries: u32,
-    least: Report,
+    smallest: Report,
 }
 
 impl Search {
     /// Runs `config`, and keeps it as the smallest so far if it has the same kind of violation.
-    fn shows(&mut self, config: SimConfig) -> bool {
+    fn reproduces(&mut self, config: SimConfig) -> bool {
         if self.tries == 0 {
             return false;
         }
         self.tries -= 1;
         // A panic is a failure too, but of a different kind.
         let Ok(report) = catch_unwind(|| run(config)) else { return false };
-        let shows = report.violations.iter().any(|violation| violation.kind() == self.kind);
-        if shows {
-            self.least = report;
+        let reproduces = report.violations.iter().any(|violation| violation.kind() == self.kind);
+        if reproduces {
+            self.smallest = report;
         }
-        shows
+        reproduces
     }
 
     fn fewer_ticks(&mut self) {
-        let mut step = self.least.config.ticks / 2;
+        let mut step = self.smallest.config.ticks / 2;
         while step >= SHORTEST_TICKS {
-            let config = self.least.config.clone();
+            let config = self.smallest.config.clone();
             let ticks = config.ticks.saturating_sub(step);
-            if ticks < SHORTEST_TICKS || !self.shows(SimConfig { ticks, ..config }) {
+            if ticks < SHORTEST_TICKS || !self.reproduces(SimConfig { ticks, ..config }) {
                 step /= 2;
             }
         }
@@ -57,14 +57,14 @@ impl Search {
 
     /// Removes halves of the faults, then quarters, and so on (after Zeller's ddmin).
     fn fewer_faults(&mut self) {
-        let mut chunk = self.least.schedule.len().div_ceil(2);
+        let mut chunk = self.smallest.schedule.len().div_ceil(2);
         while chunk > 0 {
             let mut from = 0;
-            while from < self.least.schedule.len() {
-                let ids = self.least.schedule.iter().map(|trouble| trouble.id);
+            while from < self.smallest.schedule.len() {
+                let ids = self.smallest.schedule.iter().map(|trouble| trouble.id);
                 let only = ids.clone().take(from).chain(ids.skip(from + chunk)).collect();
-                let config = SimConfig { only_faults: Some(only), ..self.least.config.clone() };
-                if !self.shows(config) {
+                let config = SimConfig { only_faults: Some(only), ..self.smallest.config.clone() };
+                if !self.reproduces(config) {
                     from += chunk;
                 }
             }

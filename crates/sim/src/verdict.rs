@@ -23,7 +23,7 @@ use kvorum_history::{History, Moment, OpId, Operation};
 use kvorum_node::{ActorId, Mode, StoredKey};
 use kvorum_vclock::{Dot, Timestamp};
 
-pub(crate) use repetition::judge_repetition;
+pub(crate) use repetition::check_repetition;
 
 use crate::client::Clients;
 use crate::config::SimConfig;
@@ -321,7 +321,7 @@ impl fmt::Display for Violation {
 }
 
 /// Checks a run's history and monitored invariants. `calm` is the start of the final reads.
-pub(crate) fn judge(
+pub(crate) fn check_run(
     config: &SimConfig,
     clients: &Clients,
     watch: &Watch,
@@ -335,25 +335,25 @@ pub(crate) fn judge(
     // writes.
     let history = clients.history();
     let strict = config.is_strict();
-    let is_promised = |read: &Operation<Arc<str>>| {
-        read.invoked >= calm || strict && !watch.given_up.may_have_answered(read)
+    let is_checked = |read: &Operation<Arc<str>>| {
+        read.invoked >= calm || strict && !watch.removed_nodes.may_have_served(read)
     };
     if config.mode == Mode::Causal {
-        let mut anomalies = causality::anomalies(history, is_promised, 0);
+        let mut anomalies = causality::anomalies(history, is_checked, 0);
         let excused = anomalies.extract_if(.., |anomaly| {
-            anomaly.replaced_value().is_some_and(|value| watch.has_forgotten(value))
+            anomaly.replaced_value().is_some_and(|value| watch.was_pruned(value))
         });
         stats.shown_again += excused.count() as u64;
         stats.context_entries = watch.most_context_entries;
         violations.extend(anomalies.into_iter().map(Violation::Causality));
-        judge_watch(watch, violations);
+        check_invariants(watch, violations);
         return;
     }
     let mut contradictions =
         lost_writes(history, if strict { Moment(0) } else { calm }, Order::Versions);
     if strict {
         contradictions.extend(stale_reads(history, |_| true));
-        contradictions.retain(|contradiction| is_promised(&contradiction.read));
+        contradictions.retain(|contradiction| is_checked(&contradiction.read));
     }
     contradictions.retain(|contradiction| match &contradiction.reason {
         Reason::Lost(missed) | Reason::Resurrected(missed) => {
@@ -361,15 +361,15 @@ pub(crate) fn judge(
         }
         _ => true,
     });
-    let mut told = BTreeSet::new();
-    contradictions.retain(|contradiction| told.insert(contradiction.read.id));
+    let mut reported = BTreeSet::new();
+    contradictions.retain(|contradiction| reported.insert(contradiction.read.id));
     violations.extend(contradictions.into_iter().map(|contradiction| {
         match contradiction.read.invoked >= calm {
             true => Violation::Lost(contradiction),
             false => Violation::Stale(contradiction),
         }
     }));
-    if config.judges_linearizability()
+    if config.checks_linearizability()
         && let Err(StuckKey { reason, .. }) = check_history(history)
     {
         match reason.stuck() {
@@ -378,10 +378,10 @@ pub(crate) fn judge(
             None => stats.undecided += 1,
         }
     }
-    judge_watch(watch, violations);
+    check_invariants(watch, violations);
 }
 
-fn judge_watch(watch: &Watch, violations: &mut Vec<Violation>) {
+fn check_invariants(watch: &Watch, violations: &mut Vec<Violation>) {
     violations.extend(watch.meter.exceeded().iter().cloned().map(Violation::Unbounded));
     violations.extend(watch.tenures.broken().iter().cloned().map(Violation::Tenure));
     let late =

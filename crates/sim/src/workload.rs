@@ -9,7 +9,7 @@ use crate::config::SimConfig;
 use crate::random::Random;
 
 /// The maximum padding of a value, in bytes.
-const MOST_PADDING: u64 = 300;
+const MAX_PADDING: u64 = 300;
 /// The maximum number of elements in a set.
 const SET_SIZE: usize = 10;
 
@@ -154,7 +154,7 @@ pub(crate) fn set_prefix(set: usize) -> String {
 /// Builds a value that identifies the operation that writes it. If `padded`, some values are long.
 pub(crate) fn value_of(operation: usize, padded: bool, random: &mut Random) -> String {
     let padding =
-        if padded && random.permille(300) { random.below(MOST_PADDING) as usize } else { 0 };
+        if padded && random.permille(300) { random.below(MAX_PADDING) as usize } else { 0 };
     format!("{operation}:{padding}:{:.<padding$}", "")
 }
 
@@ -172,7 +172,7 @@ mod tests {
     use crate::random::Purpose;
 
     #[test]
-    fn all_is_drawn_that_the_mix_holds_and_nothing_else() {
+    fn tasks_follow_the_mix() {
         let mut random = Random::stream(1, Purpose::Client);
         let everything = Mix { expiring_put: 5, add: 5, remove: 5, list: 5, ..Mix::ORDINARY };
         let config = SimConfig { mix: everything, keys: 3, ..SimConfig::from_seed(1) };
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_tells_who_wrote_it() {
+    fn a_value_identifies_its_write() {
         let mut random = Random::stream(1, Purpose::Client);
         for operation in [0, 7, 123_456] {
             let value = value_of(operation, true, &mut random);

@@ -29,17 +29,17 @@ use crate::environment::Environment;
 use crate::environment::event::{Event, HostIndex, Sent};
 use crate::environment::trace::TraceSink;
 use crate::faults::{self, Trouble};
-use crate::process::{Process, Settings, Slip};
+use crate::process::{Misconfiguration, Process, Settings};
 use crate::random::{Purpose, Random};
 use crate::report::Report;
 use crate::verdict::watch::moment;
-use crate::verdict::{Violation, judge, judge_repetition};
+use crate::verdict::{Violation, check_repetition, check_run};
 
 /// The time for every node to become ready, after the last fault or from the start of a fault-free
 /// bootstrap.
-const READY_WITHIN: Duration = Duration::from_secs(30);
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The polling interval for conditions.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A simulated cluster.
 pub struct World {
@@ -49,7 +49,7 @@ pub struct World {
     clients: Clients,
     schedule: Vec<Trouble>,
     /// Active faults that were skipped because the cluster could not tolerate them.
-    spared: BTreeSet<u32>,
+    skipped: BTreeSet<u32>,
     /// The tickets of the operator's layout changes.
     commands: BTreeSet<u64>,
     forces_mistakes: bool,
@@ -99,7 +99,7 @@ impl World {
                 shards: config.shards,
                 dc: config.centre(host),
                 rack: host % config.racks,
-                slip: Slip::None,
+                misconfiguration: Misconfiguration::None,
                 joins: config.has_mistakes(),
                 // The other runs cover clusters that have not finished a rolling upgrade.
                 protocol: if config.has_mistakes() { 8 } else { 7 },
@@ -117,7 +117,7 @@ impl World {
             hosts,
             clients,
             schedule: Vec::new(),
-            spared: BTreeSet::new(),
+            skipped: BTreeSet::new(),
             commands: BTreeSet::new(),
             forces_mistakes: false,
             violations: Vec::new(),
@@ -136,18 +136,18 @@ impl World {
         let _replay = Replay(self.config.replay());
         self.start_all();
         if !self.config.rough_start {
-            let ready = self.run_until(READY_WITHIN, |world| world.all_ready());
+            let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
             self.expect_ready(ready);
         }
         self.create_keyspace();
-        self.live_through_faults();
+        self.run_fault_phase();
         let calm = self.heal();
-        self.hear_engines();
+        self.collect_engine_reports();
         let replicas = self.replicas();
-        self.judge_agreement();
+        self.check_agreement();
         let Environment { watch, stats, .. } = &mut self.env;
-        judge(&self.config, &self.clients, watch, calm, stats, &mut self.violations);
-        judge_repetition(&self.config, &self.clients, watch, stats, &mut self.violations);
+        check_run(&self.config, &self.clients, watch, calm, stats, &mut self.violations);
+        check_repetition(&self.config, &self.clients, watch, stats, &mut self.violations);
         let report = Report {
             config: self.config,
             stats: self.env.stats,
@@ -194,7 +194,7 @@ impl World {
         for ticket in 1..=30 {
             let (name, settings) = (Arc::from("siblings"), Default::default());
             let change = CatalogChange::Create { name, mode: self.config.mode, settings };
-            let input = ControlInput::ChangeCatalog { ticket, change, timeout: READY_WITHIN };
+            let input = ControlInput::ChangeCatalog { ticket, change, timeout: READY_TIMEOUT };
             let (process, disk) = self.hosts[0].running();
             process.control_turn(input, disk, &mut self.env);
             if self.run_until(Duration::from_secs(1), all_know) {
@@ -206,7 +206,7 @@ impl World {
 
     /// Collects the engines' counters and unexpected errors. Those errors are listed first, because
     /// they cause other violations.
-    fn hear_engines(&mut self) {
+    fn collect_engine_reports(&mut self) {
         let mut found = Vec::new();
         for (node, Host { disk, .. }) in self.hosts.iter_mut().enumerate() {
             let Work { flushes, compactions, torn_bytes, expired_values } = disk.store.done();
@@ -216,7 +216,7 @@ impl World {
             self.env.coverage.expired_values_compacted += expired_values;
             found.extend(
                 disk.store
-                    .surprises()
+                    .unexpected_errors()
                     .iter()
                     .map(|what| Violation::Engine { node, what: what.clone() }),
             );
@@ -224,7 +224,7 @@ impl World {
         self.violations.splice(0..0, found);
     }
 
-    fn live_through_faults(&mut self) {
+    fn run_fault_phase(&mut self) {
         let until = self.env.now + Duration::from_millis(self.config.ticks);
         let mut random = Random::stream(self.config.seed, Purpose::Fault);
         self.schedule = faults::schedule(&self.config, &mut random, self.env.now, until);
@@ -262,7 +262,7 @@ impl World {
             if self.env.now >= limit {
                 return false;
             }
-            self.run_to(self.env.now + LOOK_EVERY);
+            self.run_to(self.env.now + POLL_INTERVAL);
         }
         true
     }
@@ -272,33 +272,33 @@ impl World {
             assert!(at >= self.env.now, "time must be monotonic");
             self.env.now = at;
             self.env.stats.events += 1;
-            self.happen(event);
+            self.dispatch(event);
         }
         self.env.now = moment;
     }
 
-    fn happen(&mut self, event: Event) {
+    fn dispatch(&mut self, event: Event) {
         let env = &mut self.env;
-        let Some(event) = env.put_off(event) else { return };
+        let Some(event) = env.defer(event) else { return };
         match event {
-            Event::Peer { way, from, to, row, sent, message } => {
-                if env.arrives(way) {
+            Event::Peer { route, from, to, row, sent, message } => {
+                if env.arrives(route) {
                     let timeout = env.time_left(sent);
-                    let (process, disk) = self.hosts[way.to.0].running();
+                    let (process, disk) = self.hosts[route.to.0].running();
                     process.peer(from, to, row, timeout, message, disk, env);
                 }
             }
-            Event::Control { way, message } => {
-                if env.arrives(way) {
-                    let (process, disk) = self.hosts[way.to.0].running();
+            Event::Control { route, message } => {
+                if env.arrives(route) {
+                    let (process, disk) = self.hosts[route.to.0].running();
                     process.control_turn(kvorum_node::ControlInput::Message(message), disk, env);
                 }
             }
-            Event::Broken { at, life, of } => {
+            Event::Broken { at, generation, of } => {
                 if !env.is_up(of) {
                     env.network.refuse(at, of);
                 }
-                if env.life(at) == life {
+                if env.generation(at) == generation {
                     let lost: NodeId = env.id(of);
                     let (process, disk) = self.hosts[at].running();
                     process.peer_lost(lost, disk, env);
@@ -308,26 +308,31 @@ impl World {
                 if env.is_up(host) {
                     request.timeout = env.time_left(Sent { at, timeout: request.timeout });
                     let (process, disk) = self.hosts[host].running();
-                    env.watch.given_up.requested(process.view(), from, &request, moment(env.now));
+                    env.watch.removed_nodes.requested(
+                        process.view(),
+                        from,
+                        &request,
+                        moment(env.now),
+                    );
                     process.request(from, request, disk, env);
                 } else {
-                    self.clients.bounced(from, env);
+                    self.clients.on_bounce(from, env);
                 }
             }
-            Event::Response { to, response } => self.clients.answered(to, response, env),
+            Event::Response { to, response } => self.clients.on_response(to, response, env),
             Event::Disconnected { to } | Event::GiveUp { to } => self.clients.give_up(to, env),
             Event::Think { session } => self.clients.think(session, env),
-            Event::Local { host, life, local } => {
-                if env.life(host) == life {
+            Event::Local { host, generation, local } => {
+                if env.generation(host) == generation {
                     let (process, disk) = self.hosts[host].running();
                     process.local(local, disk, env);
                 }
             }
-            Event::Operator if self.config.grows() => self.rearrange(),
-            Event::Operator => self.operate(),
-            Event::Decided { host } => self.silence(host),
+            Event::Operator if self.config.grows() => self.submit_layout_change(),
+            Event::Operator => self.submit_keyspace_changes(),
+            Event::Decided { host } => self.crash_first_learner(host),
             Event::Begins(trouble) => self.begin(trouble),
-            Event::Ends(trouble) if !self.env.is_calm => self.end(trouble),
+            Event::Ends(trouble) if !self.env.faults_ended => self.end(trouble),
             Event::Ends(_) => {}
         }
     }

@@ -23,7 +23,7 @@ const IMPORTED_KEYS: usize = 500;
 const OPERATIONS_PER_STAGE: usize = 500;
 
 /// The expected contents of each keyspace.
-type Pairs = BTreeMap<String, String>;
+type Entries = BTreeMap<String, String>;
 
 pub(super) fn run(context: &Context<'_>) -> Result<()> {
     let (old, new) = (&context.old_programs()?, &context.new_programs()?);
@@ -69,19 +69,24 @@ fn key(number: usize) -> String {
     format!("key{number}")
 }
 
-fn import(cluster: &Cluster, programs: &Programs, directory: &Path) -> Result<Pairs> {
-    let pairs: Pairs = (0..IMPORTED_KEYS).map(|n| (key(n), format!("value{n}"))).collect();
+fn import(cluster: &Cluster, programs: &Programs, directory: &Path) -> Result<Entries> {
+    let entries: Entries = (0..IMPORTED_KEYS).map(|n| (key(n), format!("value{n}"))).collect();
     let line = |(key, value)| format!("{}\n", json!({ "key": key, "value": value }));
     let file = directory.join("pairs.jsonl");
-    fs::write(&file, pairs.iter().map(line).collect::<String>())?;
+    fs::write(&file, entries.iter().map(line).collect::<String>())?;
     for keyspace in KEYSPACES {
         cluster.kvctl(programs, 0, &["keyspace", "create", keyspace, "--mode", keyspace])?;
         cluster.kvctl(programs, 0, &["-k", keyspace, "import", &file.to_string_lossy()])?;
     }
-    Ok(pairs)
+    Ok(entries)
 }
 
-fn check_data(cluster: &Cluster, programs: &Programs, node: usize, expected: &Pairs) -> Result<()> {
+fn check_data(
+    cluster: &Cluster,
+    programs: &Programs,
+    node: usize,
+    expected: &Entries,
+) -> Result<()> {
     for keyspace in KEYSPACES {
         let export = ["-k", keyspace, "export", "--format", "jsonl", "-r", "all"];
         compare(&cluster.kvctl(programs, node, &export)?, expected)
@@ -90,17 +95,17 @@ fn check_data(cluster: &Cluster, programs: &Programs, node: usize, expected: &Pa
     Ok(())
 }
 
-fn compare(export: &str, expected: &Pairs) -> Result<()> {
+fn compare(export: &str, expected: &Entries) -> Result<()> {
     #[derive(Deserialize)]
-    struct Pair {
+    struct Entry {
         key: String,
         value: String,
     }
     let mut missing = expected.clone();
     for line in export.lines() {
-        let pair: Pair =
+        let entry: Entry =
             serde_json::from_str(line).with_context(|| format!("unexpected {line}"))?;
-        ensure!(missing.remove(&pair.key) == Some(pair.value), "unexpected {line}");
+        ensure!(missing.remove(&entry.key) == Some(entry.value), "unexpected {line}");
     }
     ensure!(missing.is_empty(), "missing keys: {:?}", missing.keys());
     Ok(())
@@ -158,8 +163,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lost_changed_and_resurrected_pairs_are_found() {
-        let expected = Pairs::from([("a".to_owned(), "1".to_owned())]);
+    fn lost_changed_and_resurrected_entries_are_found() {
+        let expected = Entries::from([("a".to_owned(), "1".to_owned())]);
         let good = r#"{"key":"a","value":"1"}"#;
         compare(good, &expected).unwrap();
         let resurrected = format!("{good}\n{}", good.replace("\"a\"", "\"b\""));

@@ -39,15 +39,15 @@ impl<'a, K: Eq> Pasts<'a, K> {
             .iter()
             .enumerate()
             .filter(|(_, write)| matches!(write.action, Action::Put { .. }));
-        let puts = puts.map(|(place, put)| (put.id, place)).collect();
+        let puts = puts.map(|(position, put)| (put.id, position)).collect();
         let mut pasts = Self { writes: Vec::with_capacity(ordered.len()), puts };
-        for (place, operation) in ordered.into_iter().enumerate() {
+        for (position, operation) in ordered.into_iter().enumerate() {
             let context = operation
                 .context
                 .and_then(|read| Read::of(history.get(read)?)?.seen)
                 .unwrap_or_default();
-            let known = context.iter().filter_map(|id| pasts.place_of(*id));
-            let parents = known.filter(|parent| *parent < place).collect();
+            let known = context.iter().filter_map(|id| pasts.position_of(*id));
+            let parents = known.filter(|parent| *parent < position).collect();
             let acknowledged = operation.completed.filter(|_| operation.is_acknowledged());
             let absent_from = absent_from(operation);
             pasts.writes.push(Write {
@@ -58,21 +58,21 @@ impl<'a, K: Eq> Pasts<'a, K> {
                 parents,
             });
         }
-        pasts.spread();
+        pasts.propagate();
         pasts
     }
 
     /// Propagates `replaced` and `absent_from` from each write to its parents. One backward pass
     /// suffices, because parents have lower positions.
-    fn spread(&mut self) {
-        for place in (0..self.writes.len()).rev() {
-            let (before, this) = self.writes.split_at_mut(place);
+    fn propagate(&mut self) {
+        for position in (0..self.writes.len()).rev() {
+            let (before, this) = self.writes.split_at_mut(position);
             let Write { acknowledged, replaced, absent_from, parents, .. } = &this[0];
-            let replaced = first(acknowledged.map(|completed| (completed, place)), *replaced);
+            let replaced = min_some(acknowledged.map(|completed| (completed, position)), *replaced);
             for parent in parents {
                 let parent = &mut before[*parent];
-                parent.replaced = first(parent.replaced, replaced);
-                parent.absent_from = first(parent.absent_from, *absent_from);
+                parent.replaced = min_some(parent.replaced, replaced);
+                parent.absent_from = min_some(parent.absent_from, *absent_from);
             }
         }
     }
@@ -80,12 +80,12 @@ impl<'a, K: Eq> Pasts<'a, K> {
 
 impl<'a, K> Pasts<'a, K> {
     /// The position of a put of this key.
-    pub(super) fn place_of(&self, put: OpId) -> Option<usize> {
+    pub(super) fn position_of(&self, put: OpId) -> Option<usize> {
         self.puts.get(&put).copied()
     }
 
-    pub(super) fn get(&self, place: usize) -> &Write<'a, K> {
-        &self.writes[place]
+    pub(super) fn get(&self, position: usize) -> &Write<'a, K> {
+        &self.writes[position]
     }
 
     pub(super) fn writes(&self) -> impl Iterator<Item = (usize, &Write<'a, K>)> {
@@ -94,7 +94,7 @@ impl<'a, K> Pasts<'a, K> {
 }
 
 /// The smaller of two optional values, ignoring `None`.
-fn first<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
+fn min_some<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
     match (a, b) {
         (Some(a), Some(b)) => Some(a.min(b)),
         (a, b) => a.or(b),
@@ -146,9 +146,9 @@ impl Search {
         self.search += 1;
         for origin in from {
             self.stack.push(*origin);
-            while let Some(place) = self.stack.pop() {
-                let write = pasts.get(place);
-                if place <= lowest || write.is_acknowledged_before(invoked) {
+            while let Some(position) = self.stack.pop() {
+                let write = pasts.get(position);
+                if position <= lowest || write.is_acknowledged_before(invoked) {
                     continue;
                 }
                 for parent in &write.parents {
@@ -161,9 +161,9 @@ impl Search {
         }
     }
 
-    /// The write from which the last search reached `place`, if it did.
-    pub(super) fn origin(&self, place: usize) -> Option<usize> {
-        let (search, origin) = self.reached[place];
+    /// The write from which the last search reached `position`, if it did.
+    pub(super) fn origin(&self, position: usize) -> Option<usize> {
+        let (search, origin) = self.reached[position];
         (search == self.search).then_some(origin)
     }
 }

@@ -29,24 +29,24 @@ pub(super) fn sweep<K: Ord + Clone>(
         if let Some(lowest) = values.iter().chain(&missing).min() {
             search.run(&pasts, &values, *lowest, invoked);
         }
-        let operation = |place| pasts.get(place).operation.clone();
-        for place in values {
-            let value = pasts.get(place);
+        let operation = |position| pasts.get(position).operation.clone();
+        for position in values {
+            let value = pasts.get(position);
             let kind = if let Some(by) = value.replaced_before(invoked) {
-                Kind::Resurrected { value: operation(place), by: operation(by) }
-            } else if let Some(by) = search.origin(place) {
-                Kind::Overwritten { value: operation(place), by: operation(by) }
+                Kind::Resurrected { value: operation(position), by: operation(by) }
+            } else if let Some(by) = search.origin(position) {
+                Kind::Overwritten { value: operation(position), by: operation(by) }
             } else {
                 continue;
             };
-            if seen_again.insert(place) {
+            if seen_again.insert(position) {
                 report(kind);
             }
         }
-        for place in missing {
-            if search.origin(place).is_none() {
-                report(sessions.missing(&pasts, *read, place));
-                required.forget(place);
+        for position in missing {
+            if search.origin(position).is_none() {
+                report(sessions.missing(&pasts, *read, position));
+                required.forget(position);
             }
         }
     }
@@ -69,8 +69,8 @@ fn values<K: Ord + Clone>(
         let put = history.get(*id);
         if let Some(why) = Impossible::of(put, read) {
             report(Kind::Impossible { value: put.cloned(), why });
-        } else if let (Some(place), Some(put)) = (pasts.place_of(*id), put)
-            && !values.insert(place)
+        } else if let (Some(position), Some(put)) = (pasts.position_of(*id), put)
+            && !values.insert(position)
         {
             report(Kind::Duplicate(put.clone()));
         }
@@ -91,7 +91,7 @@ impl Required {
     fn new<K>(pasts: &Pasts<'_, K>) -> Self {
         let mut later: Vec<_> = pasts
             .writes()
-            .filter_map(|(place, write)| Some((write.acknowledged?, place)))
+            .filter_map(|(position, write)| Some((write.acknowledged?, position)))
             .collect();
         later.sort_unstable();
         later.reverse();
@@ -100,11 +100,11 @@ impl Required {
 
     /// Advances to the reads invoked at `invoked`, which must not decrease between calls.
     fn advance<K>(&mut self, pasts: &Pasts<'_, K>, invoked: Moment) {
-        while let Some((_, place)) = self.later.pop_if(|(completed, _)| *completed < invoked) {
-            self.now.insert(place);
+        while let Some((_, position)) = self.later.pop_if(|(completed, _)| *completed < invoked) {
+            self.now.insert(position);
         }
-        let is_required = |place: &usize| {
-            let write = pasts.get(*place);
+        let is_required = |position: &usize| {
+            let write = pasts.get(*position);
             write.replaced_before(invoked).is_none() && !write.may_be_absent(invoked)
         };
         self.now.retain(is_required);
@@ -113,14 +113,15 @@ impl Required {
     /// The required writes that are neither in `values` nor covered by a tombstone when the read
     /// completes.
     fn without<K>(&self, pasts: &Pasts<'_, K>, values: &[usize], completed: Moment) -> Vec<usize> {
-        let is_missing = |place: &usize| {
-            values.binary_search(place).is_err() && !pasts.get(*place).may_be_absent(completed)
+        let is_missing = |position: &usize| {
+            values.binary_search(position).is_err()
+                && !pasts.get(*position).may_be_absent(completed)
         };
         self.now.iter().copied().filter(is_missing).collect()
     }
 
-    fn forget(&mut self, place: usize) {
-        self.now.remove(&place);
+    fn forget(&mut self, position: usize) {
+        self.now.remove(&position);
     }
 }
 
@@ -131,8 +132,10 @@ impl<'a, K: Clone> Sessions<'a, K> {
     fn new(pasts: &Pasts<'_, K>, operations: &[&'a Operation<K>]) -> Self {
         let mut first: BTreeMap<_, Read<'a, K>> = BTreeMap::new();
         for read in operations.iter().filter_map(|operation| Read::of(operation)) {
-            for place in read.seen.unwrap_or_default().iter().filter_map(|id| pasts.place_of(*id)) {
-                let first = first.entry((read.operation.process, place)).or_insert(read);
+            for position in
+                read.seen.unwrap_or_default().iter().filter_map(|id| pasts.position_of(*id))
+            {
+                let first = first.entry((read.operation.process, position)).or_insert(read);
                 if read.completed < first.completed {
                     *first = read;
                 }
@@ -142,11 +145,13 @@ impl<'a, K: Clone> Sessions<'a, K> {
     }
 
     /// The most specific anomaly for a write that a read missed.
-    fn missing(&self, pasts: &Pasts<'_, K>, read: Read<'_, K>, place: usize) -> Kind<K> {
-        let write = pasts.get(place).operation;
+    fn missing(&self, pasts: &Pasts<'_, K>, read: Read<'_, K>, position: usize) -> Kind<K> {
+        let write = pasts.get(position).operation;
         let process = read.operation.process;
-        let seen =
-            self.0.get(&(process, place)).filter(|seen| seen.completed <= read.operation.invoked);
+        let seen = self
+            .0
+            .get(&(process, position))
+            .filter(|seen| seen.completed <= read.operation.invoked);
         match seen {
             _ if write.process == process => Kind::ReadYourWrites(write.clone()),
             Some(seen) => {

@@ -9,13 +9,13 @@ use super::*;
 use crate::contradiction::script::{PUT, Random, Script, WRITTEN, put_until};
 use crate::{Action, OpId, Outcome};
 
-const SOMEONE: (u64, u8) = (0, 7);
+const WRITER: (u64, u8) = (0, 7);
 const READER: (u64, u8) = (1, 7);
 
 impl Script {
     /// Adds a write that carries the context of `read`.
     fn after(&mut self, read: OpId, action: Action, from: u64, to: u64, outcome: Outcome) -> OpId {
-        self.add(SOMEONE, action, Some(read), (from, to), outcome)
+        self.add(WRITER, action, Some(read), (from, to), outcome)
     }
 
     /// Adds a read by a new process.
@@ -28,7 +28,7 @@ impl Script {
 /// Summarises each anomaly as its name and witnesses.
 fn verdict(script: &Script) -> Vec<(&'static str, Vec<usize>)> {
     let short = |anomaly: &Anomaly<u8>| {
-        let word = match anomaly.kind {
+        let name = match anomaly.kind {
             Kind::Impossible { .. } => "impossible",
             Kind::Duplicate(_) => "duplicate",
             Kind::Overwritten { .. } => "overwritten",
@@ -37,7 +37,7 @@ fn verdict(script: &Script) -> Vec<(&'static str, Vec<usize>)> {
             Kind::ReadYourWrites(_) => "read your writes",
             Kind::MonotonicReads { .. } => "monotonic reads",
         };
-        (word, anomaly.witnesses().iter().map(|id| id.0).collect())
+        (name, anomaly.witnesses().iter().map(|id| id.0).collect())
     };
     anomalies(&script.0, |_| true, 0).iter().map(short).collect()
 }
@@ -79,7 +79,7 @@ fn a_write_concurrent_with_the_read_or_touching_it_may_be_missing() {
 }
 
 #[test]
-fn a_write_may_hide_behind_an_open_one_that_knew_of_it_if_that_is_returned() {
+fn a_returned_indeterminate_write_supersedes_its_past() {
     for open in [Outcome::Pending, Outcome::Indeterminate] {
         let mut script = Script::default();
         let a = script.put(0, 10);
@@ -94,7 +94,7 @@ fn a_write_may_hide_behind_an_open_one_that_knew_of_it_if_that_is_returned() {
 }
 
 #[test]
-fn a_value_beside_the_open_one_that_replaced_it_is_overwritten() {
+fn a_value_returned_with_its_indeterminate_successor_is_overwritten() {
     let mut script = Script::default();
     let a = script.put(0, 10);
     let seen = script.fresh_read(20, 30, &[a]);
@@ -110,7 +110,7 @@ fn a_value_beside_the_open_one_that_replaced_it_is_overwritten() {
 }
 
 #[test]
-fn a_value_that_an_acknowledged_write_knew_of_does_not_come_back() {
+fn a_superseded_value_must_not_reappear() {
     let mut script = Script::default();
     let a = script.put(0, 10);
     let seen = script.fresh_read(20, 30, &[a]);
@@ -132,7 +132,7 @@ fn a_deleted_value_does_not_come_back_and_a_delete_explains_absence() {
 }
 
 #[test]
-fn an_open_delete_may_hide_what_it_knew_of_from_its_invocation_on() {
+fn an_indeterminate_delete_may_apply_from_its_invocation() {
     let mut script = Script::default();
     let a = script.put(0, 10);
     let seen = script.fresh_read(20, 30, &[a]);
@@ -151,7 +151,7 @@ fn a_delete_without_a_context_and_one_that_was_rejected_hide_nothing() {
         let mut script = Script::default();
         let a = script.put(0, 10);
         let seen = script.fresh_read(20, 30, &[a]);
-        script.add(SOMEONE, Action::Delete, context.then_some(seen), (40, 50), outcome);
+        script.add(WRITER, Action::Delete, context.then_some(seen), (40, 50), outcome);
         let read = script.fresh_read(60, 70, &[]);
         assert_eq!(verdict(&script), [("lost", vec![read.0, a.0])]);
     }
@@ -169,7 +169,7 @@ fn a_context_that_is_not_carried_or_is_of_another_key_replaces_nothing() {
 }
 
 #[test]
-fn an_expired_put_may_be_missing_hides_what_it_knew_of_and_must_go_in_the_end() {
+fn an_expired_put_acts_as_a_tombstone() {
     let mut script = Script::default();
     let a = script.put(0, 10);
     let seen = script.fresh_read(11, 12, &[a]);
@@ -215,7 +215,7 @@ fn a_process_reads_its_own_writes() {
 }
 
 #[test]
-fn what_a_process_saw_it_sees_again_and_an_open_write_once_what_it_wrote_upon_it_is_acknowledged() {
+fn reads_are_monotonic_for_acknowledged_writes_and_their_pasts() {
     let mut script = Script::default();
     let a = script.put(0, 10);
     let seen = script.add(READER, Action::Get, None, (20, 30), Outcome::Read(vec![a]));
@@ -255,7 +255,7 @@ fn pruned_contexts_excuse_as_many_replaced_values_and_no_loss() {
 }
 
 #[test]
-fn reads_that_are_not_judged_still_make_contexts() {
+fn unchecked_reads_still_provide_contexts() {
     let mut script = Script::default();
     let a = script.put(0, 10);
     let b = script.put(0, 10);
@@ -267,7 +267,7 @@ fn reads_that_are_not_judged_still_make_contexts() {
 }
 
 #[test]
-fn contexts_that_know_the_future_are_judged_without_an_end_or_a_panic() {
+fn contexts_from_the_future_cause_no_loop_or_panic() {
     let mut script = Script::default();
     let first = script.read(0, 90, &[OpId(2), OpId(3)]);
     let second = script.read(0, 90, &[OpId(2), OpId(3)]);
@@ -295,7 +295,7 @@ fn a_finding_prints_the_operations_that_show_it() {
 /// A chain of writes, each based on a read of its predecessor, plus an initial sibling that is
 /// never superseded.
 #[test]
-fn long_chains_of_acknowledged_and_of_open_writes_are_judged_in_time() {
+fn long_write_chains_are_checked_quickly() {
     for (outcome, length) in [(WRITTEN, 50_000), (Outcome::Indeterminate, 10_000)] {
         let mut script = Script::default();
         let (lasting, mut last) = (script.put(0, 1), script.put(0, 1));
@@ -314,17 +314,17 @@ fn long_chains_of_acknowledged_and_of_open_writes_are_judged_in_time() {
 }
 
 /// The checker's findings in the oracle's format.
-fn told(history: &History<u8>) -> BTreeSet<naive::Finding> {
+fn findings(history: &History<u8>) -> BTreeSet<naive::Finding> {
     let found = anomalies(history, |_| true, 0);
-    let told: BTreeSet<_> = found.iter().map(naive::Finding::of).collect();
+    let findings: BTreeSet<_> = found.iter().map(naive::Finding::of).collect();
     assert!(found.iter().all(
         |anomaly| anomaly.witnesses()[0] == anomaly.read.id && !anomaly.to_string().is_empty()
     ));
-    told
+    findings
 }
 
 #[test]
-fn what_a_store_of_explicit_histories_does_is_free_of_anomalies() {
+fn the_reference_store_has_no_anomalies() {
     let mut reads = 0;
     for seed in 0..400 {
         let history = cluster::run(seed, Fault::None);
@@ -343,33 +343,33 @@ fn what_a_store_of_explicit_histories_does_is_free_of_anomalies() {
 }
 
 #[test]
-fn every_fault_of_the_store_is_found_and_the_verdict_is_that_of_the_oracle() {
+fn injected_bugs_are_detected_and_match_the_oracle() {
     for fault in Fault::ALL {
         let mut caught = 0;
         for seed in 0..100 {
             let history = cluster::run(seed, fault);
-            let told = told(&history);
-            assert_eq!(told, naive::examine(&history), "{fault:?}, seed {seed}");
-            caught += usize::from(!told.is_empty());
+            let findings = findings(&history);
+            assert_eq!(findings, naive::examine(&history), "{fault:?}, seed {seed}");
+            caught += usize::from(!findings.is_empty());
         }
         assert!(caught >= 20, "{fault:?} was detected in too few runs: {caught}");
     }
 }
 
 #[test]
-fn the_verdict_on_a_mutated_history_is_that_of_the_oracle() {
+fn mutated_histories_match_the_oracle() {
     let mut random = Random(11);
-    let mut words = BTreeSet::new();
+    let mut names = BTreeSet::new();
     let mut bad = 0;
     for seed in 0..600 {
         let history = cluster::mutated(&cluster::run(seed, Fault::None), &mut random);
-        let told = told(&history);
-        assert_eq!(told, naive::examine(&history), "seed {seed}: {history:#?}");
-        words.extend(told.iter().map(|finding| finding.word));
-        bad += usize::from(!told.is_empty());
+        let findings = findings(&history);
+        assert_eq!(findings, naive::examine(&history), "seed {seed}: {history:#?}");
+        names.extend(findings.iter().map(|finding| finding.name));
+        bad += usize::from(!findings.is_empty());
     }
     assert!(bad > 200, "too few mutations were detected: {bad}");
-    assert_eq!(words.len(), 10, "every kind of anomaly must occur: {words:?}");
+    assert_eq!(names.len(), 10, "every kind of anomaly must occur: {names:?}");
 }
 
 /// The replicas have converged by the last read, so each of these mutations of it must be an
@@ -390,7 +390,7 @@ fn a_mutated_last_read_is_always_found() {
             {
                 let rest = seen.iter().copied().filter(|id| id != dropped).collect();
                 assert!(
-                    !told(&cluster::with_outcome(&history, last.id, Outcome::Read(rest)))
+                    !findings(&cluster::with_outcome(&history, last.id, Outcome::Read(rest)))
                         .is_empty(),
                     "{seed}"
                 );
@@ -400,7 +400,8 @@ fn a_mutated_last_read_is_always_found() {
         for replaced in naive::replaced(&history, last.id) {
             let more = seen.iter().copied().chain([replaced]).collect();
             assert!(
-                !told(&cluster::with_outcome(&history, last.id, Outcome::Read(more))).is_empty(),
+                !findings(&cluster::with_outcome(&history, last.id, Outcome::Read(more)))
+                    .is_empty(),
                 "{seed}"
             );
             mutations += 1;

@@ -117,7 +117,7 @@ fn draw(random: &mut Random) -> History<u8> {
 }
 
 #[test]
-fn the_verdict_is_that_of_the_rule_taken_word_by_word() {
+fn random_histories_match_the_oracle() {
     let mut random = Random(5);
     for order in [Order::RealTime, Order::Versions] {
         let (mut reads, mut violations) = (0, 0);
@@ -155,7 +155,7 @@ fn the_verdict_is_that_of_the_rule_taken_word_by_word() {
 
 /// Versions first decrease over time, so that no write dominates another, and then increase.
 #[test]
-fn a_long_history_of_one_key_is_judged_in_time() {
+fn a_long_history_of_one_key_is_checked_quickly() {
     for order in [Order::RealTime, Order::Versions] {
         let mut script = Script::default();
         for at in 0..50_000_u64 {
@@ -171,7 +171,7 @@ fn a_long_history_of_one_key_is_judged_in_time() {
 }
 
 #[test]
-fn what_was_recorded_wrongly_is_judged_without_a_panic() {
+fn a_malformed_history_does_not_panic() {
     let mut script = Script::default();
     script.write(PUT, 10, 5, WRITTEN);
     script.write(Action::Delete, u64::MAX, 0, Outcome::Read(vec![OpId(9)]));

@@ -15,7 +15,7 @@ fn resurrected(script: &Script, id: OpId) -> Vec<Reason<u8>> {
 }
 
 #[test]
-fn only_the_reads_of_the_calm_are_judged() {
+fn only_the_final_reads_are_checked() {
     let mut script = Script::default();
     script.put(0, 10);
     script.read(20, 30, &[]);
@@ -74,7 +74,7 @@ fn by_versions_a_put_stays_if_its_delete_has_a_smaller_version() {
 }
 
 #[test]
-fn an_open_write_may_win_or_not_whatever_the_order() {
+fn an_indeterminate_write_may_win_or_lose_in_either_order() {
     for order in [Order::RealTime, Order::Versions] {
         for open in [Outcome::Pending, Outcome::Indeterminate] {
             let mut script = Script::default();
@@ -129,7 +129,7 @@ fn a_pair_with_a_write_without_a_version_is_ordered_by_real_time() {
 }
 
 #[test]
-fn by_versions_an_open_write_counts_as_the_version_it_was_seen_as() {
+fn an_indeterminate_write_has_the_version_that_a_read_reports() {
     let mut script = Script::default();
     let open = script.write(PUT, 0, 10, Outcome::Indeterminate);
     let acknowledged = script.write(PUT, 20, 30, written(9));
@@ -151,7 +151,7 @@ fn by_versions_an_open_write_counts_as_the_version_it_was_seen_as() {
 }
 
 #[test]
-fn by_versions_an_open_write_may_come_after_those_whose_version_nobody_knows() {
+fn an_indeterminate_write_may_follow_unversioned_writes() {
     let mut script = Script::default();
     let open = script.write(PUT, 0, 10, Outcome::Indeterminate);
     script.write(PUT, 20, 30, WRITTEN);

@@ -4,7 +4,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use super::Object;
-use super::value::spell;
+use super::value::canonicalize;
 
 /// The `type` field of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,22 +63,22 @@ pub(super) struct Event {
 
 #[derive(Deserialize)]
 struct Fields<'a> {
-    #[serde(default, borrow, deserialize_with = "even_null")]
+    #[serde(default, borrow, deserialize_with = "keep_null")]
     process: Option<&'a RawValue>,
-    #[serde(default, borrow, deserialize_with = "even_null", rename = "type")]
+    #[serde(default, borrow, deserialize_with = "keep_null", rename = "type")]
     kind: Option<&'a RawValue>,
-    #[serde(default, borrow, deserialize_with = "even_null")]
+    #[serde(default, borrow, deserialize_with = "keep_null")]
     f: Option<&'a RawValue>,
-    #[serde(default, borrow, deserialize_with = "even_null")]
+    #[serde(default, borrow, deserialize_with = "keep_null")]
     key: Option<&'a RawValue>,
-    #[serde(default, borrow, deserialize_with = "even_null")]
+    #[serde(default, borrow, deserialize_with = "keep_null")]
     value: Option<&'a RawValue>,
-    #[serde(default, borrow, deserialize_with = "even_null")]
+    #[serde(default, borrow, deserialize_with = "keep_null")]
     swapped: Option<&'a RawValue>,
 }
 
 /// Distinguishes an explicit `null` from a missing field.
-fn even_null<'de, D: Deserializer<'de>>(
+fn keep_null<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<&'de RawValue>, D::Error> {
     Deserialize::deserialize(deserializer).map(Some)
@@ -100,9 +100,9 @@ pub(super) fn parse(line: &str, object: Object) -> Result<Event, String> {
         let text = error.to_string();
         format!("broken JSON: {}", text.replace(" at line 1 column ", " at column "))
     })?;
-    let process = needed(fields.process, "process")?;
+    let process = required(fields.process, "process")?;
     let process = decode(process, "process", "a number from 0")?;
-    let written: String = decode(needed(fields.kind, "type")?, "type", "a string")?;
+    let written: String = decode(required(fields.kind, "type")?, "type", "a string")?;
     let kind = match written.to_ascii_lowercase().as_str() {
         "invoke" => Type::Invoke,
         "ok" => Type::Ok,
@@ -110,7 +110,7 @@ pub(super) fn parse(line: &str, object: Object) -> Result<Event, String> {
         "info" => Type::Info,
         _ => return Err(format!("unknown type {written:?}: expected invoke, ok, fail or info")),
     };
-    let function = function(&decode::<String>(needed(fields.f, "f")?, "f", "a string")?, object)?;
+    let function = function(&decode::<String>(required(fields.f, "f")?, "f", "a string")?, object)?;
     let key = match fields.key {
         Some(key) => Some(self::key(key)?),
         None if kind == Type::Invoke => return Err("missing field key".into()),
@@ -119,14 +119,14 @@ pub(super) fn parse(line: &str, object: Object) -> Result<Event, String> {
     let value = value(kind, function, object, fields.value)?;
     let swapped = match (function, kind) {
         (Function::Cas, Type::Ok) => {
-            Some(decode(needed(fields.swapped, "swapped")?, "swapped", "true or false")?)
+            Some(decode(required(fields.swapped, "swapped")?, "swapped", "true or false")?)
         }
         _ => None,
     };
     Ok(Event { process, kind, function, key, value, swapped })
 }
 
-fn needed<'a>(field: Option<&'a RawValue>, name: &str) -> Result<&'a RawValue, String> {
+fn required<'a>(field: Option<&'a RawValue>, name: &str) -> Result<&'a RawValue, String> {
     field.ok_or_else(|| format!("missing field {name}"))
 }
 
@@ -136,21 +136,21 @@ fn decode<T: for<'de> Deserialize<'de>>(
     expected: &str,
 ) -> Result<T, String> {
     serde_json::from_str(field.get())
-        .map_err(|_| format!("bad {name} {}: expected {expected}", shown(field)))
+        .map_err(|_| format!("bad {name} {}: expected {expected}", excerpt(field)))
 }
 
 /// Truncates a field for an error message.
-fn shown(field: &RawValue) -> String {
-    const MOST: usize = 60;
+fn excerpt(field: &RawValue) -> String {
+    const MAX_CHARS: usize = 60;
     let text = field.get();
-    match text.char_indices().nth(MOST) {
+    match text.char_indices().nth(MAX_CHARS) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text.into(),
     }
 }
 
 fn function(name: &str, object: Object) -> Result<Function, String> {
-    let (holder, functions) = match object {
+    let (object_name, functions) = match object {
         Object::Register => ("register", &[Function::Read, Function::Write, Function::Cas][..]),
         Object::Set => ("set", &[Function::Add, Function::Read][..]),
         Object::String => ("string", &[Function::Read, Function::Write, Function::Append][..]),
@@ -161,7 +161,7 @@ fn function(name: &str, object: Object) -> Result<Function, String> {
         .find(|function| function.name().eq_ignore_ascii_case(name))
         .ok_or_else(|| {
             let names: Vec<_> = functions.iter().map(|function| function.name()).collect();
-            format!("unknown f {name:?}: a {holder} has {}", names.join(", "))
+            format!("unknown f {name:?}: a {object_name} has {}", names.join(", "))
         })
 }
 
@@ -169,9 +169,9 @@ fn key(key: &RawValue) -> Result<String, String> {
     let is_key =
         key.get().starts_with(|first: char| first == '"' || first == '-' || first.is_ascii_digit());
     if is_key {
-        spell(key)
+        canonicalize(key)
     } else {
-        Err(format!("bad key {}: expected a string or a number", shown(key)))
+        Err(format!("bad key {}: expected a string or a number", excerpt(key)))
     }
 }
 
@@ -185,14 +185,14 @@ fn value(
     match (kind, function) {
         (Type::Invoke, Function::Read) => match value {
             Some(value) if !is_null => {
-                Err(format!("bad value {}: the invoke of a read takes no value", shown(value)))
+                Err(format!("bad value {}: the invoke of a read takes no value", excerpt(value)))
             }
             _ => Ok(Value::None),
         },
         (Type::Fail | Type::Info, Function::Read) => Ok(Value::None),
         (Type::Fail | Type::Info, _) if is_null => Ok(Value::None),
         (Type::Invoke, _) | (Type::Ok, Function::Read) => {
-            contents(function, object, needed(value, "value")?)
+            contents(function, object, required(value, "value")?)
         }
         (Type::Ok | Type::Fail | Type::Info, _) => {
             value.map_or(Ok(Value::None), |value| contents(function, object, value))
@@ -201,19 +201,19 @@ fn value(
 }
 
 fn contents(function: Function, object: Object, value: &RawValue) -> Result<Value, String> {
-    let bad = |expected| format!("bad value {}: expected {expected}", shown(value));
+    let bad = |expected| format!("bad value {}: expected {expected}", excerpt(value));
     match (object, function) {
         (Object::Register, Function::Cas) => {
             let [old, new]: [&RawValue; 2] =
                 serde_json::from_str(value.get()).map_err(|_| bad("[old, new]"))?;
-            Ok(Value::Pair([spell(old)?, spell(new)?]))
+            Ok(Value::Pair([canonicalize(old)?, canonicalize(new)?]))
         }
         (Object::Set, Function::Read) => {
             let all: Vec<&RawValue> =
                 serde_json::from_str(value.get()).map_err(|_| bad("an array of elements"))?;
-            all.into_iter().map(spell).collect::<Result<_, _>>().map(Value::All)
+            all.into_iter().map(canonicalize).collect::<Result<_, _>>().map(Value::All)
         }
         (Object::String, _) if !value.get().starts_with('"') => Err(bad("a string")),
-        _ => spell(value).map(Value::One),
+        _ => canonicalize(value).map(Value::One),
     }
 }

@@ -62,7 +62,7 @@ pub struct KeyHistory {
     object: Object,
     key: String,
     operations: Vec<Operation>,
-    spellings: Arc<[Arc<str>]>,
+    texts_by_id: Arc<[Arc<str>]>,
 }
 
 /// An operation formatted for display.
@@ -174,13 +174,13 @@ impl KeyHistory {
 
     fn show(&self, stored: &Stored) -> String {
         let list = |numbers: &[usize]| {
-            let spellings: Vec<&str> =
-                numbers.iter().map(|number| &*self.spellings[*number]).collect();
-            format!("[{}]", spellings.join(","))
+            let texts_by_id: Vec<&str> =
+                numbers.iter().map(|number| &*self.texts_by_id[*number]).collect();
+            format!("[{}]", texts_by_id.join(","))
         };
         match stored {
             Stored::None => String::new(),
-            Stored::One(number) => self.spellings[*number].to_string(),
+            Stored::One(number) => self.texts_by_id[*number].to_string(),
             Stored::Pair(pair) => list(pair),
             Stored::All(all) => list(all),
         }
@@ -218,7 +218,7 @@ impl KeyHistory {
 
     fn text_calls(&self) -> Calls<text::Input, text::Output> {
         let decode = |number: &usize| -> String {
-            serde_json::from_str(&self.spellings[*number])
+            serde_json::from_str(&self.texts_by_id[*number])
                 .expect("the value was validated as a JSON string")
         };
         let input = |operation: &Operation| match (operation.function, &operation.argument) {
@@ -267,7 +267,7 @@ pub(super) struct Recorder {
 struct Last {
     key: usize,
     number: usize,
-    is_under_way: bool,
+    is_in_flight: bool,
 }
 
 impl Recorder {
@@ -290,7 +290,7 @@ impl Recorder {
         if kind == Type::Invoke {
             let key = self.key(key.ok_or("missing field key")?);
             let operations = &mut self.operations[key];
-            self.last.insert(process, Last { key, number: operations.len(), is_under_way: true });
+            self.last.insert(process, Last { key, number: operations.len(), is_in_flight: true });
             operations.push(Operation {
                 process,
                 function,
@@ -300,7 +300,7 @@ impl Recorder {
             });
             return Ok(());
         }
-        let last = self.last.get_mut(&process).filter(|last| last.is_under_way);
+        let last = self.last.get_mut(&process).filter(|last| last.is_in_flight);
         let last = last
             .ok_or_else(|| format!("process {process} has no operation in flight to complete"))?;
         let operation = &mut self.operations[last.key][last.number];
@@ -320,7 +320,7 @@ impl Recorder {
         if function != Function::Read && value != Stored::None && value != operation.argument {
             return Err(begun("with another value"));
         }
-        last.is_under_way = false;
+        last.is_in_flight = false;
         match kind {
             Type::Ok => {
                 let found = if function == Function::Read { value } else { Stored::None };
@@ -354,7 +354,7 @@ impl Recorder {
     }
 
     pub(super) fn finish(self) -> Recording {
-        let spellings = self.values.into_spellings();
+        let texts_by_id = self.values.into_texts();
         let object = self.object;
         let operations = self.operations.iter().map(Vec::len).sum();
         let failed = self.failed.iter().map(Vec::len).sum();
@@ -366,7 +366,7 @@ impl Recorder {
             let took_place =
                 |(number, operation)| failed.binary_search(&number).is_err().then_some(operation);
             let operations = operations.into_iter().enumerate().filter_map(took_place).collect();
-            KeyHistory { object, key, operations, spellings: spellings.clone() }
+            KeyHistory { object, key, operations, texts_by_id: texts_by_id.clone() }
         });
         Recording { keys: keys.collect(), operations, processes: self.last.len(), failed }
     }

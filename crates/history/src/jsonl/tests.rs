@@ -4,7 +4,7 @@ fn reads(object: Object, lines: &str) -> Recording {
     read(lines.as_bytes(), object).unwrap_or_else(|error| panic!("{error} in {lines}"))
 }
 
-fn refuses(object: Object, lines: &str, line: usize, words: &str) {
+fn assert_rejected(object: Object, lines: &str, line: usize, words: &str) {
     let error = read(lines.as_bytes(), object).expect_err(lines).to_string();
     assert!(
         error.starts_with(&format!("line {line}: ")) && error.contains(words),
@@ -31,7 +31,7 @@ fn is_linearizable(object: Object, events: &[&str]) -> bool {
 }
 
 #[test]
-fn an_empty_file_is_a_history_of_nothing() {
+fn an_empty_file_is_an_empty_history() {
     for lines in ["", "\n", "\n \r\n\t\n"] {
         let recording = reads(Object::Set, lines);
         assert_eq!(
@@ -42,7 +42,7 @@ fn an_empty_file_is_a_history_of_nothing() {
 }
 
 #[test]
-fn what_is_certain_is_understood_however_it_is_written() {
+fn equivalent_spellings_are_accepted() {
     let lines = concat!(
         r#"
 {"process": 1, "type": "invoke", "f": "write", "key": "k", "value": "a", "time": 17,"#,
@@ -83,7 +83,7 @@ fn a_register_holds_null_at_first() {
 }
 
 #[test]
-fn what_failed_never_was_and_what_is_unknown_may_have_been() {
+fn failed_operations_have_no_effect_and_indeterminate_ones_may() {
     let then_reads = |end: &str, found: &str| {
         let mut events = vec![r#"0 invoke write "value":1"#.to_owned()];
         events.extend((!end.is_empty()).then(|| format!("0 {end} write")));
@@ -99,7 +99,7 @@ fn what_failed_never_was_and_what_is_unknown_may_have_been() {
 }
 
 #[test]
-fn a_process_that_goes_on_leaves_what_it_began_unknown_for_good() {
+fn a_new_invocation_leaves_the_previous_one_indeterminate() {
     let events = [
         r#"0 invoke write "value":1"#,
         r#"0 invoke write "value":2"#,
@@ -110,9 +110,14 @@ fn a_process_that_goes_on_leaves_what_it_began_unknown_for_good() {
     let recording = reads(Object::Register, &lines(&events));
     assert_eq!((recording.unknown(), recording.processes()), (1, 2));
     assert!(recording.keys()[0].is_linearizable().unwrap());
-    refuses(Object::Register, &lines(&[&events[..3], &["0 ok write"]].concat()), 4, "process 0");
+    assert_rejected(
+        Object::Register,
+        &lines(&[&events[..3], &["0 ok write"]].concat()),
+        4,
+        "process 0",
+    );
     // A completion always refers to the process's latest invocation.
-    refuses(
+    assert_rejected(
         Object::Register,
         &lines(&[&events[..2], &[r#"0 ok write "value":1"#]].concat()),
         3,
@@ -121,7 +126,7 @@ fn a_process_that_goes_on_leaves_what_it_began_unknown_for_good() {
 }
 
 #[test]
-fn values_are_equal_if_they_are_written_alike() {
+fn values_are_compared_in_canonical_form() {
     let reads_back = |written: &str, found: &str| {
         let events = [
             &format!(r#"0 invoke write "value":{written}"#),
@@ -192,7 +197,7 @@ fn a_string_grows_at_its_end() {
 }
 
 #[test]
-fn what_is_not_certain_is_refused_with_its_line() {
+fn malformed_events_are_rejected_with_their_line_number() {
     let good = r#"{"process":0,"type":"invoke","f":"write","key":"k","value":1}"#;
     for (bad, words) in [
         ("{", "broken JSON"),
@@ -227,19 +232,19 @@ fn what_is_not_certain_is_refused_with_its_line() {
         (r#"{"process":1,"type":"invoke","f":"cas","key":"k","value":1}"#, "[old, new]"),
         (r#"{"process":1,"type":"invoke","f":"cas","key":"k","value":[1,2,3]}"#, "[old, new]"),
     ] {
-        refuses(Object::Register, &format!("{good}\n{bad}\n"), 2, words);
+        assert_rejected(Object::Register, &format!("{good}\n{bad}\n"), 2, words);
     }
     let cas = r#"{"process":0,"type":"invoke","f":"cas","key":"k","value":[1,2]}"#;
-    refuses(
+    assert_rejected(
         Object::Register,
         &format!("{cas}\n{{\"process\":0,\"type\":\"ok\",\"f\":\"cas\"}}"),
         2,
         "missing field swapped",
     );
     let swapped = r#"{"process":0,"type":"ok","f":"cas","swapped":1}"#;
-    refuses(Object::Register, &format!("{cas}\n{swapped}"), 2, "true or false");
+    assert_rejected(Object::Register, &format!("{cas}\n{swapped}"), 2, "true or false");
     let read = r#"{"process":0,"type":"invoke","f":"read","key":"k"}"#;
-    refuses(
+    assert_rejected(
         Object::Register,
         &format!("{read}\n{{\"process\":0,\"type\":\"ok\",\"f\":\"read\"}}"),
         2,
@@ -247,18 +252,18 @@ fn what_is_not_certain_is_refused_with_its_line() {
     );
     for found in ["null", "1", r#"{"1":true}"#, "\"1\""] {
         let ok = format!(r#"{{"process":0,"type":"ok","f":"read","value":{found}}}"#);
-        refuses(Object::Set, &format!("{read}\n{ok}"), 2, "an array of elements");
+        assert_rejected(Object::Set, &format!("{read}\n{ok}"), 2, "an array of elements");
     }
     for found in ["null", "1", "[]"] {
         let ok = format!(r#"{{"process":0,"type":"ok","f":"read","value":{found}}}"#);
-        refuses(Object::String, &format!("{read}\n{ok}"), 2, "a string");
+        assert_rejected(Object::String, &format!("{read}\n{ok}"), 2, "a string");
     }
     let append = r#"{"process":0,"type":"invoke","f":"append","key":"k","value":1}"#;
-    refuses(Object::String, append, 1, "a string");
+    assert_rejected(Object::String, append, 1, "a string");
 }
 
 #[test]
-fn bytes_that_are_no_text_and_lines_without_end_are_refused() {
+fn invalid_utf8_and_overlong_lines_are_rejected() {
     let error = read(&b"\n{\"process\":\xff}\n"[..], Object::Set).unwrap_err().to_string();
     assert!(error.starts_with("line 2: expected UTF-8"), "{error}");
     let long = vec![b' '; LONGEST_LINE + 1];
@@ -271,7 +276,7 @@ fn bytes_that_are_no_text_and_lines_without_end_are_refused() {
 }
 
 #[test]
-fn values_nested_as_deep_as_a_line_is_long_do_no_harm() {
+fn deeply_nested_values_do_not_overflow_the_stack() {
     let deep = format!("{}{}", "[".repeat(100_000), "]".repeat(100_000));
     let events = [
         &format!(r#"0 invoke write "value":{deep}"#),

@@ -6,12 +6,12 @@ use foldhash::fast::FixedState;
 use serde_json::value::RawValue;
 
 /// Returns the canonical form of a value: no whitespace between tokens, and minimal string escapes.
-pub(super) fn spell(value: &RawValue) -> Result<String, String> {
+pub(super) fn canonicalize(value: &RawValue) -> Result<String, String> {
     let text = value.get();
-    let mut spelled = String::with_capacity(text.len());
+    let mut canonical = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find(['"', ' ', '\t', '\r', '\n']) {
-        spelled.push_str(&rest[..at]);
+        canonical.push_str(&rest[..at]);
         if rest.as_bytes()[at] != b'"' {
             rest = &rest[at + 1..];
             continue;
@@ -21,14 +21,14 @@ pub(super) fn spell(value: &RawValue) -> Result<String, String> {
         if string.contains('\\') {
             let plain: String = serde_json::from_str(string)
                 .map_err(|_| "broken JSON: a string contains an unpaired surrogate")?;
-            spelled.push_str(&serde_json::to_string(&plain).map_err(|error| error.to_string())?);
+            canonical.push_str(&serde_json::to_string(&plain).map_err(|error| error.to_string())?);
         } else {
-            spelled.push_str(string);
+            canonical.push_str(string);
         }
         rest = &rest[end..];
     }
-    spelled.push_str(rest);
-    Ok(spelled)
+    canonical.push_str(rest);
+    Ok(canonical)
 }
 
 /// Finds the closing quote in a text that starts inside a string.
@@ -49,22 +49,22 @@ type Numbers = std::collections::HashMap<Arc<str>, usize, FixedState>;
 #[derive(Debug, Default)]
 pub(super) struct Values {
     numbers: Numbers,
-    spellings: Vec<Arc<str>>,
+    texts_by_id: Vec<Arc<str>>,
 }
 
 impl Values {
-    pub(super) fn number(&mut self, spelling: String) -> usize {
-        if let Some(number) = self.numbers.get(&*spelling) {
+    pub(super) fn number(&mut self, canonical: String) -> usize {
+        if let Some(number) = self.numbers.get(&*canonical) {
             return *number;
         }
-        let number = self.spellings.len();
-        let spelling: Arc<str> = spelling.into();
-        self.spellings.push(spelling.clone());
-        self.numbers.insert(spelling, number);
+        let number = self.texts_by_id.len();
+        let canonical: Arc<str> = canonical.into();
+        self.texts_by_id.push(canonical.clone());
+        self.numbers.insert(canonical, number);
         number
     }
 
-    pub(super) fn into_spellings(self) -> Arc<[Arc<str>]> {
-        self.spellings.into()
+    pub(super) fn into_texts(self) -> Arc<[Arc<str>]> {
+        self.texts_by_id.into()
     }
 }

@@ -30,32 +30,41 @@ use crate::model::Abstraction;
 
 /// Resource limits of a search.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Reach {
+pub(super) struct Limits {
     /// Maximum number of stored configurations, plus an allowance per layer.
-    pub(super) most: usize,
+    pub(super) max_stored: usize,
     /// Above this number of stored configurations (plus the same allowance), the search finishes
     /// the nearest layer first and then frees it.
-    pub(super) many: usize,
+    pub(super) eviction_threshold: usize,
     /// Maximum number of examined configurations.
-    pub(super) longest: usize,
+    pub(super) max_examined: usize,
     /// Whether open calls may take effect any number of times. Configurations then need not track
     /// them, so there are far fewer, but only a negative verdict is sound.
     pub(super) reuses_open: bool,
 }
 
 /// First pass: a brief depth-first search, which is enough for most linearizable histories.
-pub(super) const SHORT: Reach =
-    Reach { most: 1 << 15, many: usize::MAX, longest: usize::MAX, reuses_open: false };
+pub(super) const SHORT: Limits = Limits {
+    max_stored: 1 << 15,
+    eviction_threshold: usize::MAX,
+    max_examined: usize::MAX,
+    reuses_open: false,
+};
 
 /// Second pass: a smaller, over-approximated state space, to prove non-linearizability.
-pub(super) const LENIENT: Reach = Reach { many: 1 << 18, reuses_open: true, ..LONG };
+pub(super) const LENIENT: Limits =
+    Limits { eviction_threshold: 1 << 18, reuses_open: true, ..LONG };
 
 /// Last pass: an exact search up to the full memory and work limits.
-pub(super) const LONG: Reach =
-    Reach { most: 1 << 23, many: 1 << 20, longest: 1 << 25, reuses_open: false };
+pub(super) const LONG: Limits = Limits {
+    max_stored: 1 << 23,
+    eviction_threshold: 1 << 20,
+    max_examined: 1 << 25,
+    reuses_open: false,
+};
 
 /// Extra configurations allowed per layer, so that long but easy histories do not hit the limits.
-const EACH_LAYER: usize = 8;
+const LAYER_ALLOWANCE: usize = 8;
 
 /// The result of a search. Calls are identified by their index in the timeline.
 pub(super) enum Verdict {
@@ -71,9 +80,9 @@ pub(super) enum Verdict {
 pub(super) fn search<A: Abstraction>(
     abstraction: &A,
     timeline: &Timeline,
-    reach: Reach,
+    limits: Limits,
 ) -> Verdict {
-    let mut search = Search::new(abstraction, timeline, reach);
+    let mut search = Search::new(abstraction, timeline, limits);
     let initial = Configuration {
         state: abstraction.initial(),
         done: vec![0; search.words].into(),
@@ -94,7 +103,7 @@ pub(super) fn search<A: Abstraction>(
             continue;
         };
         search.examined += 1;
-        for (call, state) in search.ways_on(at, &configuration) {
+        for (call, state) in search.transitions(at, &configuration) {
             let next = search.effect(&configuration, call, state);
             if let Some(order) = search.arrive(at, next) {
                 return Verdict::Linearized(order);
@@ -163,7 +172,7 @@ struct Layer<S> {
 struct Seen<S> {
     configuration: Configuration<S>,
     /// Whether a later configuration dominates this one.
-    is_worse: bool,
+    is_dominated: bool,
 }
 
 impl<S: Clone> Layer<S> {
@@ -176,7 +185,7 @@ impl<S: Clone> Layer<S> {
         let seen = &mut self.seen[self.examined];
         self.examined += 1;
         let order = seen.configuration.order.take();
-        (!seen.is_worse).then(|| Configuration { order, ..seen.configuration.clone() })
+        (!seen.is_dominated).then(|| Configuration { order, ..seen.configuration.clone() })
     }
 }
 
@@ -206,14 +215,14 @@ struct Search<'a, A: Abstraction> {
     farthest: usize,
     /// No layer after this one has unexamined configurations.
     latest: usize,
-    reach: Reach,
+    limits: Limits,
     kept: usize,
     examined: usize,
     hasher: FixedState,
 }
 
 impl<'a, A: Abstraction> Search<'a, A> {
-    fn new(abstraction: &'a A, timeline: &Timeline, reach: Reach) -> Self {
+    fn new(abstraction: &'a A, timeline: &Timeline, limits: Limits) -> Self {
         let (spans, returns) = (timeline.spans(), timeline.returns());
         let mut returning = vec![0; returns];
         let mut invoked = vec![Vec::new(); returns];
@@ -267,7 +276,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
             nearest: 0,
             farthest: 0,
             latest: 0,
-            reach,
+            limits,
             kept: 0,
             examined: 0,
             hasher: FixedState::default(),
@@ -275,18 +284,18 @@ impl<'a, A: Abstraction> Search<'a, A> {
     }
 
     fn exceeds(&self, limit: usize) -> bool {
-        self.kept > limit.saturating_add(EACH_LAYER * (self.farthest - self.nearest))
+        self.kept > limit.saturating_add(LAYER_ALLOWANCE * (self.farthest - self.nearest))
     }
 
     fn is_exhausted(&self) -> bool {
-        self.exceeds(self.reach.most) || self.examined > self.reach.longest
+        self.exceeds(self.limits.max_stored) || self.examined > self.limits.max_examined
     }
 
     /// Picks the layer of the next configuration to examine, if any is left.
     fn choose(&mut self) -> Option<usize> {
         let has_more =
             |layer: &Option<Layer<A::State>>| layer.as_ref().is_some_and(Layer::has_more);
-        if self.exceeds(self.reach.many) {
+        if self.exceeds(self.limits.eviction_threshold) {
             while self.nearest < self.farthest && !has_more(&self.layers[self.nearest]) {
                 if let Some(layer) = self.layers[self.nearest].take() {
                     self.kept -= layer.seen.len();
@@ -336,7 +345,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
         let mut done = before.done.clone();
         let slot = self.slots[call];
         assert!(!is_set(&done, slot), "a call takes effect once");
-        if !(self.reach.reuses_open && self.is_open(call)) {
+        if !(self.limits.reuses_open && self.is_open(call)) {
             done[slot / 64] |= 1 << (slot % 64);
         }
         Configuration {
@@ -379,7 +388,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
 
     /// The transitions from a configuration: each call that may be linearized, with the resulting
     /// state.
-    fn ways_on(
+    fn transitions(
         &self,
         at: usize,
         configuration: &Configuration<A::State>,
@@ -397,11 +406,11 @@ impl<'a, A: Abstraction> Search<'a, A> {
             there.is_some() && there != *here
         };
         // The call itself represents the next call of its class, which is not a candidate yet.
-        let has_reason = |(call, after): &(usize, A::State)| {
+        let is_relevant = |(call, after): &(usize, A::State)| {
             !self.is_open(*call)
                 || (after != state && effects.iter().any(|effect| serves(after, effect)))
         };
-        candidates.iter().filter_map(step).filter(has_reason).collect()
+        candidates.iter().filter_map(step).filter(is_relevant).collect()
     }
 
     /// Applies all eager calls to a configuration, advances it past every return that it can pass,
@@ -456,7 +465,7 @@ impl<'a, A: Abstraction> Search<'a, A> {
             one.iter().zip(other).all(|(one, other)| one & !other == 0)
         };
         for index in alike.iter() {
-            let Seen { configuration: other, is_worse } = &mut layer.seen[*index];
+            let Seen { configuration: other, is_dominated } = &mut layer.seen[*index];
             let (other_pending, other_open) = other.done.split_at(self.pending_words);
             if other.state != configuration.state || other_pending != pending {
                 continue;
@@ -464,11 +473,11 @@ impl<'a, A: Abstraction> Search<'a, A> {
             if spends_no_more(other_open, open) {
                 return;
             }
-            *is_worse |= spends_no_more(open, other_open);
+            *is_dominated |= spends_no_more(open, other_open);
         }
-        alike.retain(|index| !layer.seen[*index].is_worse);
+        alike.retain(|index| !layer.seen[*index].is_dominated);
         alike.push(layer.seen.len());
-        layer.seen.push(Seen { configuration, is_worse: false });
+        layer.seen.push(Seen { configuration, is_dominated: false });
         self.kept += 1;
         self.latest = self.latest.max(at);
     }

@@ -56,7 +56,7 @@ impl Timeline {
     }
 
     /// Returns the prefix that ends with the first `returns` returns.
-    pub(super) fn beginning(&self, returns: usize) -> Self {
+    pub(super) fn prefix(&self, returns: usize) -> Self {
         let mut spans =
             self.spans[..self.spans.partition_point(|span| span.after < returns)].to_vec();
         for span in &mut spans {

@@ -88,7 +88,7 @@ enum Effect {
     /// A compare-and-set of unknown outcome.
     Try(Value, Value),
     /// A result of the wrong kind for the operation.
-    Misfit,
+    Invalid,
 }
 
 #[derive(Debug)]
@@ -120,7 +120,7 @@ impl Watched {
             }
             (Input::Cas { old, .. }, Some(Output::Swapped(false))) => Effect::Miss(value(old)),
             (Input::Cas { old, new }, None) => Effect::Try(value(old), value(new)),
-            _ => Effect::Misfit,
+            _ => Effect::Invalid,
         };
         let effects: Vec<_> = calls.iter().map(effect).collect();
         let any_miss = effects.iter().any(|effect| matches!(effect, Effect::Miss(_)));
@@ -157,7 +157,7 @@ impl Abstraction for Watched {
             Effect::Write(value) => Some(value),
             Effect::Swap(old, new) | Effect::Try(old, new) => (state == old).then_some(new),
             Effect::Miss(old) => (state != old).then_some(state),
-            Effect::Misfit => None,
+            Effect::Invalid => None,
         }
     }
 

@@ -87,7 +87,7 @@ enum Effect {
     Read(usize),
     OpenRead,
     /// A result of the wrong kind for the operation, or one with duplicates.
-    Misfit,
+    Invalid,
 }
 
 /// Reads of a grow-only set must be linearized from smallest to largest, so exactly one result is
@@ -130,7 +130,7 @@ impl Chain {
                 let mut bits: Bits = vec![0; words].into();
                 for element in elements.iter().filter_map(|element| shown.get(&element)) {
                     if has(&bits, element) {
-                        return Effect::Misfit;
+                        return Effect::Invalid;
                     }
                     bits[element / 64] |= 1 << (element % 64);
                 }
@@ -139,12 +139,12 @@ impl Chain {
                 Effect::Read(result)
             }
             (Input::Read, None) => Effect::OpenRead,
-            _ => Effect::Misfit,
+            _ => Effect::Invalid,
         };
         let effects: Vec<_> = calls.iter().map(&mut effect).collect();
         let is_useless = |call: &Asked<'_, Input<E>, Output<E>>, effect: Effect| {
             call.output.is_none()
-                && matches!(effect, Effect::AddUnread | Effect::OpenRead | Effect::Misfit)
+                && matches!(effect, Effect::AddUnread | Effect::OpenRead | Effect::Invalid)
         };
         let mut numbers = Numbering::new();
         let classes = calls.iter().zip(&effects);

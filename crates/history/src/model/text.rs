@@ -46,7 +46,7 @@ impl Model for Text {
     }
 
     fn abstraction<'a>(&'a self, calls: &[Asked<'a, Input, Output>]) -> impl Abstraction + 'a {
-        Beginnings::new(calls)
+        Prefixes::new(calls)
     }
 }
 
@@ -58,14 +58,14 @@ enum Effect<'a> {
     Read(usize),
     OpenRead,
     /// A result of the wrong kind for the operation.
-    Misfit,
+    Invalid,
 }
 
 /// Only a prefix of some read result can grow into that result. All other strings collapse into one
 /// dead state, which is never read and which only a write can leave. No result depends on a
 /// mismatch, so every other state dominates the dead one.
 #[derive(Debug)]
-struct Beginnings<'a> {
+struct Prefixes<'a> {
     effects: Vec<Effect<'a>>,
     classes: Vec<Option<usize>>,
     /// The distinct read results, sorted.
@@ -84,9 +84,9 @@ struct State {
     bytes: usize,
 }
 
-const ASTRAY: State = State { from: 0, to: 0, bytes: 0 };
+const DEAD: State = State { from: 0, to: 0, bytes: 0 };
 
-impl<'a> Beginnings<'a> {
+impl<'a> Prefixes<'a> {
     fn new(calls: &[Asked<'a, Input, Output>]) -> Self {
         let read = |call: &Asked<'a, Input, Output>| match call.output {
             Some(Output::Text(text)) => Some(text.as_bytes()),
@@ -104,12 +104,12 @@ impl<'a> Beginnings<'a> {
                 texts.binary_search(&text.as_bytes()).expect("every read result is in texts"),
             ),
             (Input::Read, None) => Effect::OpenRead,
-            _ => Effect::Misfit,
+            _ => Effect::Invalid,
         };
         let effects: Vec<_> = calls.iter().map(effect).collect();
         let open: Vec<_> = calls.iter().map(|call| call.output.is_none()).collect();
         let is_useless = |effect: Effect<'_>| match effect {
-            Effect::Write(state) => state == ASTRAY,
+            Effect::Write(state) => state == DEAD,
             Effect::Append(text) => text.is_empty(),
             _ => true,
         };
@@ -136,13 +136,13 @@ fn append(texts: &[&[u8]], state: State, text: &[u8]) -> State {
     let count =
         candidates[from..].partition_point(|candidate| candidate[state.bytes..].starts_with(text));
     if count == 0 {
-        return ASTRAY;
+        return DEAD;
     }
     let from = state.from + from;
     State { from, to: from + count, bytes: state.bytes + text.len() }
 }
 
-impl Abstraction for Beginnings<'_> {
+impl Abstraction for Prefixes<'_> {
     type State = State;
 
     fn initial(&self) -> State {
@@ -156,12 +156,12 @@ impl Abstraction for Beginnings<'_> {
             // A text sorts before all of its extensions.
             Effect::Read(text) => {
                 let fits =
-                    *state != ASTRAY && state.from == text && state.bytes == self.texts[text].len();
+                    *state != DEAD && state.from == text && state.bytes == self.texts[text].len();
                 return fits.then_some(*state);
             }
-            Effect::OpenRead | Effect::Misfit => return None,
+            Effect::OpenRead | Effect::Invalid => return None,
         };
-        (after != ASTRAY || !self.open[call]).then_some(after)
+        (after != DEAD || !self.open[call]).then_some(after)
     }
 
     fn class(&self, call: usize) -> Option<usize> {
@@ -173,9 +173,9 @@ impl Abstraction for Beginnings<'_> {
     fn is_eager(&self, state: &State, call: usize) -> bool {
         match self.effects[call] {
             Effect::Read(_) => true,
-            Effect::Append(text) => text.is_empty() || (*state == ASTRAY && !self.any_write),
-            Effect::Write(after) => *state == ASTRAY && after == ASTRAY,
-            Effect::OpenRead | Effect::Misfit => false,
+            Effect::Append(text) => text.is_empty() || (*state == DEAD && !self.any_write),
+            Effect::Write(after) => *state == DEAD && after == DEAD,
+            Effect::OpenRead | Effect::Invalid => false,
         }
     }
 

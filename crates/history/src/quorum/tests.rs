@@ -46,7 +46,7 @@ fn absence_may_come_from_a_delete_that_is_not_superseded() {
 }
 
 #[test]
-fn a_put_lost_to_an_acknowledged_delete_must_stay_away() {
+fn a_deleted_put_must_not_reappear() {
     let mut script = Script::default();
     let put = script.put(0, 10);
     let delete = script.write(Action::Delete, 20, 30, WRITTEN);
@@ -55,7 +55,7 @@ fn a_put_lost_to_an_acknowledged_delete_must_stay_away() {
 }
 
 #[test]
-fn an_open_write_may_win_over_everything_at_any_later_time() {
+fn an_indeterminate_write_may_win_at_any_later_time() {
     for outcome in [Outcome::Indeterminate, Outcome::Pending] {
         for action in [PUT, Action::Delete] {
             let mut script = Script::default();
@@ -69,7 +69,7 @@ fn an_open_write_may_win_over_everything_at_any_later_time() {
 }
 
 #[test]
-fn a_later_read_need_not_see_the_open_write_that_an_earlier_one_saw() {
+fn reads_of_indeterminate_writes_need_not_be_monotonic() {
     let mut script = Script::default();
     let put = script.put(0, 10);
     let open = script.write(PUT, 20, 30, Outcome::Indeterminate);
@@ -135,7 +135,7 @@ fn a_rejected_delete_explains_no_absence() {
 }
 
 #[test]
-fn failed_reads_other_keys_and_reads_not_to_be_judged_say_nothing() {
+fn failed_and_unselected_reads_and_other_keys_are_ignored() {
     let mut script = Script::default();
     script.put(0, 10);
     script.write(Action::Get, 20, 30, Outcome::Failed);
@@ -165,7 +165,7 @@ fn a_put_may_be_read_until_it_has_certainly_expired() {
 }
 
 #[test]
-fn an_open_put_expires_too() {
+fn an_indeterminate_put_expires_too() {
     let mut script = Script::default();
     let put = script.write(put_until(50, 60), 0, 10, Outcome::Indeterminate);
     script.read(61, 70, &[put]);
@@ -192,7 +192,7 @@ fn an_expired_put_that_was_superseded_explains_no_absence() {
 }
 
 #[test]
-fn the_values_of_a_read_of_siblings_are_judged_without_supersession() {
+fn siblings_are_checked_without_supersession() {
     let mut script = Script::default();
     let (old, new) = (script.put(0, 10), script.put(20, 30));
     script.read(40, 50, &[old, new]);

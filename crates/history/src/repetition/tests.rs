@@ -37,7 +37,7 @@ fn a_value_that_comes_back_after_another_was_read_has_taken_effect_twice() {
 }
 
 #[test]
-fn reads_that_touch_are_concurrent_and_show_nothing() {
+fn concurrent_reads_show_no_repetition() {
     for (between, again) in [((60, 70), (70, 90)), ((60, 70), (65, 90)), ((30, 70), (80, 90))] {
         let (script, ..) = comes_back(between, again);
         assert_eq!(found(&script, Keeps::One), [] as [[OpId; 2]; 0], "{between:?} {again:?}");
@@ -55,7 +55,7 @@ fn a_write_that_began_before_the_first_read_had_ended_may_be_the_older_one() {
 }
 
 #[test]
-fn of_several_reads_the_best_ones_are_taken_and_each_write_is_told_once() {
+fn each_write_is_reported_once_with_the_earliest_witnesses() {
     let mut script = Script::default();
     let v = script.put(0, 10);
     script.read(10, 90, &[v]);
@@ -70,7 +70,7 @@ fn of_several_reads_the_best_ones_are_taken_and_each_write_is_told_once() {
 }
 
 #[test]
-fn where_siblings_are_kept_what_a_context_replaced_must_not_come_back() {
+fn a_superseded_sibling_must_not_reappear() {
     for replaces in [true, false] {
         let mut script = Script::default();
         let v = script.put(0, 10);
@@ -87,7 +87,7 @@ fn where_siblings_are_kept_what_a_context_replaced_must_not_come_back() {
 }
 
 /// A naive implementation of the rule.
-fn plainly(script: &Script, keeps: Keeps) -> Vec<OpId> {
+fn naive_repetitions(script: &Script, keeps: Keeps) -> Vec<OpId> {
     let operations = script.0.operations();
     let reads = || operations.iter().filter(|read| read.action == Action::Get);
     let returned = |read: &Operation<u8>, id| {
@@ -118,7 +118,7 @@ fn plainly(script: &Script, keeps: Keeps) -> Vec<OpId> {
 }
 
 #[test]
-fn drawn_histories_are_judged_as_the_rule_says() {
+fn random_histories_match_the_oracle() {
     let mut counts = [0; 2];
     for seed in 0..3000 {
         let mut random = Random(seed);
@@ -140,7 +140,7 @@ fn drawn_histories_are_judged_as_the_rule_says() {
             let mut judged: Vec<OpId> =
                 found(&script, keeps).iter().map(|found| found[0]).collect();
             judged.sort_unstable();
-            assert_eq!(judged, plainly(&script, keeps), "seed {seed}, {keeps:?}");
+            assert_eq!(judged, naive_repetitions(&script, keeps), "seed {seed}, {keeps:?}");
             *count += judged.len();
         }
     }

@@ -10,7 +10,7 @@ use kvorum_quorum::Level;
 use kvorum_ring::{PartitionId, Token};
 
 use super::outcome::{check_replicas, outcome_of};
-use super::{Clients, Question};
+use super::{Clients, Query};
 use crate::config::Levels;
 use crate::environment::Environment;
 use crate::environment::event::HostIndex;
@@ -39,7 +39,7 @@ impl Clients {
             keys_only: false,
             level: Some(self.levels.read),
         };
-        self.ask_scan(session, host, scan, false, timeout, env);
+        self.send_scan(session, host, scan, false, timeout, env);
     }
 
     /// Scans all elements of a set, page by page.
@@ -61,10 +61,10 @@ impl Clients {
             keys_only: false,
             level: Some(self.levels.read),
         };
-        self.ask_scan(session, host, scan, true, timeout, env);
+        self.send_scan(session, host, scan, true, timeout, env);
     }
 
-    pub(super) fn ask_scan(
+    pub(super) fn send_scan(
         &mut self,
         session: usize,
         host: HostIndex,
@@ -73,7 +73,7 @@ impl Clients {
         timeout: Duration,
         env: &mut Environment,
     ) {
-        let asked = Question::Scan { scan: scan.clone(), invoked: moment(env.now), to_the_end };
+        let asked = Query::Scan { scan: scan.clone(), invoked: moment(env.now), to_the_end };
         self.send(session, host, asked, Operation::Scan(scan), timeout, env);
     }
 
@@ -87,7 +87,7 @@ impl Clients {
         timeout: Duration,
         env: &mut Environment,
     ) -> usize {
-        let session = self.newcomer();
+        let session = self.one_shot_session();
         let scan = Scan {
             partition,
             prefix: Bytes::new(),
@@ -97,7 +97,7 @@ impl Clients {
             keys_only: false,
             level: Some(level),
         };
-        self.ask_scan(session, host, scan, true, timeout, env);
+        self.send_scan(session, host, scan, true, timeout, env);
         session
     }
 

@@ -86,13 +86,13 @@ impl Scenario {
     }
 
     /// Whether hints alone must deliver every acknowledged write to all of its replicas.
-    pub(crate) fn rests_on_hints(self) -> bool {
+    pub(crate) fn relies_on_hints(self) -> bool {
         matches!(self, Self::HintedHandoff | Self::InterruptedHandoff | Self::Bank)
     }
 
     /// The scripted faults as (start, duration, fault). Starts are relative to the fault phase,
     /// which lasts `ticks`.
-    pub(crate) fn troubles(
+    pub(crate) fn scripted_faults(
         self,
         config: &SimConfig,
         ticks: Duration,
@@ -257,7 +257,7 @@ impl SimConfig {
                 let replication = self.replication.min(3);
                 let config = self.with_replication(replication, 7);
                 let config = Self { rough_start: false, scenario: Some(scenario), ..config };
-                config.with_disks_that_can_be_spared()
+                config.with_tolerable_disk_loss()
             }
             Scenario::Bank => {
                 let mix = Mix { get: 40, put: 60, delete: 10, scan: 0, ..Mix::ORDINARY };

@@ -3,7 +3,7 @@ use kvorum_quorum::Requirement;
 use super::*;
 
 #[test]
-fn seeds_draw_every_shape_and_each_the_same_again() {
+fn seeds_cover_every_configuration_deterministically() {
     let shapes: Vec<_> = (0..100).map(SimConfig::from_seed).collect();
     for (nodes, replication) in [(1, 1), (2, 2), (3, 3), (4, 1), (5, 3), (5, 5)] {
         assert!(
@@ -32,7 +32,7 @@ fn seeds_draw_every_shape_and_each_the_same_again() {
 }
 
 #[test]
-fn a_level_means_as_many_replicas_as_a_coordinator_takes_it_to_mean() {
+fn replica_counts_of_levels_match_the_coordinator() {
     for replication in 1..=5 {
         let centres = vec![0; usize::from(replication)];
         for level in [Level::One, Level::Quorum, Level::All] {
@@ -68,7 +68,7 @@ fn fewer_nodes_hold_fewer_replicas() {
 }
 
 #[test]
-fn disks_may_be_lost_only_where_others_keep_what_they_held_and_levels_overlap_by_more() {
+fn tolerable_disk_losses_follow_from_the_quorums() {
     let of = |mode| {
         move |read, write, replication| {
             let LosableDisks { known, unknown } =
@@ -95,7 +95,7 @@ fn disks_may_be_lost_only_where_others_keep_what_they_held_and_levels_overlap_by
 }
 
 #[test]
-fn who_spares_no_disk_loses_none() {
+fn fewer_replicas_lower_the_disk_loss_limit() {
     let spares = |config: SimConfig| config.faults.losable_disks;
     let drawn = || {
         (0..)

@@ -25,7 +25,7 @@ mod trouble;
 
 /// How a process ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Death {
+pub(crate) enum CrashKind {
     /// Only the process dies. The operating system keeps all written data, synced or not.
     Killed,
     /// The machine loses power, and with it an arbitrary part of the unsynced data.
@@ -55,7 +55,7 @@ pub(crate) struct Store {
     fails_soon: bool,
     /// Whether the engine has failed, so that further errors are expected.
     has_failed: bool,
-    surprises: Vec<String>,
+    unexpected_errors: Vec<String>,
     work: Work,
 }
 
@@ -75,7 +75,7 @@ impl Store {
             is_full: false,
             fails_soon: false,
             has_failed: false,
-            surprises: Vec::new(),
+            unexpected_errors: Vec::new(),
             work: Work::default(),
         };
         store.lose();
@@ -154,7 +154,8 @@ impl Store {
                 break;
             }
             let record = self.record(&key, &value)?;
-            let key = StoredKey::parse(key.into()).map_err(|bad| self.damage(bad.to_string()))?;
+            let key =
+                StoredKey::parse(key.into()).map_err(|bad| self.corruption(bad.to_string()))?;
             bytes += row_weight(&key, &record);
             page.rows.push((key, record));
         }
@@ -171,19 +172,19 @@ impl Store {
 
     fn record(&mut self, key: &[u8], value: &[u8]) -> Result<Record, StoreError> {
         let parsed = Record::parse(Bytes::copy_from_slice(value));
-        parsed.map_err(|bad| self.damage(format!("{}: {bad}", key.escape_ascii())))
+        parsed.map_err(|bad| self.corruption(format!("{}: {bad}", key.escape_ascii())))
     }
 
     /// Ends the process, possibly in the middle of background work or of writing `in_flight`. If no
     /// process is running, only a power loss has an effect.
-    pub(crate) fn die(&mut self, death: Death, in_flight: Vec<Batch>) {
+    pub(crate) fn die(&mut self, death: CrashKind, in_flight: Vec<Batch>) {
         let db = self.db.take();
         if let Some(db) = &db {
             self.count(&db.metrics());
             if self.random.permille(500) {
                 match death {
-                    Death::Killed => self.fail(Operation::Write),
-                    Death::PowerLost => self.crash_soon(),
+                    CrashKind::Killed => self.fail(Operation::Write),
+                    CrashKind::PowerLost => self.crash_soon(),
                 }
                 if self.random.permille(500) {
                     db.run_one();
@@ -192,14 +193,14 @@ impl Store {
             }
         }
         match death {
-            Death::Killed => {
+            CrashKind::Killed => {
                 // Dropping a database closes it cleanly, which a killed process would not do. Make
                 // that final write fail.
                 self.medium.fail(Operation::Write, 0, ErrorKind::Interrupted);
                 drop(db);
-                self.withdraw();
+                self.cancel_failures();
             }
-            Death::PowerLost => {
+            CrashKind::PowerLost => {
                 self.lose_power();
                 drop(db);
             }
@@ -214,10 +215,10 @@ impl Store {
     /// recorded as violations.
     fn failure(&mut self, error: &Error) -> StoreError {
         match error {
-            Error::Corruption { .. } => self.damage(error.to_string()),
+            Error::Corruption { .. } => self.corruption(error.to_string()),
             _ => {
                 if !(self.is_full || self.fails_soon || self.has_failed) {
-                    self.surprises.push(error.to_string());
+                    self.unexpected_errors.push(error.to_string());
                 }
                 self.has_failed = true;
                 StoreError::Io(error.to_string())
@@ -225,14 +226,14 @@ impl Store {
         }
     }
 
-    fn damage(&mut self, what: String) -> StoreError {
-        self.surprises.push(what.clone());
+    fn corruption(&mut self, what: String) -> StoreError {
+        self.unexpected_errors.push(what.clone());
         StoreError::Corruption(what)
     }
 
     /// Engine errors that no injected fault explains.
-    pub(crate) fn surprises(&self) -> &[String] {
-        &self.surprises
+    pub(crate) fn unexpected_errors(&self) -> &[String] {
+        &self.unexpected_errors
     }
 
     /// Takes the engine counters.

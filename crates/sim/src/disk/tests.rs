@@ -38,7 +38,7 @@ fn holds(disk: &mut Disk, name: &str) -> bool {
 }
 
 #[test]
-fn what_is_queued_while_a_group_is_written_waits_for_the_next() {
+fn appends_during_a_group_commit_wait_for_the_next() {
     let mut disk = disk(1, None);
     append(&mut disk, 0, 1..=2);
     append(&mut disk, 1, 1..=1);
@@ -56,8 +56,8 @@ fn what_is_queued_while_a_group_is_written_waits_for_the_next() {
 }
 
 #[test]
-fn a_crash_keeps_what_was_durable_and_of_the_group_under_way_some_first_batches() {
-    for death in [Death::Killed, Death::PowerLost] {
+fn a_crash_keeps_durable_data_and_a_prefix_of_the_current_group() {
+    for death in [CrashKind::Killed, CrashKind::PowerLost] {
         let mut survivors = Vec::new();
         for seed in 0..200 {
             let mut disk = disk(seed, None);
@@ -89,7 +89,7 @@ fn a_crash_keeps_what_was_durable_and_of_the_group_under_way_some_first_batches(
 }
 
 #[test]
-fn without_sync_a_loss_of_power_takes_back_what_was_reported_durable() {
+fn a_power_loss_discards_unsynced_acknowledged_writes() {
     let is_lost = |seed, death| {
         let mut disk = disk(seed, Some(Sabotage::DurableTooEarly));
         append(&mut disk, 0, 1..=1);
@@ -104,11 +104,11 @@ fn without_sync_a_loss_of_power_takes_back_what_was_reported_durable() {
         assert!(holds(&mut disk, "0.1"), "synced data must survive");
         !holds(&mut disk, "0.2")
     };
-    assert!((0..20).any(|seed| is_lost(seed, Death::PowerLost)));
+    assert!((0..20).any(|seed| is_lost(seed, CrashKind::PowerLost)));
 }
 
 #[test]
-fn a_page_ends_at_its_limit_and_says_that_there_is_more() {
+fn a_page_ends_at_its_limit_and_reports_more() {
     let mut disk = disk(1, None);
     append(&mut disk, 0, 1..=3);
     flush(&mut disk).unwrap();
@@ -128,25 +128,28 @@ fn state_files_are_written_in_order_and_a_failed_one_changes_nothing() {
     let ceiling = Timestamp::from_parts(5, 0);
     assert!(disk.begin_file(File::Ceiling(ceiling)));
     assert!(!disk.begin_file(File::State { version: 1, state: SavedState::default() }));
-    assert!(matches!(disk.end_file(Saving::Failed), (ControlInput::SaveFailed { .. }, true)));
+    assert!(matches!(disk.end_file(SaveOutcome::Failed), (ControlInput::SaveFailed { .. }, true)));
     assert_eq!(disk.ceiling, Timestamp::MIN);
-    assert!(matches!(disk.end_file(Saving::Done), (ControlInput::Saved { version: 1 }, false)));
+    assert!(matches!(
+        disk.end_file(SaveOutcome::Done),
+        (ControlInput::Saved { version: 1 }, false)
+    ));
 }
 
 #[test]
-fn a_state_file_may_be_there_although_writing_it_is_said_to_have_failed() {
+fn a_state_file_may_be_saved_despite_a_reported_failure() {
     let mut disk = disk(1, None);
     let ceiling = Timestamp::from_parts(5, 0);
     disk.begin_file(File::Ceiling(ceiling));
     assert!(matches!(
-        disk.end_file(Saving::DoneAllTheSame),
+        disk.end_file(SaveOutcome::DoneButReportedFailed),
         (ControlInput::SaveFailed { .. }, false)
     ));
     assert_eq!(disk.ceiling, ceiling);
 }
 
 #[test]
-fn a_log_that_cannot_be_written_fails_for_good_and_what_it_leaves_shows_later() {
+fn a_log_failure_is_permanent_until_restart() {
     for is_sync in [true, false] {
         let mut held = Vec::new();
         for seed in 0..50 {
@@ -164,8 +167,8 @@ fn a_log_that_cannot_be_written_fails_for_good_and_what_it_leaves_shows_later() 
             let Some(last) = failed else { continue };
             assert!(!disk.begin_flush());
             assert_eq!(disk.work(), Ok(false));
-            disk.calm();
-            disk.crash(Death::Killed, &mut Random::stream(seed, Purpose::Disk));
+            disk.clear_faults();
+            disk.crash(CrashKind::Killed, &mut Random::stream(seed, Purpose::Disk));
             disk.store.open().unwrap();
             assert!(
                 (1..last).all(|seq| holds(&mut disk, &format!("0.{seq}"))),
@@ -184,10 +187,10 @@ fn a_log_that_cannot_be_written_fails_for_good_and_what_it_leaves_shows_later() 
 }
 
 #[test]
-fn a_lost_disk_holds_nothing_and_a_restored_one_what_it_held() {
+fn a_lost_disk_is_empty_and_a_restored_one_matches_its_backup() {
     let mut disk = disk(1, None);
     let crash =
-        |disk: &mut Disk| disk.crash(Death::PowerLost, &mut Random::stream(1, Purpose::Disk));
+        |disk: &mut Disk| disk.crash(CrashKind::PowerLost, &mut Random::stream(1, Purpose::Disk));
     append(&mut disk, 0, 1..=1);
     flush(&mut disk).unwrap();
     disk.back_up(7);
@@ -215,14 +218,18 @@ fn the_newest_record_of_a_key_is_the_one_appended_last() {
 }
 
 #[test]
-fn an_old_copy_lacks_something_until_its_node_is_whole() {
+fn a_restored_disk_counts_as_data_loss_until_resynced() {
     let mut disk = disk(1, None);
     disk.back_up(7);
-    assert_eq!(disk.lack(), None);
-    disk.crash(Death::PowerLost, &mut Random::stream(1, Purpose::Disk));
+    assert_eq!(disk.data_loss(), None);
+    disk.crash(CrashKind::PowerLost, &mut Random::stream(1, Purpose::Disk));
     disk.restore(7);
     disk.lose();
-    assert_eq!(disk.lack(), Some(Lack::SetBack), "a node without a layout has no data to lose");
-    disk.is_whole();
-    assert_eq!(disk.lack(), None);
+    assert_eq!(
+        disk.data_loss(),
+        Some(DataLoss::Restored),
+        "a node without a layout has no data to lose"
+    );
+    disk.mark_resynced();
+    assert_eq!(disk.data_loss(), None);
 }

@@ -16,13 +16,13 @@ pub(crate) type HostIndex = usize;
 
 /// A host's generation: odd while a process runs, even while none does. Events of earlier
 /// generations are discarded.
-pub(crate) type Life = u64;
+pub(crate) type Generation = u64;
 
 #[derive(Debug)]
 pub(crate) enum Event {
     /// A message from a shard arrives.
     Peer {
-        way: Way,
+        route: Route,
         from: PeerShard,
         to: PeerShard,
         row: RowVersion,
@@ -31,9 +31,9 @@ pub(crate) enum Event {
         message: Message,
     },
     /// A message from a control plane arrives.
-    Control { way: Way, message: ControlMessage },
+    Control { route: Route, message: ControlMessage },
     /// A host notices that its connection to another broke.
-    Broken { at: HostIndex, life: Life, of: HostIndex },
+    Broken { at: HostIndex, generation: Generation, of: HostIndex },
     /// A client request arrives. Its timeout counts from `at`, when it was sent.
     Request { host: HostIndex, from: ClientRef, at: Duration, request: Request },
     /// A response reaches a client.
@@ -45,7 +45,7 @@ pub(crate) enum Event {
     /// A client's think time ends.
     Think { session: usize },
     /// An event inside one process.
-    Local { host: HostIndex, life: Life, local: Local },
+    Local { host: HostIndex, generation: Generation, local: Local },
     /// An operator issues the next keyspace or layout change.
     Operator,
     /// A host is the first to learn a consensus decision.
@@ -65,9 +65,9 @@ pub(crate) struct Sent {
 
 /// A message's source and destination hosts, with their generations.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Way {
-    pub(crate) from: (HostIndex, Life),
-    pub(crate) to: (HostIndex, Life),
+pub(crate) struct Route {
+    pub(crate) from: (HostIndex, Generation),
+    pub(crate) to: (HostIndex, Generation),
 }
 
 #[derive(Debug)]
@@ -107,7 +107,7 @@ impl Event {
     /// The host whose pause would defer this event, if any.
     pub(crate) fn host(&self) -> Option<HostIndex> {
         match self {
-            Self::Peer { way, .. } | Self::Control { way, .. } => Some(way.to.0),
+            Self::Peer { route, .. } | Self::Control { route, .. } => Some(route.to.0),
             Self::Broken { at: host, .. }
             | Self::Request { host, .. }
             | Self::Local { host, .. } => Some(*host),

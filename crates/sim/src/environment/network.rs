@@ -199,21 +199,21 @@ impl Network {
         pairs.filter(|(a, b)| a != b && cut.reset && cut.blocks(*a, *b)).collect()
     }
 
-    pub(crate) fn mend(&mut self, id: u32) {
+    pub(crate) fn heal(&mut self, id: u32) {
         self.cuts.remove(&id);
     }
 
     pub(crate) fn storm(&mut self, id: u32, weather: Weather) {
         self.storms.insert(id, weather);
-        self.feel_weather();
+        self.update_weather();
     }
 
     pub(crate) fn end_storm(&mut self, id: u32) {
         self.storms.remove(&id);
-        self.feel_weather();
+        self.update_weather();
     }
 
-    fn feel_weather(&mut self) {
+    fn update_weather(&mut self) {
         let worst = |a: Weather, b: &Weather| Weather {
             drop: a.drop.max(b.drop),
             repeat: a.repeat.max(b.repeat),
@@ -237,10 +237,10 @@ impl Network {
     }
 
     /// Ends all network faults. Hosts that are down stay unreachable.
-    pub(crate) fn calm(&mut self) {
+    pub(crate) fn clear_faults(&mut self) {
         self.cuts.clear();
         self.storms.clear();
-        self.feel_weather();
+        self.update_weather();
         self.lost_clients = 0;
     }
 }
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_one_way_cut_loses_what_goes_one_way_in_silence() {
+    fn a_one_way_partition_drops_one_direction_silently() {
         let mut network = network();
         let cut = Cut {
             from: HostSet::single(0),
@@ -270,12 +270,12 @@ mod tests {
         assert!(network.cut(1, cut).is_empty());
         assert_eq!(network.fate(0, 1, true), Fate::Lost);
         assert_eq!((arrivals(&mut network, 1, 0), arrivals(&mut network, 0, 2)), (100, 100));
-        network.mend(1);
+        network.heal(1);
         assert_eq!(arrivals(&mut network, 0, 1), 100);
     }
 
     #[test]
-    fn a_reset_cut_breaks_connections_and_senders_know() {
+    fn a_resetting_partition_breaks_connections() {
         let mut network = network();
         let cut = Cut {
             from: HostSet::single(0),
@@ -288,7 +288,7 @@ mod tests {
             (network.fate(0, 1, true), network.fate(2, 0, true)),
             (Fate::Unsent, Fate::Unsent)
         );
-        network.calm();
+        network.clear_faults();
         assert_eq!(arrivals(&mut network, 2, 0), 100);
     }
 
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_storm_loses_and_repeats() {
+    fn a_storm_drops_and_duplicates_messages() {
         let mut network = network();
         network.storm(1, Weather { drop: 300, repeat: 100, late: 100 });
         network.storm(2, Weather { drop: 0, repeat: 300, late: 0 });

@@ -28,7 +28,7 @@ fn everything() -> FaultRates {
 }
 
 #[test]
-fn every_kind_of_trouble_comes() {
+fn every_fault_kind_is_scheduled() {
     let schedule = drawn(1, everything());
     let count = |wanted: fn(&Fault) -> bool| {
         schedule.iter().filter(|trouble| wanted(&trouble.fault)).count()
@@ -52,7 +52,7 @@ fn every_kind_of_trouble_comes() {
 }
 
 #[test]
-fn cuts_part_hosts_that_there_are() {
+fn partitions_split_existing_hosts_into_disjoint_groups() {
     for hosts in 2..6 {
         let mut random = Random::stream(hosts as u64, Purpose::Fault);
         for _ in 0..200 {
@@ -66,12 +66,12 @@ fn cuts_part_hosts_that_there_are() {
 }
 
 #[test]
-fn a_calm_run_has_no_faults() {
+fn zero_rates_schedule_no_faults() {
     assert_eq!(drawn(1, FaultRates::NONE), []);
 }
 
 #[test]
-fn no_old_copy_comes_where_a_node_that_does_not_know_of_it_cannot_be_spared() {
+fn no_restore_is_scheduled_unless_undetected_loss_is_tolerable() {
     let known = LosableDisks { known: 2, unknown: 0 };
     let schedule = drawn(1, FaultRates { losable_disks: known, ..everything() });
     assert!(schedule.iter().any(|trouble| matches!(trouble.fault, Fault::LostDisk(_))));
@@ -79,7 +79,7 @@ fn no_old_copy_comes_where_a_node_that_does_not_know_of_it_cannot_be_spared() {
 }
 
 #[test]
-fn some_faults_can_be_picked_and_keep_their_moments() {
+fn selected_faults_keep_their_times() {
     let all = drawn(1, everything());
     let config = SimConfig {
         faults: everything(),

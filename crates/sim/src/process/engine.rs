@@ -16,7 +16,7 @@ impl Process {
                 for (shard, seq) in durable {
                     self.turn(shard, Input::Durable(seq), disk, env);
                 }
-                self.let_engine_work(disk, env);
+                self.schedule_engine_work(disk, env);
             }
             Err(error) => self.fail(&error, disk, env),
         }
@@ -27,7 +27,7 @@ impl Process {
         self.engine_is_due = false;
         self.set_expiry_clock(disk, env);
         match disk.work() {
-            Ok(true) => self.let_engine_work(disk, env),
+            Ok(true) => self.schedule_engine_work(disk, env),
             Ok(false) => {}
             Err(error) => self.fail(&error, disk, env),
         }
@@ -55,7 +55,7 @@ impl Process {
         }
     }
 
-    pub(super) fn let_engine_work(&mut self, disk: &Disk, env: &mut Environment) {
+    pub(super) fn schedule_engine_work(&mut self, disk: &Disk, env: &mut Environment) {
         if !self.engine_is_due {
             self.engine_is_due = true;
             let delay = env.until_engine_works(disk.is_slow());

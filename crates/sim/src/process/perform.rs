@@ -173,15 +173,19 @@ impl Process {
                 }
                 ControlEffect::SaveCeiling(ceiling) => self.save(File::Ceiling(ceiling), disk, env),
                 ControlEffect::Publish(view) => {
-                    env.watch.given_up.published(&view);
+                    env.watch.removed_nodes.published(&view);
                     self.verify_clock(view.fitness());
                     let view = match env.sabotage {
-                        Some(Sabotage::DoubtIgnored) => all_sound(&view, |id| id == view.me),
-                        Some(Sabotage::DoubtHidden) => all_sound(&view, |id| id != view.me),
-                        Some(Sabotage::NewcomersHidden) => without_newcomers(&view),
+                        Some(Sabotage::DoubtIgnored) => {
+                            without_recovering(&view, |id| id == view.me)
+                        }
+                        Some(Sabotage::DoubtHidden) => {
+                            without_recovering(&view, |id| id != view.me)
+                        }
+                        Some(Sabotage::NewcomersHidden) => without_pending_replicas(&view),
                         _ => view,
                     };
-                    self.tell_shards(|| Input::View(Arc::clone(&view)), env);
+                    self.notify_shards(|| Input::View(Arc::clone(&view)), env);
                 }
                 ControlEffect::SaveIdentity { boot, in_doubt, directory } => {
                     self.save(File::Identity { boot, in_doubt, directory }, disk, env);
@@ -191,10 +195,11 @@ impl Process {
                 ControlEffect::Note(Note::InDoubt { .. }) => env.stats.doubts += 1,
                 ControlEffect::Note(Note::DoubtEnded { how }) => {
                     env.stats.pulled += u64::from(how == DoubtEnd::Pulled);
-                    disk.is_whole();
+                    disk.mark_resynced();
                 }
                 ControlEffect::Changed { ticket, outcome } => {
-                    env.agreement.answered(ChangeId { node: env.id(self.host), ticket }, &outcome);
+                    env.agreement
+                        .on_change_outcome(ChangeId { node: env.id(self.host), ticket }, &outcome);
                 }
                 ControlEffect::Note(_) => {}
             }
@@ -212,7 +217,7 @@ impl Process {
         env.local(self.host, latency, Local::FileWritten);
     }
 
-    fn tell_shards(&self, input: impl Fn() -> Input, env: &mut Environment) {
+    fn notify_shards(&self, input: impl Fn() -> Input, env: &mut Environment) {
         for shard in 0..self.shards.len() {
             env.local(self.host, self.hop, Local::Shard { shard, input: input() });
         }
@@ -224,7 +229,7 @@ fn unreadable() -> StoreError {
 }
 
 /// Returns a copy of the view in which the selected nodes are not marked as recovering.
-fn all_sound(view: &View, which: impl Fn(NodeId) -> bool) -> Arc<View> {
+fn without_recovering(view: &View, which: impl Fn(NodeId) -> bool) -> Arc<View> {
     let mut view = view.clone();
     view.layout = view.layout.map(|layout| {
         let is_meant = |index: u16| which(layout.members()[usize::from(index)].id);
@@ -240,7 +245,7 @@ fn all_sound(view: &View, which: impl Fn(NodeId) -> bool) -> Arc<View> {
 }
 
 /// Returns a copy of the view without pending replicas, except for this node's own.
-fn without_newcomers(view: &View) -> Arc<View> {
+fn without_pending_replicas(view: &View) -> Arc<View> {
     let mut view = view.clone();
     let Some(layout) = &view.layout else { return Arc::new(view) };
     let (mut replicas, mut fallbacks, mut wanted, mut rows) = (vec![], vec![], vec![], vec![]);

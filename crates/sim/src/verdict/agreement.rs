@@ -21,7 +21,7 @@ pub(crate) struct Agreement {
     /// The number of changes that returned an error.
     pub(crate) refused: u64,
     /// Pending changes that may remove a host, by ticket, with the host and a deadline.
-    pub(crate) giving_up: BTreeMap<u64, (HostIndex, Duration)>,
+    pub(crate) pending_removals: BTreeMap<u64, (HostIndex, Duration)>,
 }
 
 impl Agreement {
@@ -36,8 +36,8 @@ impl Agreement {
     }
 
     /// Records the response to an operator's change.
-    pub(crate) fn answered(&mut self, id: ChangeId, outcome: &ChangeOutcome) {
-        self.giving_up.remove(&id.ticket);
+    pub(crate) fn on_change_outcome(&mut self, id: ChangeId, outcome: &ChangeOutcome) {
+        self.pending_removals.remove(&id.ticket);
         match outcome {
             Ok(changed) => self.made.push((id, changed.version)),
             Err(_) => self.refused += 1,

@@ -13,26 +13,26 @@ use crate::report::Stats;
 use crate::verdict::watch::Watch;
 
 /// Uses all reads except scans, which do no read repair.
-pub(crate) fn judge_repetition(
+pub(crate) fn check_repetition(
     config: &SimConfig,
     clients: &Clients,
     watch: &Watch,
     stats: &mut Stats,
     violations: &mut Vec<Violation>,
 ) {
-    let is_named = |(write, _): &(usize, _)| clients.has_name(OpId(*write));
-    violations.extend(watch.minted_again().filter(is_named).map(|(write, dots)| {
+    let is_retryable = |(write, _): &(usize, _)| clients.is_retryable(OpId(*write));
+    violations.extend(watch.minted_again().filter(is_retryable).map(|(write, dots)| {
         Violation::MintedAgain { write: OpId(write), versions: dots.iter().copied().collect() }
     }));
-    if !config.judges_repetition() {
+    if !config.checks_repetition() {
         return;
     }
     let keeps = if config.mode == Mode::Causal { Keeps::Siblings } else { Keeps::One };
-    let judged = |read: &Operation<Arc<str>>| !clients.is_of_a_scan(read.id);
+    let judged = |read: &Operation<Arc<str>>| !clients.is_from_scan(read.id);
     let mut found = repetitions(clients.history(), keeps, judged);
     // Writes without a write ID may legitimately get a second version.
-    found.retain(|repetition| clients.has_name(repetition.write.id));
-    let excused = found.extract_if(.., |repetition| watch.has_forgotten(&repetition.write));
+    found.retain(|repetition| clients.is_retryable(repetition.write.id));
+    let excused = found.extract_if(.., |repetition| watch.was_pruned(&repetition.write));
     stats.shown_again += excused.count() as u64;
     violations.extend(found.into_iter().map(|found| Violation::Repetition(Box::new(found))));
 }

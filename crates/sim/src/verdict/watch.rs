@@ -1,7 +1,7 @@
 //! Monitors invariants inside nodes that clients cannot observe: queues stay within their limits,
 //! and each actor is a single incarnation. It uses the checkers of `kvorum-history`.
 
-mod given_up;
+mod removed_nodes;
 
 use core::fmt;
 use core::time::Duration;
@@ -22,7 +22,7 @@ use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::HostIndex;
 use crate::workload::operation_of;
 
-use given_up::GivenUp;
+use removed_nodes::RemovedNodes;
 
 /// A shard of a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,7 +45,7 @@ pub(crate) struct Watch {
     /// Allowance above the limit on undurable bytes. An admitted write is appended only after its
     /// stored record is read, so all writes in flight may exceed the limit together.
     slack: u64,
-    pub(crate) given_up: GivenUp,
+    pub(crate) removed_nodes: RemovedNodes,
     pub(crate) meter: Meter<Place>,
     pub(crate) tenures: Tenures<ActorId, StoredKey, Timestamp>,
     /// The most entries in the context of any appended record.
@@ -54,7 +54,7 @@ pub(crate) struct Watch {
     pub(crate) oversized_contexts: u64,
     /// Auxiliary operations allowed per operation: the read of a stored record and, in growth runs,
     /// a request to its own node as a pending replica.
-    besides: u64,
+    auxiliary_operations: u64,
     /// Every version appended on any node. A node that hands off a partition and gets it back
     /// stores its own versions again.
     stored: BTreeSet<(StoredKey, Dot<ActorId>)>,
@@ -79,17 +79,17 @@ impl Watch {
         // A record stores up to 32 write IDs of 24 bytes each, plus their count.
         let names = if config.retries.is_some() { 2 + 32 * 24 } else { 0 };
         // Hints for the replicas that miss a write are the same size again.
-        let slack = 3 * config.clients * (config.most_pair_bytes() * pairs + names);
+        let slack = 3 * config.clients * (config.max_entry_bytes() * pairs + names);
         let read = Levels::count(config.levels.read, &config.replicas(config.replication));
         Self {
-            given_up: GivenUp::new(read as usize),
+            removed_nodes: RemovedNodes::new(read as usize),
             slack: slack as u64,
             may_be_lost_before: Moment(0),
             meter: Meter::default(),
             tenures: Tenures::default(),
             most_context_entries: 0,
             oversized_contexts: 0,
-            besides: if config.grows() { 2 } else { 1 },
+            auxiliary_operations: if config.grows() { 2 } else { 1 },
             stored: BTreeSet::new(),
             pruned: BTreeMap::new(),
             minted: Minted::new(),
@@ -101,7 +101,7 @@ impl Watch {
 
     /// Checks a shard's limits after a turn.
     pub(crate) fn bounds(&mut self, now: Duration, place: Place, shard: &Shard, limits: &Limits) {
-        let operations = (1 + self.besides) * limits.operations as u64;
+        let operations = (1 + self.auxiliary_operations) * limits.operations as u64;
         let undurable = limits.undurable_bytes as u64 + self.slack;
         let mut observe = |what, value: usize, limit| {
             self.meter.observe(moment(now), &place, what, value as u64, limit);
@@ -152,7 +152,7 @@ impl Watch {
 
     /// Whether some record pruned the context entry that superseded this write, which allows the
     /// write to reappear.
-    pub(crate) fn has_forgotten(&self, write: &Operation<Arc<str>>) -> bool {
+    pub(crate) fn was_pruned(&self, write: &Operation<Arc<str>>) -> bool {
         let key = Bytes::copy_from_slice(write.key.as_bytes());
         let versions = self.minted.get(&write.id.0).into_iter().flatten();
         versions.into_iter().any(|version| is_pruned(&self.pruned, &key, *version))
@@ -247,7 +247,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_a_record_of_the_key_has_forgotten_may_be_seen_again() {
+    fn only_pruned_versions_may_reappear() {
         let mut watch = Watch::new(&SimConfig::from_seed(1));
         let dot = |millis, actor| Dot { time: Timestamp::from_parts(millis, 0), actor };
         let writes = [dot(1, ActorId(1)), dot(3, ActorId(1)), dot(1, ActorId(2))];
@@ -265,13 +265,13 @@ mod tests {
             history.begin(1, Arc::from("cart"), action, None, Moment(0));
         }
         let forgotten: Vec<bool> =
-            history.operations().iter().map(|write| watch.has_forgotten(write)).collect();
+            history.operations().iter().map(|write| watch.was_pruned(write)).collect();
         assert_eq!(
             forgotten,
             [true, false, false],
             "a later write and another actor's write are not pruned"
         );
         let elsewhere = Operation { key: Arc::from("other"), ..history.operations()[0].clone() };
-        assert!(!watch.has_forgotten(&elsewhere), "another key");
+        assert!(!watch.was_pruned(&elsewhere), "another key");
     }
 }

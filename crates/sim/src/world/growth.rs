@@ -10,22 +10,22 @@ use kvorum_node::{Layout, StoredKey};
 
 use super::{Host, World};
 use crate::coverage::moves_in_several_centres;
-use crate::disk::Lack;
+use crate::disk::DataLoss;
 use crate::environment::event::{Event, HostIndex};
 use crate::process::Process;
 use crate::verdict::Violation;
 
 /// The timeout of an operator's command.
-const PATIENCE: Duration = Duration::from_secs(2);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time allowed for rebalancing to finish once all nodes are up.
-const MOVED_WITHIN: Duration = Duration::from_secs(120);
+const REBALANCE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time allowed for cleanup. A node does one task at a time, and may be waiting for a message
 /// that was silently dropped.
-const CLEARED_WITHIN: Duration = Duration::from_secs(30);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl World {
     /// Submits a random layout change, and schedules the next.
-    pub(super) fn rearrange(&mut self) {
+    pub(super) fn submit_layout_change(&mut self) {
         let up: Vec<HostIndex> =
             (0..self.hosts.len()).filter(|host| self.env.is_up(*host)).collect();
         if let Some(host) = up.get(self.env.disk_random.index(up.len().max(1))).copied() {
@@ -40,12 +40,13 @@ impl World {
             let is_mistake = self.config.has_mistakes() && self.env.disk_random.permille(300);
             let change =
                 if is_mistake { Some(self.mistyped_change()) } else { self.node_change(&willing) };
-            let old = change.as_ref().and_then(|change| self.gives_up(change));
+            let old = change.as_ref().and_then(|change| self.removal_target(change));
             if let Some(change) = change
-                && old.is_none_or(|old| self.can_spare(old, Lack::Lost))
+                && old.is_none_or(|old| self.can_tolerate(old, DataLoss::Lost))
             {
-                let (ticket, until) = (self.env.identities.next(), self.env.now + 2 * PATIENCE);
-                self.env.agreement.giving_up.extend(old.map(|old| (ticket, (old, until))));
+                let (ticket, until) =
+                    (self.env.identities.next(), self.env.now + 2 * COMMAND_TIMEOUT);
+                self.env.agreement.pending_removals.extend(old.map(|old| (ticket, (old, until))));
                 // The operator confirms intended changes that reduce the replicas or their spread.
                 let is_forced = match change {
                     _ if is_mistake => self.forces_mistakes,
@@ -56,13 +57,16 @@ impl World {
                 let request = if is_forced { request.forced() } else { request };
                 self.commands.insert(ticket);
                 let (process, disk) = self.hosts[host].running();
-                process.change_layout(ticket, request, PATIENCE, disk, &mut self.env);
+                process.change_layout(ticket, request, COMMAND_TIMEOUT, disk, &mut self.env);
             }
         }
-        if self.config.has_mistakes() && !self.env.is_calm && self.env.disk_random.permille(600) {
-            self.restart_carelessly();
+        if self.config.has_mistakes()
+            && !self.env.faults_ended
+            && self.env.disk_random.permille(600)
+        {
+            self.restart_misconfigured();
         }
-        if !self.env.is_calm {
+        if !self.env.faults_ended {
             let pause = self.env.disk_random.millis(100, 2500);
             self.env.after(pause, Event::Operator);
         }
@@ -70,7 +74,7 @@ impl World {
 
     /// The host that a change may remove with its data, as happens to a node that is removed or
     /// replaced while down.
-    fn gives_up(&self, change: &NodeChange) -> Option<HostIndex> {
+    fn removal_target(&self, change: &NodeChange) -> Option<HostIndex> {
         let (NodeChange::Replace { old, .. } | NodeChange::Remove { name: old, .. }) = change
         else {
             return None;
@@ -90,7 +94,7 @@ impl World {
         let votes = self.hosts.iter().filter_map(|host| host.disk.accepted());
         let removed = votes.flat_map(|state| &state.layout).flat_map(|layout| layout.removed());
         let asked =
-            self.env.agreement.giving_up.values().filter(|(_, until)| self.env.now < *until);
+            self.env.agreement.pending_removals.values().filter(|(_, until)| self.env.now < *until);
         removed.map(|node| self.env.host_of(*node)).chain(asked.map(|(host, _)| *host)).collect()
     }
 
@@ -99,7 +103,7 @@ impl World {
     fn node_change(&mut self, willing: &[String]) -> Option<NodeChange> {
         let random = &mut self.env.disk_random;
         let names: Vec<String> = (0..self.hosts.len()).map(|host| format!("n{host}")).collect();
-        let (least, most) = (self.config.replication, self.config.most_replicas());
+        let (least, most) = (self.config.replication, self.config.max_replicas());
         let stay = usize::from(most);
         let (inside, outside): (Vec<&String>, Vec<&String>) =
             names[stay..].iter().partition(|name| willing.contains(name));
@@ -125,7 +129,7 @@ impl World {
     }
 
     /// Waits for rebalancing to finish.
-    pub(super) fn end_moves(&mut self) {
+    pub(super) fn await_rebalancing(&mut self) {
         let is_settled = |host: &Host| {
             let view = host.process.as_ref().map(Process::view);
             view.and_then(|view| view.layout.as_ref()).is_some_and(|layout| !layout.is_moving())
@@ -134,14 +138,14 @@ impl World {
         let layout = view.and_then(|view| view.layout.as_ref());
         self.env.stats.layouts += layout.map_or(0, |layout| layout.epoch() - 1);
         let are_settled = |world: &mut Self| world.hosts.iter().all(is_settled);
-        if !self.run_until(MOVED_WITHIN, are_settled) {
+        if !self.run_until(REBALANCE_TIMEOUT, are_settled) {
             let late = self.hosts.iter().enumerate().filter(|(_, host)| !is_settled(host));
             self.violations.extend(late.map(|(node, _)| Violation::StillMoving { node }));
         }
     }
 
     /// Checks that no rebalancing step removes a replica from a data centre that should keep it.
-    pub(super) fn judge_steps(&mut self) {
+    pub(super) fn check_rebalancing_steps(&mut self) {
         for (before, after) in self.env.agreement.steps() {
             let version = after.version.number;
             let Some((before, after)) = before.layout.as_ref().zip(after.layout.as_ref()) else {
@@ -157,7 +161,7 @@ impl World {
 
     /// Checks that nodes delete the partitions that they no longer replicate.
     pub(super) fn expect_cleared(&mut self) {
-        if !self.run_until(CLEARED_WITHIN, |world| world.leftovers().is_empty()) {
+        if !self.run_until(CLEANUP_TIMEOUT, |world| world.leftovers().is_empty()) {
             let leftovers = self.leftovers();
             self.violations.extend(leftovers);
         }
@@ -231,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_that_goes_to_another_data_centre_is_found_out() {
+    fn a_replica_that_moves_to_another_data_centre_is_detected() {
         assert_eq!(thinned(&held_by([0, 1]), &held_by([2, 1])).count(), 0);
         assert_eq!(thinned(&held_by([0, 1]), &held_by([0, 2])).count(), 1);
     }

@@ -10,7 +10,7 @@ use kvorum_node::{Consistency, HINTS_KEYSPACE, Limits, Mode};
 use kvorum_quorum::Level;
 use kvorum_ring::PartitionId;
 
-use super::{READY_WITHIN, World};
+use super::{READY_TIMEOUT, World};
 use crate::config::Levels;
 use crate::config::scenario::Scenario;
 use crate::environment::event::HostIndex;
@@ -20,9 +20,9 @@ use crate::verdict::watch::moment;
 use crate::workload::KeyIndex;
 
 /// The time allowed for clients to finish their operations, including retries.
-const IDLE_WITHIN: Duration = Duration::from_secs(15);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time allowed for the final reads, and for the final writes, including retries.
-pub(super) const DONE_WITHIN: Duration = Duration::from_secs(30);
+pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout of each final request.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// Longer than any request timeout, so that no request is in flight afterwards.
@@ -32,20 +32,20 @@ impl World {
     /// Runs the healing phase, and returns the time from which reads must see every acknowledged
     /// write. Stops early if an engine reported an unexpected error.
     pub(super) fn heal(&mut self) -> Moment {
-        let rests_on_hints = self.config.scenario.is_some_and(Scenario::rests_on_hints);
+        let relies_on_hints = self.config.scenario.is_some_and(Scenario::relies_on_hints);
         self.clients.stop();
-        if rests_on_hints {
+        if relies_on_hints {
             // A coordinator stores a hint only after a replica has been unresponsive for a while.
             self.run_to(self.env.now + QUIET);
         }
         self.env.trace.record(self.env.now, format_args!("calm"));
-        self.env.calm();
+        self.env.clear_faults();
         for host in 0..self.hosts.len() {
-            self.hosts[host].disk.calm();
+            self.hosts[host].disk.clear_faults();
             self.restart_if_failed(host);
         }
         self.start_all();
-        if self.hosts.iter().any(|host| !host.disk.store.surprises().is_empty()) {
+        if self.hosts.iter().any(|host| !host.disk.store.unexpected_errors().is_empty()) {
             // The engine error is reported. A node that cannot start would fail every read.
             return moment(self.env.now);
         }
@@ -56,29 +56,29 @@ impl World {
         if self.config.has_mistakes() {
             self.correct_settings();
         }
-        let ready = self.run_until(READY_WITHIN, |world| world.all_ready());
+        let ready = self.run_until(READY_TIMEOUT, |world| world.all_ready());
         self.expect_ready(ready);
-        if !self.run_until(IDLE_WITHIN, |world| world.clients.are_idle()) {
+        if !self.run_until(IDLE_TIMEOUT, |world| world.clients.are_idle()) {
             self.violations.push(Violation::Restless);
         }
-        self.end_doubts();
+        self.await_recovery();
         if self.config.grows() {
-            self.end_moves();
-            self.judge_steps();
+            self.await_rebalancing();
+            self.check_rebalancing_steps();
         }
         if self.config.has_mistakes() {
-            self.judge_mistakes();
+            self.check_mistakes();
             // The last reads and writes rely on the configured number of replicas.
             if self.violations.iter().any(|it| matches!(it, Violation::Thinned { .. })) {
                 return moment(self.env.now);
             }
         }
-        if rests_on_hints {
+        if relies_on_hints {
             self.deliver_hints();
-            self.expect_handed_over();
+            self.expect_handed_off();
         } else if self.config.scenario == Some(Scenario::Repair) {
             self.repair();
-            self.expect_handed_over();
+            self.expect_handed_off();
         } else if self.config.consistency == Consistency::Sloppy {
             // With sloppy quorums, a hint may be the only copy of a write.
             self.deliver_hints();
@@ -178,7 +178,7 @@ impl World {
             Outcome::Pending => None,
             outcome => Some(matches!(outcome, Outcome::Written { .. })),
         };
-        let until = self.env.now + DONE_WITHIN;
+        let until = self.env.now + RETRY_TIMEOUT;
         let mut missing = writes;
         while !missing.is_empty() && self.env.now < until {
             missing = self.pass(missing, &write, &is_written);
@@ -201,7 +201,7 @@ impl World {
         ask: impl Fn(&mut Self, T) -> A,
         is_done: impl Fn(&Self, A) -> Option<bool>,
     ) -> Vec<T> {
-        let until = self.env.now + DONE_WITHIN;
+        let until = self.env.now + RETRY_TIMEOUT;
         while !missing.is_empty() && self.env.now < until {
             missing = self.pass(missing, &ask, &is_done);
         }
@@ -218,7 +218,7 @@ impl World {
         // Stay within the tightest limits. Retrying all requests at once would overload the nodes
         // every time.
         let Limits { operations, undurable_bytes, .. } = self.config.limits;
-        let at_once = (operations / 2).min(undurable_bytes / self.config.most_pair_bytes()).max(1);
+        let at_once = (operations / 2).min(undurable_bytes / self.config.max_entry_bytes()).max(1);
         let mut missing = Vec::new();
         for now in wanted.chunks(at_once) {
             let asked: Vec<(T, A)> = now.iter().map(|what| (*what, ask(self, *what))).collect();

@@ -10,11 +10,11 @@ use kvorum_node::{Layout, NodeId};
 use kvorum_ring::Replication;
 
 use super::World;
-use crate::disk::store::Death;
+use crate::disk::store::CrashKind;
 use crate::environment::event::Event;
 use crate::environment::network::HostSet;
 use crate::faults::{Fault, Trouble};
-use crate::process::Slip;
+use crate::process::Misconfiguration;
 use crate::verdict::Violation;
 
 /// Long enough for a restarted node to catch up and to join.
@@ -30,13 +30,18 @@ impl World {
 
     /// Restarts one of the non-permanent nodes, usually with a wrong setting. It may have been
     /// removed or decommissioned by now.
-    pub(super) fn restart_carelessly(&mut self) {
-        let permanent = usize::from(self.config.most_replicas());
+    pub(super) fn restart_misconfigured(&mut self) {
+        let permanent = usize::from(self.config.max_replicas());
         let random = &mut self.env.disk_random;
         let host = permanent + random.index(self.hosts.len() - permanent);
-        let slips =
-            [Slip::None, Slip::DataCentre, Slip::Rack, Slip::NameOf(random.index(permanent))];
-        self.hosts[host].settings.slip = slips[random.index(slips.len())];
+        let misconfigurations = [
+            Misconfiguration::None,
+            Misconfiguration::DataCentre,
+            Misconfiguration::Rack,
+            Misconfiguration::NameOf(random.index(permanent)),
+        ];
+        self.hosts[host].settings.misconfiguration =
+            misconfigurations[random.index(misconfigurations.len())];
         let lasts = random.millis(1, 4000);
         // Avoid the IDs of scheduled faults, which start at 0.
         let id = self.env.identities.next() as u32 | 1 << 31;
@@ -67,9 +72,9 @@ impl World {
     pub(super) fn correct_settings(&mut self) {
         // A restored disk must be noticed before the nodes that remember it are restarted.
         self.run_to(self.env.now + SETTLE);
-        for host in usize::from(self.config.most_replicas())..self.hosts.len() {
-            self.hosts[host].settings.slip = Slip::None;
-            self.crash(host, Death::Killed);
+        for host in usize::from(self.config.max_replicas())..self.hosts.len() {
+            self.hosts[host].settings.misconfiguration = Misconfiguration::None;
+            self.crash(host, CrashKind::Killed);
             self.start_all();
         }
         self.run_to(self.env.now + SETTLE);
@@ -77,7 +82,7 @@ impl World {
 
     /// Every decided layout keeps the configured replicas, and only an operator's command brings
     /// back a node that was removed as lost.
-    pub(super) fn judge_mistakes(&mut self) {
+    pub(super) fn check_mistakes(&mut self) {
         let factors = self.config.replicas(self.config.replication);
         let mut removed: BTreeSet<NodeId> = BTreeSet::new();
         for (_, state) in self.env.agreement.steps() {

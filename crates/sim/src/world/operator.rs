@@ -15,24 +15,24 @@ use crate::faults::{Fault, Trouble};
 use crate::verdict::Violation;
 
 /// The timeout of an operator's command.
-const PATIENCE: Duration = Duration::from_secs(2);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time allowed for all nodes to learn the latest version.
-const AGREED_WITHIN: Duration = Duration::from_secs(30);
+const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl World {
     /// Submits one or two random keyspace changes, and schedules the next.
-    pub(super) fn operate(&mut self) {
+    pub(super) fn submit_keyspace_changes(&mut self) {
         let up: Vec<HostIndex> =
             (0..self.hosts.len()).filter(|host| self.env.is_up(*host)).collect();
         let asked = if self.env.disk_random.permille(500) { 2 } else { 1 };
         for _ in 0..asked.min(up.len()) {
             let host = up[self.env.disk_random.index(up.len())];
             let (ticket, change) = (self.env.identities.next(), self.change());
-            let input = ControlInput::ChangeCatalog { ticket, change, timeout: PATIENCE };
+            let input = ControlInput::ChangeCatalog { ticket, change, timeout: COMMAND_TIMEOUT };
             let (process, disk) = self.hosts[host].running();
             process.control_turn(input, disk, &mut self.env);
         }
-        if !self.env.is_calm {
+        if !self.env.faults_ended {
             let pause = self.env.disk_random.millis(1, 60);
             self.env.after(pause, Event::Operator);
         }
@@ -40,8 +40,8 @@ impl World {
 
     /// Sometimes crashes the first node to learn a decision, together with a possible voter for it,
     /// which may also lose its directory. The remaining nodes must not decide a different value.
-    pub(super) fn silence(&mut self, host: HostIndex) {
-        let is_quiet = self.env.is_calm || self.config.faults.crash == 0;
+    pub(super) fn crash_first_learner(&mut self, host: HostIndex) {
+        let is_quiet = self.env.faults_ended || self.config.faults.crash == 0;
         let is_spared = is_quiet || !self.env.disk_random.permille(400);
         if self.config.scenario != Some(Scenario::Agreement) || is_spared {
             return;
@@ -94,11 +94,11 @@ impl World {
 
     /// Checks that all nodes end with the same cluster state, and that no acknowledged change was
     /// lost.
-    pub(super) fn judge_agreement(&mut self) {
+    pub(super) fn check_agreement(&mut self) {
         // Rebalancing proposes changes of its own, and one may be in progress.
         let grows = self.config.grows();
-        let patience = if grows { AGREED_WITHIN } else { Duration::ZERO };
-        let know_the_same = self.run_until(patience, |world| world.versions().len() == 1);
+        let timeout = if grows { AGREEMENT_TIMEOUT } else { Duration::ZERO };
+        let know_the_same = self.run_until(timeout, |world| world.versions().len() == 1);
         let mut wrong = self.env.agreement.wrong();
         if !know_the_same {
             wrong.push(format!(

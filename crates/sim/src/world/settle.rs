@@ -10,10 +10,10 @@ use kvorum_history::{Operation, Outcome, Version, convergence};
 use kvorum_node::{Consistency, HINTS_KEYSPACE, MAX_DRIFT, Record, StoredKey};
 use kvorum_quorum::Level;
 
-use super::heal::DONE_WITHIN;
+use super::heal::RETRY_TIMEOUT;
 use super::{Host, World};
 use crate::client::knows;
-use crate::disk::store::Death;
+use crate::disk::store::CrashKind;
 use crate::environment::clock::exact_unix_ms;
 use crate::environment::event::HostIndex;
 use crate::process::Process;
@@ -21,36 +21,36 @@ use crate::verdict::Violation;
 
 /// The time allowed for recovery once all nodes are up. An unresponsive replica is retried after
 /// ten seconds, and data loss may be detected late.
-const SURE_WITHIN: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time allowed for hinted handoff. A repeatedly failing delivery backs off for up to 30
 /// seconds.
-const DELIVERED_WITHIN: Duration = Duration::from_secs(120);
+const HANDOFF_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time allowed for anti-entropy to converge.
-const REPAIRED_WITHIN: Duration = Duration::from_secs(60);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
 /// Longer than the interval at which nodes report their hint counts.
-const TOLD_AFTER: Duration = Duration::from_millis(250);
+const REPORT_DELAY: Duration = Duration::from_millis(250);
 /// The polling interval while waiting for a handoff to interrupt.
-const WATCHED_EVERY: Duration = Duration::from_millis(5);
+const HANDOFF_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 impl World {
     /// Waits for recovering nodes to finish their resync.
-    pub(super) fn end_doubts(&mut self) {
-        let is_in_doubt = |host: &Host| host.process.as_ref().is_some_and(Process::is_in_doubt);
-        if !self.run_until(SURE_WITHIN, |world| !world.hosts.iter().any(is_in_doubt)) {
-            let doubtful = self.hosts.iter().enumerate().filter(|(_, host)| is_in_doubt(host));
-            self.violations.extend(doubtful.map(|(node, _)| Violation::StillInDoubt { node }));
+    pub(super) fn await_recovery(&mut self) {
+        let is_recovering = |host: &Host| host.process.as_ref().is_some_and(Process::is_recovering);
+        if !self.run_until(RECOVERY_TIMEOUT, |world| !world.hosts.iter().any(is_recovering)) {
+            let recovering = self.hosts.iter().enumerate().filter(|(_, host)| is_recovering(host));
+            self.violations.extend(recovering.map(|(node, _)| Violation::StillInDoubt { node }));
         }
     }
 
     /// Waits until nodes report no hints and no hint entry is left on any disk.
     pub(super) fn deliver_hints(&mut self) {
-        let until = self.env.now + DELIVERED_WITHIN;
+        let until = self.env.now + HANDOFF_TIMEOUT;
         loop {
-            let tells = |host: &Host| host.process.as_ref().map_or(0, Process::hints);
+            let reported_hints = |host: &Host| host.process.as_ref().map_or(0, Process::hints);
             self.run_until(until.saturating_sub(self.env.now), |world| {
-                world.hosts.iter().all(|host| tells(host) == 0)
+                world.hosts.iter().all(|host| reported_hints(host) == 0)
             });
-            let told: Vec<u64> = self.hosts.iter().map(tells).collect();
+            let told: Vec<u64> = self.hosts.iter().map(reported_hints).collect();
             let rows: Vec<usize> = (0..self.hosts.len()).map(|host| self.hint_rows(host)).collect();
             let kept = told
                 .into_iter()
@@ -66,7 +66,7 @@ impl World {
             if self.env.now >= until {
                 return self.violations.extend(left);
             }
-            self.run_to(self.env.now + TOLD_AFTER);
+            self.run_to(self.env.now + REPORT_DELAY);
         }
     }
 
@@ -82,13 +82,13 @@ impl World {
     /// Crashes a node partway through delivering its hints, and restarts it shortly afterwards.
     pub(super) fn interrupt_a_handoff(&mut self) {
         let before: Vec<usize> = (0..self.hosts.len()).map(|host| self.hint_rows(host)).collect();
-        let until = self.env.now + DELIVERED_WITHIN;
+        let until = self.env.now + HANDOFF_TIMEOUT;
         while self.env.now < until {
-            self.run_to(self.env.now + WATCHED_EVERY);
+            self.run_to(self.env.now + HANDOFF_POLL_INTERVAL);
             let in_midst = |host: &HostIndex| (1..before[*host]).contains(&self.hint_rows(*host));
             let Some(holder) = (0..before.len()).find(in_midst) else { continue };
             let is_killed = self.env.disk_random.permille(500);
-            self.crash(holder, if is_killed { Death::Killed } else { Death::PowerLost });
+            self.crash(holder, if is_killed { CrashKind::Killed } else { CrashKind::PowerLost });
             let down_for = self.env.disk_random.millis(1, 1500);
             self.run_to(self.env.now + down_for);
             self.start_all();
@@ -98,15 +98,15 @@ impl World {
 
     /// Waits for the replicas to converge through anti-entropy.
     pub(super) fn repair(&mut self) {
-        let until = self.env.now + REPAIRED_WITHIN;
+        let until = self.env.now + REPAIR_TIMEOUT;
         while self.env.now < until && !self.divergences().is_empty() {
-            self.run_to(self.env.now + TOLD_AFTER);
+            self.run_to(self.env.now + REPORT_DELAY);
         }
     }
 
     /// Checks that every acknowledged write is on the disk of every replica, and that all replicas
     /// are equal. Unacknowledged writes leave hints too.
-    pub(super) fn expect_handed_over(&mut self) {
+    pub(super) fn expect_handed_off(&mut self) {
         if self.has_pruned() {
             return; // The final reads detect lost writes instead.
         }
@@ -152,7 +152,7 @@ impl World {
     /// Triggers read repair on divergent keys until the replicas are equal. Retries are needed
     /// because overload can drop a repair.
     pub(super) fn equalize(&mut self) {
-        let until = self.env.now + DONE_WITHIN;
+        let until = self.env.now + RETRY_TIMEOUT;
         loop {
             let divergences = self.divergences();
             if divergences.is_empty() {
@@ -166,7 +166,7 @@ impl World {
             let keys = self.clients.keys().iter().enumerate().filter(|(_, name)| differs(name));
             let reads = keys.map(|(key, _)| (key % self.hosts.len(), key, Level::All)).collect();
             self.read(reads, Consistency::Sloppy);
-            self.run_to(self.env.now + TOLD_AFTER);
+            self.run_to(self.env.now + REPORT_DELAY);
         }
     }
 
@@ -175,11 +175,11 @@ impl World {
         // Compare versions only: contexts depend on when each replica last pruned. Also ignore
         // long-expired values, which compaction removes at different times.
         let expired_by = exact_unix_ms(self.env.now) - MAX_DRIFT.as_millis() as u64;
-        let told = |record: Record| {
+        let versions = |record: Record| {
             record.without_expired(expired_by).unwrap_or(record).versions().collect::<Vec<_>>()
         };
         convergence::divergences(
-            self.copies().into_iter().map(|(key, host, held)| (key, host, held.map(told))),
+            self.copies().into_iter().map(|(key, host, held)| (key, host, held.map(versions))),
         )
     }
 

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use super::{Host, World};
 use crate::config::scenario::Scenario;
-use crate::disk::Lack;
-use crate::disk::store::Death;
+use crate::disk::DataLoss;
+use crate::disk::store::CrashKind;
 use crate::environment::event::{Event, HostIndex};
 use crate::environment::network::HostSet;
 use crate::faults::{Fault, Trouble};
@@ -23,15 +23,15 @@ impl World {
         };
         let stats = &mut self.env.stats;
         match fault {
-            Fault::Crash(_) | Fault::LostDisk(_) if would_forget => drop(self.spared.insert(id)),
+            Fault::Crash(_) | Fault::LostDisk(_) if would_forget => drop(self.skipped.insert(id)),
             Fault::Crash(hosts) => {
                 let is_killed = hosts.len() == 1 && self.env.disk_random.permille(500);
-                let death = if is_killed { Death::Killed } else { Death::PowerLost };
+                let death = if is_killed { CrashKind::Killed } else { CrashKind::PowerLost };
                 self.each_of(hosts, |world, host| {
-                    let is_spared = world.config.syncs_late
+                    let is_exempt = world.config.syncs_late
                         && world.config.scenario != Some(Scenario::Blackout)
-                        && !world.can_spare(host, Lack::Lost);
-                    world.take_down(host, if is_spared { Death::Killed } else { death });
+                        && !world.can_tolerate(host, DataLoss::Lost);
+                    world.take_down(host, if is_exempt { CrashKind::Killed } else { death });
                 });
             }
             Fault::Cut(cut) => {
@@ -53,30 +53,30 @@ impl World {
             Fault::FullDisk(host) => self.hosts[host].disk.set_full(true),
             Fault::FailedSync(host) => self.hosts[host].disk.store.fail_sync(),
             Fault::FailedWrite(host) => self.hosts[host].disk.store.fail_write(),
-            Fault::LostDisk(host) if self.can_spare(host, Lack::Lost) => {
-                self.take_down(host, Death::PowerLost);
+            Fault::LostDisk(host) if self.can_tolerate(host, DataLoss::Lost) => {
+                self.take_down(host, CrashKind::PowerLost);
                 self.env.stats.lost_disks += 1;
                 self.hosts[host].disk.lose();
             }
-            Fault::LostDisk(_) => drop(self.spared.insert(id)),
+            Fault::LostDisk(_) => drop(self.skipped.insert(id)),
             Fault::RestoredDisk(host) => self.hosts[host].disk.back_up(id),
-            Fault::StuckState(host) => self.hosts[host].disk.refuses_state = true,
+            Fault::StuckState(host) => self.hosts[host].disk.state_saves_fail = true,
         }
     }
 
     pub(super) fn end(&mut self, Trouble { id, fault, .. }: Trouble) {
         self.env.trace.record(self.env.now, format_args!("{fault:?} ends"));
         match fault {
-            Fault::Crash(_) if self.spared.remove(&id) => {}
+            Fault::Crash(_) if self.skipped.remove(&id) => {}
             Fault::Crash(hosts) => {
                 if self.config.scenario == Some(Scenario::Blackout) {
                     self.env.watch.may_be_lost_before = moment(self.env.now);
                 }
-                self.each_of(hosts, Self::let_up);
+                self.each_of(hosts, Self::release);
             }
             Fault::Cut(_) => {
-                self.env.network.mend(id);
-                self.clients.ask_at_once(&mut self.env);
+                self.env.network.heal(id);
+                self.clients.start_retry_storm(&mut self.env);
             }
             Fault::Storm(_) => self.env.network.end_storm(id),
             Fault::Pause(hosts) => self.each_of(hosts, |world, host| world.env.resume(host)),
@@ -87,50 +87,55 @@ impl World {
                 self.restart_if_failed(host);
             }
             Fault::FailedSync(host) | Fault::FailedWrite(host) => {
-                self.hosts[host].disk.store.withdraw();
+                self.hosts[host].disk.store.cancel_failures();
                 self.restart_if_failed(host);
             }
-            Fault::LostDisk(_) if self.spared.remove(&id) => {}
-            Fault::LostDisk(host) => self.let_up(host),
+            Fault::LostDisk(_) if self.skipped.remove(&id) => {}
+            Fault::LostDisk(host) => self.release(host),
             Fault::RestoredDisk(host)
-                if self.can_spare(host, Lack::SetBack)
+                if self.can_tolerate(host, DataLoss::Restored)
                     && self.is_remembered(host)
                     && !self.would_forget(HostSet::single(host)) =>
             {
-                self.take_down(host, Death::PowerLost);
+                self.take_down(host, CrashKind::PowerLost);
                 self.env.stats.restored_disks += 1;
                 self.hosts[host].disk.restore(id);
-                self.let_up(host);
+                self.release(host);
             }
             Fault::RestoredDisk(_) => {}
-            Fault::StuckState(host) => self.hosts[host].disk.refuses_state = false,
+            Fault::StuckState(host) => self.hosts[host].disk.state_saves_fail = false,
         }
     }
 
     /// Whether the cluster tolerates this data loss in addition to the current ones. A removed node
     /// counts as a lost disk until its replicas are rebuilt elsewhere.
-    pub(super) fn can_spare(&mut self, host: HostIndex, lack: Lack) -> bool {
+    pub(super) fn can_tolerate(&mut self, host: HostIndex, data_loss: DataLoss) -> bool {
         let mut removed = self.removed();
-        if !self.is_tolerable(host, lack, &removed) {
+        if !self.is_tolerable(host, data_loss, &removed) {
             return false;
         }
         removed.extend(self.maybe_removed());
-        let is_tolerable = self.is_tolerable(host, lack, &removed);
+        let is_tolerable = self.is_tolerable(host, data_loss, &removed);
         self.env.coverage.losses_skipped_for_pending_removal += u64::from(!is_tolerable);
         is_tolerable
     }
 
-    fn is_tolerable(&self, host: HostIndex, lack: Lack, removed: &BTreeSet<HostIndex>) -> bool {
-        let lacks = |other: HostIndex| match self.hosts[other].disk.lack() {
-            _ if other == host => Some(lack),
-            None if removed.contains(&other) => Some(Lack::Lost),
-            lack => lack,
+    fn is_tolerable(
+        &self,
+        host: HostIndex,
+        data_loss: DataLoss,
+        removed: &BTreeSet<HostIndex>,
+    ) -> bool {
+        let loss_of = |other: HostIndex| match self.hosts[other].disk.data_loss() {
+            _ if other == host => Some(data_loss),
+            None if removed.contains(&other) => Some(DataLoss::Lost),
+            data_loss => data_loss,
         };
-        let lacking = (0..self.hosts.len()).filter_map(lacks);
+        let losses = (0..self.hosts.len()).filter_map(loss_of);
         let (mut known, mut unknown) = (0, 0);
-        for lack in lacking {
+        for data_loss in losses {
             known += 1;
-            unknown += u32::from(lack == Lack::SetBack);
+            unknown += u32::from(data_loss == DataLoss::Restored);
         }
         let most = self.config.faults.losable_disks;
         known <= most.known && unknown <= most.unknown
@@ -153,20 +158,21 @@ impl World {
     fn would_forget(&self, dying: HostSet) -> bool {
         let hosts = || 0..self.hosts.len();
         let remembers = |other: HostIndex| !dying.contains(other) && self.env.is_up(other);
-        let is_set_back = |host: &HostIndex| self.hosts[*host].disk.lack() == Some(Lack::SetBack);
+        let is_restored =
+            |host: &HostIndex| self.hosts[*host].disk.data_loss() == Some(DataLoss::Restored);
         hosts()
-            .filter(is_set_back)
+            .filter(is_restored)
             .any(|host| !hosts().any(|other| other != host && remembers(other)))
     }
 
     /// Kills a process and keeps it down until the fault ends.
-    fn take_down(&mut self, host: HostIndex, death: Death) {
+    fn take_down(&mut self, host: HostIndex, death: CrashKind) {
         self.env.hold_down(host, true);
         self.crash(host, death);
     }
 
     /// Releases one hold on a host, and starts it if that was the last.
-    fn let_up(&mut self, host: HostIndex) {
+    fn release(&mut self, host: HostIndex) {
         if !self.env.hold_down(host, false) {
             self.start(host);
         }
@@ -192,7 +198,7 @@ impl World {
             self.env.trace.record(self.env.now, format_args!("n{host} cannot start: {error}"));
             return;
         }
-        self.env.next_life(host);
+        self.env.next_generation(host);
         self.env.trace.record(self.env.now, format_args!("n{host} starts"));
         let down: HostSet = self.env.down();
         self.env.network.started(host, down);
@@ -201,7 +207,7 @@ impl World {
     }
 
     /// Crashes a host's process. If none is running, only a power loss has an effect.
-    pub(super) fn crash(&mut self, host: HostIndex, death: Death) {
+    pub(super) fn crash(&mut self, host: HostIndex, death: CrashKind) {
         let Host { disk, process, .. } = &mut self.hosts[host];
         let (calls, bytes) = disk.store.calls();
         let undurable = disk.crash(death, &mut self.env.disk_random);
@@ -209,9 +215,9 @@ impl World {
             return;
         }
         *process = None;
-        self.env.next_life(host);
+        self.env.next_generation(host);
         self.env.stats.crashes += 1;
-        self.env.stats.power_losses += u64::from(death == Death::PowerLost);
+        self.env.stats.power_losses += u64::from(death == CrashKind::PowerLost);
         self.env.stats.undurable_appends += undurable;
         let line = format_args!(
             "n{host} dies: {death:?}, after {calls} calls to its disk and {bytes} bytes written"
@@ -226,8 +232,11 @@ impl World {
     /// Restarts a process whose WAL failed or that could not start, as a supervisor would.
     pub(super) fn restart_if_failed(&mut self, host: HostIndex) {
         if self.hosts[host].process.as_ref().is_some_and(Process::has_failed) {
-            let death =
-                if self.env.disk_random.permille(500) { Death::Killed } else { Death::PowerLost };
+            let death = if self.env.disk_random.permille(500) {
+                CrashKind::Killed
+            } else {
+                CrashKind::PowerLost
+            };
             self.crash(host, death);
         }
         if !self.env.is_held_down(host) {
@@ -238,9 +247,9 @@ impl World {
     /// Schedules `at` to notice that its connection to `of` is broken.
     fn break_connection(&mut self, at: HostIndex, of: HostIndex) {
         if at != of && self.env.is_up(at) {
-            let life = self.env.life(at);
+            let generation = self.env.generation(at);
             let delay = self.env.network.until_noticed();
-            self.env.after(delay, Event::Broken { at, life, of });
+            self.env.after(delay, Event::Broken { at, generation, of });
         }
     }
 }

@@ -3,14 +3,14 @@
 
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_clean, is_found_out, lie};
+use crate::common::{assert_clean, assert_detected, inject};
 
 fn agreement(config: SimConfig) -> SimConfig {
     config.with_scenario(Scenario::Agreement)
 }
 
 #[test]
-fn nodes_agree_whatever_happens_to_proposers_and_voters() {
+fn consensus_survives_proposer_and_voter_faults() {
     let mut total = Stats::default();
     for seed in 0..60 {
         let report = run(agreement(SimConfig::from_seed(seed)));
@@ -26,9 +26,9 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn votes_that_are_forgotten_are_found_out() {
+    fn votes_that_are_forgotten_are_detected() {
         for sabotage in [Sabotage::VotesForgotten, Sabotage::VotesUnsaved] {
-            is_found_out(400, &["agreement"], |config| lie(sabotage)(agreement(config)));
+            assert_detected(400, &["agreement"], |config| inject(sabotage)(agreement(config)));
         }
     }
 }

@@ -7,35 +7,35 @@ use kvorum_node::{CONTEXT_ENTRIES, Consistency, Mode};
 use kvorum_quorum::Level;
 use kvorum_sim::{Clocks, FaultRates, Levels, Mix, Report, Sabotage, SimConfig, run};
 
-use crate::common::{assert_clean, is_found_out, lie};
+use crate::common::{assert_clean, assert_detected, inject};
 
 /// Asserts that the causality checker detects an injected bug within `seeds` seeds.
 fn breaks_causality(seeds: u64, change: impl Fn(SimConfig) -> SimConfig) -> Report {
-    is_found_out(seeds, &["causality"], |config| change(config).with_mode(Mode::Causal))
+    assert_detected(seeds, &["causality"], |config| change(config).with_mode(Mode::Causal))
 }
 
 #[test]
-fn replicas_that_overwrite_siblings_are_found_out() {
-    breaks_causality(200, lie(Sabotage::Overwrite));
+fn replicas_that_overwrite_siblings_are_detected() {
+    breaks_causality(200, inject(Sabotage::Overwrite));
 }
 
 #[test]
-fn writes_that_do_not_wait_for_w_replicas_are_found_out() {
-    breaks_causality(200, lie(Sabotage::AckAfterOne));
+fn writes_that_do_not_wait_for_w_replicas_are_detected() {
+    breaks_causality(200, inject(Sabotage::AckAfterOne));
 }
 
 #[test]
 fn an_acknowledgement_before_the_log_is_durable_breaks_causality() {
-    breaks_causality(200, lie(Sabotage::DurableTooEarly));
+    breaks_causality(200, inject(Sabotage::DurableTooEarly));
 }
 
 #[test]
 fn a_store_that_forgets_breaks_causality() {
-    breaks_causality(200, lie(Sabotage::ForgottenRecords));
+    breaks_causality(200, inject(Sabotage::ForgottenRecords));
 }
 
 #[test]
-fn levels_that_do_not_overlap_are_found_out() {
+fn levels_that_do_not_overlap_are_detected() {
     // All reads are checked, not only the final ones.
     let report = breaks_causality(200, |config| {
         SimConfig { mix: Mix::ORDINARY, sabotage: Some(Sabotage::AckAfterOne), ..config }
@@ -45,7 +45,7 @@ fn levels_that_do_not_overlap_are_found_out() {
 }
 
 /// Three nodes that crash and restart continuously, losing unsynced data.
-fn restless(seed: u64, seconds: u64) -> SimConfig {
+fn crash_loop(seed: u64, seconds: u64) -> SimConfig {
     let mean_gap = Duration::from_millis(600);
     SimConfig {
         clients: 3,
@@ -79,7 +79,7 @@ mod long {
         // the lost write first.
         let config = |seed| {
             let config =
-                restless(seed, 60).with_levels(levels).with_consistency(Consistency::Sloppy);
+                crash_loop(seed, 60).with_levels(levels).with_consistency(Consistency::Sloppy);
             let config = SimConfig { clients: 16, keys: 40, ..config };
             SimConfig { sabotage: Some(Sabotage::SameActor), ..config }
         };
@@ -97,7 +97,7 @@ mod long {
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn a_thousand_restarts_lose_nothing_and_contexts_stay_within_their_bound() {
-        let report = run(restless(1, 800));
+        let report = run(crash_loop(1, 800));
         assert_clean(&report);
         let stats = &report.stats;
         assert!(stats.crashes >= 1000 && stats.undurable_appends > 500, "{stats}");

@@ -30,7 +30,7 @@ pub(crate) fn clean_runs(seeds: Range<u64>, scenario: Scenario) -> Stats {
 
 /// Asserts that one of the checkers in `by` detects an injected bug within `seeds` seeds, and
 /// returns the failing report.
-pub(crate) fn is_found_out(
+pub(crate) fn assert_detected(
     seeds: u64,
     by: &[&str],
     break_it: impl Fn(SimConfig) -> SimConfig,
@@ -41,6 +41,6 @@ pub(crate) fn is_found_out(
     found.unwrap_or_else(|| panic!("{seeds} seeds did not expose the injected bug"))
 }
 
-pub(crate) fn lie(sabotage: Sabotage) -> impl Fn(SimConfig) -> SimConfig {
+pub(crate) fn inject(sabotage: Sabotage) -> impl Fn(SimConfig) -> SimConfig {
     move |config| SimConfig { sabotage: Some(sabotage), ..config }
 }

@@ -11,7 +11,7 @@ use kvorum_node::{Consistency, Mode};
 use kvorum_quorum::Level;
 use kvorum_sim::{Fault, Levels, Report, Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_clean, is_found_out, lie};
+use crate::common::{assert_clean, assert_detected, inject};
 
 /// Every consistency level for three replicas.
 const THREE: [Level; 3] = [Level::One, Level::Two, Level::All];
@@ -26,8 +26,8 @@ fn stale_reads_with(read: Level, write: Level, seeds: Range<u64>) -> usize {
 }
 
 #[test]
-fn clients_that_do_not_get_the_replicas_they_insist_on_are_found_out() {
-    is_found_out(200, &["quorum", "durability", "causality"], lie(Sabotage::StrictIgnored));
+fn ignoring_strict_quorums_is_detected() {
+    assert_detected(200, &["quorum", "durability", "causality"], inject(Sabotage::StrictIgnored));
 }
 
 /// Operations that succeeded through the minority side (nodes 3 and 4) during the network
@@ -88,7 +88,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn reads_are_stale_exactly_where_levels_leave_room_for_it() {
+    fn reads_are_stale_exactly_when_quorums_need_not_intersect() {
         for (r, read) in (1..).zip(THREE) {
             for (w, write) in (1..).zip(THREE) {
                 let found = stale_reads_with(read, write, 0..12);
@@ -108,13 +108,13 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn replicas_that_stay_behind_are_found_out() {
-        is_found_out(300, &["convergence"], lie(Sabotage::RepairSkipped));
+    fn skipped_read_repair_is_detected() {
+        assert_detected(300, &["convergence"], inject(Sabotage::RepairSkipped));
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn who_insists_on_replicas_is_served_where_they_are() {
+    fn strict_quorums_are_available_only_with_a_majority_of_replicas() {
         let (minority, total) = bank(Consistency::Strict);
         assert_eq!((minority.one, minority.none), (0, 0), "{minority:?}");
         assert!(minority.majority > 300 && total.rejected > 300, "{minority:?} {total}");
@@ -122,7 +122,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn who_does_not_insist_on_replicas_is_served_on_either_side_and_loses_nothing() {
+    fn sloppy_quorums_are_available_on_both_sides_and_lose_no_write() {
         let (minority, total) = bank(Consistency::Sloppy);
         assert!(
             minority.majority > 300 && minority.one > 300 && minority.none > 300,

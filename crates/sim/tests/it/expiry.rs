@@ -1,4 +1,4 @@
-//! The compaction filter removes expired values in a simulation, and clients cannot tell.
+//! The compaction filter removes expired values in a simulation, invisibly to clients.
 
 use kvorum_sim::{Mix, SimConfig};
 

@@ -5,7 +5,7 @@ use kvorum_node::Consistency;
 use kvorum_quorum::Level;
 use kvorum_sim::{FaultRates, Levels, Mix, Sabotage, Scenario, SimConfig, run};
 
-use crate::common::{assert_clean, assert_reaches, clean_runs, is_found_out, lie};
+use crate::common::{assert_clean, assert_detected, assert_reaches, clean_runs, inject};
 
 fn config(seed: u64) -> SimConfig {
     SimConfig::from_seed(seed).with_scenario(Scenario::Growth)
@@ -26,21 +26,21 @@ fn hints_of_processes_that_end_early_are_delivered() {
 
 /// In this run, a node reads a key locally whose write its failed WAL never stored.
 #[test]
-fn a_node_whose_log_has_failed_refuses_itself_what_is_not_durable() {
+fn a_node_with_a_failed_log_does_not_read_undurable_writes() {
     assert_reaches(config(60_000_387), |it| it.reads_of_failed_writes);
 }
 
 /// In this run, a node stops replicating partitions while its anti-entropy requests for them are
 /// pending.
 #[test]
-fn a_node_fetches_nothing_of_a_partition_that_it_has_handed_on() {
+fn a_node_does_not_repair_a_partition_that_it_handed_off() {
     assert_reaches(config(98_000_384), |it| it.partitions_lost_during_repair);
 }
 
 /// In this run, a node's removal is decided long after it was proposed. Meanwhile the other replica
 /// must keep its disk.
 #[test]
-fn a_node_that_may_have_been_given_up_counts_as_a_lost_disk() {
+fn a_pending_removal_counts_as_a_lost_disk() {
     assert_reaches(config(110_400_084), |it| it.losses_skipped_for_pending_removal);
 }
 
@@ -55,7 +55,7 @@ fn a_write_to_each_data_centre_leaves_none_out_while_partitions_move() {
 /// In this run, a data centre's only replica is removed as lost while it is running behind a
 /// network partition.
 #[test]
-fn a_node_that_is_given_up_alive_answers_reads_of_one_replica_with_old_values() {
+fn a_removed_running_node_serves_stale_single_replica_reads() {
     let report = run(SimConfig { keys: 12, clients: 9, ..config(97_000_336) });
     assert_clean(&report);
     let stale = kvorum_history::causality::anomalies(&report.history, |_| true, 0);
@@ -64,33 +64,33 @@ fn a_node_that_is_given_up_alive_answers_reads_of_one_replica_with_old_values() 
 }
 
 #[test]
-fn a_newcomer_that_has_not_fetched_everything_is_found_out() {
+fn an_incomplete_pending_replica_is_detected() {
     // About one seed in 20 exposes it.
-    is_found_out(200, &["durability", "quorum", "causality", "convergence"], |config| {
-        lie(Sabotage::PullSkipped)(config.with_scenario(Scenario::Growth))
+    assert_detected(200, &["durability", "quorum", "causality", "convergence"], |config| {
+        inject(Sabotage::PullSkipped)(config.with_scenario(Scenario::Growth))
     });
 }
 
 #[test]
-fn who_does_not_know_of_newcomers_is_found_out() {
-    is_found_out(20, &["durability", "quorum", "causality"], |config| {
-        lie(Sabotage::NewcomersHidden)(config.with_scenario(Scenario::Growth))
+fn hidden_pending_replicas_are_detected() {
+    assert_detected(20, &["durability", "quorum", "causality"], |config| {
+        inject(Sabotage::NewcomersHidden)(config.with_scenario(Scenario::Growth))
     });
 }
 
 /// The runs are long enough for partitions to move away, be cleaned up, and move back.
 #[test]
-fn a_removal_that_comes_behind_the_return_of_its_partition_is_found_out() {
-    let found = is_found_out(200, &["durability", "quorum", "causality"], |config| {
+fn cleanup_after_a_partition_moves_back_is_detected() {
+    let found = assert_detected(200, &["durability", "quorum", "causality"], |config| {
         let config = config.with_replication(1, 7).with_scenario(Scenario::Growth);
         let only_faults = Some(Vec::new());
-        lie(Sabotage::RemovalLate)(SimConfig { ticks: 40_000, only_faults, ..config })
+        inject(Sabotage::RemovalLate)(SimConfig { ticks: 40_000, only_faults, ..config })
     });
     assert_clean(&run(SimConfig { sabotage: None, ..found.config }));
 }
 
 #[test]
-fn a_node_that_goes_by_old_rows_costs_no_write() {
+fn stale_replica_sets_lose_no_write() {
     let total = clean_runs(0..8, Scenario::StaleRows);
     assert!(total.layouts > 20 && total.sent_again > 0, "{total}");
 }
@@ -104,10 +104,10 @@ fn stale_reads_of_one(config: SimConfig) -> SimConfig {
 }
 
 #[test]
-fn replicas_that_answer_under_any_row_are_found_out() {
+fn ignoring_replica_set_versions_is_detected() {
     // About one seed in 30 exposes it.
-    let found = is_found_out(200, &["durability", "quorum", "causality"], |config| {
-        lie(Sabotage::RowsIgnored)(stale_reads_of_one(config))
+    let found = assert_detected(200, &["durability", "quorum", "causality"], |config| {
+        inject(Sabotage::RowsIgnored)(stale_reads_of_one(config))
     });
     assert_clean(&run(SimConfig { sabotage: None, ..found.config }));
 }

@@ -3,7 +3,7 @@
 
 use kvorum_sim::{Report, Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_clean, is_found_out, lie};
+use crate::common::{assert_clean, assert_detected, inject};
 
 fn scenario(scenario: Scenario) -> impl Iterator<Item = Report> {
     (0..100).map(move |seed| {
@@ -12,14 +12,14 @@ fn scenario(scenario: Scenario) -> impl Iterator<Item = Report> {
 }
 
 #[test]
-fn a_store_that_forgets_hints_is_found_out() {
-    let found = is_found_out(10, &["handoff"], |config| {
-        lie(Sabotage::HintsForgotten)(config.with_scenario(Scenario::HintedHandoff))
+fn a_store_that_forgets_hints_is_detected() {
+    let found = assert_detected(10, &["handoff"], |config| {
+        inject(Sabotage::HintsForgotten)(config.with_scenario(Scenario::HintedHandoff))
     });
     // With sloppy quorums, dropping hints loses acknowledged writes.
     assert!(found.complaint().contains("--scenario hinted-handoff"), "{}", found.complaint());
-    is_found_out(300, &["durability", "causality"], |config| {
-        lie(Sabotage::HintsForgotten)(config.with_consistency(kvorum_node::Consistency::Sloppy))
+    assert_detected(300, &["durability", "causality"], |config| {
+        inject(Sabotage::HintsForgotten)(config.with_consistency(kvorum_node::Consistency::Sloppy))
     });
 }
 
@@ -29,7 +29,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn hints_alone_bring_a_node_what_it_missed() {
+    fn hints_alone_deliver_missed_writes() {
         let (mut total, mut five) = (Stats::default(), 0);
         for report in scenario(Scenario::HintedHandoff) {
             // The disks are compared before any read.
@@ -51,7 +51,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn hints_are_delivered_although_who_keeps_them_dies_meanwhile() {
+    fn hints_survive_a_crash_during_handoff() {
         let mut interrupted = 0;
         for report in scenario(Scenario::InterruptedHandoff) {
             assert_clean(&report);

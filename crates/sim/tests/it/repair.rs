@@ -2,14 +2,14 @@
 
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_clean, is_found_out, lie};
+use crate::common::{assert_clean, assert_detected, inject};
 
 fn config(seed: u64) -> SimConfig {
     SimConfig { ticks: 5000, ..SimConfig::from_seed(seed).with_scenario(Scenario::Repair) }
 }
 
 #[test]
-fn comparing_alone_makes_replicas_agree_again() {
+fn anti_entropy_alone_makes_replicas_converge() {
     let mut total = Stats::default();
     for seed in 0..20 {
         let report = run(config(seed));
@@ -20,9 +20,9 @@ fn comparing_alone_makes_replicas_agree_again() {
 }
 
 #[test]
-fn a_comparison_that_is_faked_is_found_out() {
-    is_found_out(20, &["handoff", "convergence"], |config| {
-        lie(Sabotage::ComparisonFaked)(config.with_scenario(Scenario::Repair))
+fn a_comparison_that_is_faked_is_detected() {
+    assert_detected(20, &["handoff", "convergence"], |config| {
+        inject(Sabotage::ComparisonFaked)(config.with_scenario(Scenario::Repair))
     });
 }
 
@@ -32,7 +32,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn the_same_seeds_fail_where_replicas_are_not_compared() {
+    fn the_same_seeds_fail_without_anti_entropy() {
         let (mut missing, seeds) = (0, 40);
         for seed in 0..seeds {
             assert_clean(&run(config(seed)));

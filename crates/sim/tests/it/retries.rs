@@ -4,7 +4,7 @@
 use kvorum_node::Mode;
 use kvorum_sim::{Sabotage, Scenario, SimConfig, Stats, run};
 
-use crate::common::{assert_clean, assert_reaches, is_found_out, lie};
+use crate::common::{assert_clean, assert_detected, assert_reaches, inject};
 
 fn retried(mode: Mode) -> impl Fn(SimConfig) -> SimConfig {
     move |config| SimConfig {
@@ -14,19 +14,19 @@ fn retried(mode: Mode) -> impl Fn(SimConfig) -> SimConfig {
 }
 
 #[test]
-fn retries_that_begin_where_nothing_is_found_are_found_out() {
+fn retries_that_restart_the_write_are_detected() {
     for mode in [Mode::Lww, Mode::Causal] {
-        let begins = |config| lie(Sabotage::RetriesBegun)(retried(mode)(config));
-        is_found_out(100, &["repetition"], begins);
+        let begins = |config| inject(Sabotage::RetriesBegun)(retried(mode)(config));
+        assert_detected(100, &["repetition"], begins);
     }
 }
 
 #[test]
-fn names_that_are_forgotten_are_found_out() {
-    let forgets = |mode| move |config| lie(Sabotage::AttemptsForgotten)(retried(mode)(config));
-    is_found_out(100, &["repetition"], forgets(Mode::Lww));
+fn stripped_write_ids_are_detected() {
+    let forgets = |mode| move |config| inject(Sabotage::AttemptsForgotten)(retried(mode)(config));
+    assert_detected(100, &["repetition"], forgets(Mode::Lww));
     // The write becomes its own sibling, or a superseded value reappears.
-    is_found_out(100, &["causality", "repetition"], forgets(Mode::Causal));
+    assert_detected(100, &["causality", "repetition"], forgets(Mode::Causal));
 }
 
 fn copied(config: SimConfig) -> SimConfig {
@@ -34,7 +34,7 @@ fn copied(config: SimConfig) -> SimConfig {
 }
 
 #[test]
-fn writers_behind_a_read_that_ends_a_check_wait_for_the_next() {
+fn queued_writers_wait_for_a_chained_load() {
     // Regression: a writer proceeded during another load of the stored record, and the node
     // panicked.
     let config =
@@ -48,7 +48,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_write_that_is_asked_for_again_takes_effect_once() {
+    fn a_retried_write_takes_effect_once() {
         for mode in [Mode::Lww, Mode::Causal] {
             let mut total = Stats::default();
             for seed in 0..60 {
@@ -66,7 +66,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_copy_that_is_written_again_through_any_node_stands_there_once() {
+    fn a_copy_retried_through_any_node_is_stored_once() {
         let mut total = Stats::default();
         for seed in 0..60 {
             let report = run(copied(SimConfig::from_seed(seed)));
@@ -75,8 +75,8 @@ mod long {
         }
         assert!(total.asked_again > 500 && total.acknowledged > 5_000, "{total}");
         // If nodes ignore the copy marker, the attempts become siblings of each other.
-        is_found_out(100, &["repetition"], |config| {
-            lie(Sabotage::AttemptsForgotten)(copied(config))
+        assert_detected(100, &["repetition"], |config| {
+            inject(Sabotage::AttemptsForgotten)(copied(config))
         });
     }
 }

@@ -13,7 +13,7 @@ use kvorum_sim::{
     Violation, run, shrink,
 };
 
-use crate::common::{assert_clean, is_found_out, lie};
+use crate::common::{assert_clean, assert_detected, inject};
 
 fn all_are_clean(seeds: Range<u64>) {
     let mut total = Stats::default();
@@ -45,7 +45,7 @@ fn all_are_clean(seeds: Range<u64>) {
 }
 
 #[test]
-fn a_hundred_seeds_keep_every_promise() {
+fn a_hundred_seeds_have_no_violations() {
     all_are_clean(0..115);
 }
 
@@ -63,7 +63,7 @@ fn calm(config: SimConfig) -> SimConfig {
 }
 
 #[test]
-fn a_calm_cluster_acknowledges_almost_everything() {
+fn a_fault_free_cluster_acknowledges_almost_every_write() {
     for (seed, nodes) in [(1, 1), (2, 2), (3, 3), (4, 5)] {
         let replication = nodes.min(3) as u8;
         let drawn = SimConfig::from_seed(seed)
@@ -79,36 +79,36 @@ fn a_calm_cluster_acknowledges_almost_everything() {
 }
 
 #[test]
-fn a_hundred_nodes_found_a_cluster_and_serve() {
+fn a_hundred_nodes_bootstrap_and_serve() {
     let report = run(calm(SimConfig { ticks: 1000, ..SimConfig::from_seed(3).with_nodes(100) }));
     assert_clean(&report);
     assert!(report.stats.acknowledged > 50, "{}", report.stats);
 }
 
 #[test]
-fn an_acknowledgement_before_the_log_is_durable_is_found_out() {
-    is_found_out(500, &["durability"], lie(Sabotage::DurableTooEarly));
+fn an_acknowledgement_before_the_log_is_durable_is_detected() {
+    assert_detected(500, &["durability"], inject(Sabotage::DurableTooEarly));
 }
 
 #[test]
-fn an_actor_that_outlives_its_process_is_found_out() {
-    is_found_out(500, &["tenure"], lie(Sabotage::SameActor));
+fn an_actor_that_outlives_its_process_is_detected() {
+    assert_detected(500, &["tenure"], inject(Sabotage::SameActor));
 }
 
 #[test]
-fn a_write_that_is_begun_when_its_client_has_given_up_is_found_out() {
-    is_found_out(500, &["deadline"], lie(Sabotage::DeadlinesStretched));
+fn a_write_started_after_its_deadline_is_detected() {
+    assert_detected(500, &["deadline"], inject(Sabotage::DeadlinesStretched));
 }
 
 #[test]
-fn replicas_that_overwrite_instead_of_merging_are_found_out() {
-    is_found_out(500, &["durability"], lie(Sabotage::Overwrite));
+fn replicas_that_overwrite_instead_of_merging_are_detected() {
+    assert_detected(500, &["durability"], inject(Sabotage::Overwrite));
 }
 
 #[test]
-fn writes_that_do_not_wait_for_w_replicas_are_found_out() {
-    is_found_out(500, &["durability"], lie(Sabotage::AckAfterOne));
-    is_found_out(500, &["quorum"], lie(Sabotage::AckAfterOne));
+fn writes_that_do_not_wait_for_w_replicas_are_detected() {
+    assert_detected(500, &["durability"], inject(Sabotage::AckAfterOne));
+    assert_detected(500, &["quorum"], inject(Sabotage::AckAfterOne));
 }
 
 /// 200 seeds of a scenario.
@@ -119,40 +119,40 @@ fn scenario(scenario: Scenario) -> impl Iterator<Item = Report> {
 }
 
 #[test]
-fn a_wrong_clock_that_nobody_checks_is_found_out() {
-    is_found_out(20, &["durability"], |config| {
-        lie(Sabotage::ClockUnchecked)(config.with_scenario(Scenario::ClockBeyondTheBound))
+fn an_unchecked_wrong_clock_is_detected() {
+    assert_detected(20, &["durability"], |config| {
+        inject(Sabotage::ClockUnchecked)(config.with_scenario(Scenario::ClockBeyondTheBound))
     });
 }
 
 #[test]
-fn a_network_that_repeats_forwarded_requests_is_found_out() {
+fn a_network_that_repeats_forwarded_requests_is_detected() {
     // With many nodes, most requests have to be forwarded.
-    let broken = lie(Sabotage::RepeatForwards);
-    is_found_out(200, &["durability", "quorum", "causality"], |config| {
+    let broken = inject(Sabotage::RepeatForwards);
+    assert_detected(200, &["durability", "quorum", "causality"], |config| {
         broken(config.with_nodes(8))
     });
 }
 
 #[test]
-fn a_disk_that_is_wiped_at_every_restart_is_found_out() {
-    is_found_out(500, &["durability"], lie(Sabotage::WipedAtRestart));
+fn a_disk_that_is_wiped_at_every_restart_is_detected() {
+    assert_detected(500, &["durability"], inject(Sabotage::WipedAtRestart));
 }
 
 #[test]
-fn a_log_whose_failure_is_hidden_is_found_out() {
-    is_found_out(500, &["durability"], lie(Sabotage::FailureHidden));
+fn a_log_whose_failure_is_hidden_is_detected() {
+    assert_detected(500, &["durability"], inject(Sabotage::FailureHidden));
 }
 
 #[test]
-fn a_disk_that_syncs_no_log_is_found_out() {
-    is_found_out(500, &["durability", "quorum"], lie(Sabotage::UnsyncedLog));
+fn a_disk_that_syncs_no_log_is_detected() {
+    assert_detected(500, &["durability", "quorum"], inject(Sabotage::UnsyncedLog));
     // The engine itself detects a gap in the middle of a WAL.
-    is_found_out(500, &["engine"], lie(Sabotage::UnsyncedLog));
+    assert_detected(500, &["engine"], inject(Sabotage::UnsyncedLog));
 }
 
 #[test]
-fn twenty_seeds_repeat_themselves_and_no_other() {
+fn seeds_are_deterministic_and_distinct() {
     let traced = |seed| run(SimConfig { ticks: 3000, traced: true, ..SimConfig::from_seed(seed) });
     let mut digests = Vec::new();
     for seed in 0..20 {
@@ -190,9 +190,10 @@ fn showing_the_trace_or_keeping_its_digest_changes_nothing() {
 #[test]
 fn a_bad_run_shrinks_to_a_short_one_with_few_faults() {
     // Skip the first seeds, whose violations occur too late to reproduce in half the time.
-    let lies = lie(Sabotage::WipedAtRestart);
-    let found =
-        is_found_out(500, &["durability"], |config| lies(SimConfig::from_seed(config.seed + 6)));
+    let inject_wipes = inject(Sabotage::WipedAtRestart);
+    let found = assert_detected(500, &["durability"], |config| {
+        inject_wipes(SimConfig::from_seed(config.seed + 6))
+    });
     let (before, faults, kind) =
         (found.config.ticks, found.schedule.len(), found.violations[0].kind());
     let least = shrink(found, 100);
@@ -207,7 +208,7 @@ fn a_bad_run_shrinks_to_a_short_one_with_few_faults() {
 }
 
 #[test]
-fn a_complaint_tells_how_to_see_it_again_and_what_went_wrong() {
+fn a_complaint_has_the_replay_command_and_the_faults() {
     let config = SimConfig { ticks: 77, ..SimConfig::from_seed(3) };
     assert_eq!(config.replay(), "cargo run -p kvorum-sim -- --seed 3 --ticks 77 --trace");
     assert_eq!(SimConfig::from_seed(3).replay(), "cargo run -p kvorum-sim -- --seed 3 --trace");
@@ -228,7 +229,7 @@ fn a_complaint_tells_how_to_see_it_again_and_what_went_wrong() {
 }
 
 #[test]
-fn what_stands_still_goes_on_in_the_order_it_was_told() {
+fn paused_processes_handle_events_in_order() {
     // Pauses overlap here, and some last until the healing phase. A shard that received an old view
     // after a new one would never serve again.
     let faults = FaultRates {
@@ -267,11 +268,11 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn bounds_that_a_node_does_not_know_of_are_found_out_to_be_broken() {
+    fn ignored_limits_are_detected() {
         let mut outgrown = BTreeSet::new();
         for seed in 0..300 {
             let report =
-                run(lie(Sabotage::Unlimited)(SimConfig::from_seed(seed).with_mode(Mode::Lww)));
+                run(inject(Sabotage::Unlimited)(SimConfig::from_seed(seed).with_mode(Mode::Lww)));
             outgrown.extend(report.violations.into_iter().filter_map(
                 |violation| match violation {
                     Violation::Unbounded(exceeded) => Some(exceeded.what),
@@ -287,19 +288,19 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn seeds_100_to_250_keep_every_promise() {
+    fn seeds_100_to_250_have_no_violations() {
         all_are_clean(100..250);
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn seeds_250_to_400_keep_every_promise() {
+    fn seeds_250_to_400_have_no_violations() {
         all_are_clean(250..400);
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn clocks_off_by_as_much_as_they_may_be_break_no_promise() {
+    fn clocks_at_the_skew_bound_cause_no_violations() {
         let mut total = Stats::default();
         for report in scenario(Scenario::ClocksAtTheBound) {
             assert_clean(&report);
@@ -310,7 +311,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_clock_far_beyond_the_bound_coordinates_nothing_and_harms_nobody() {
+    fn a_node_beyond_the_skew_bound_stops_coordinating_writes() {
         let (mut refused, mut acknowledged) = (0, 0);
         for report in scenario(Scenario::ClockBeyondTheBound) {
             // This includes that the node coordinates again once its clock is corrected: the final
@@ -350,23 +351,23 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn an_answer_that_counts_twice_is_found_out() {
+    fn a_double_counted_acknowledgement_is_detected() {
         // A short run leaves less time for repair to restore the lost copy.
-        is_found_out(500, &["durability"], |config| {
-            lie(Sabotage::CountTwice)(SimConfig { ticks: 1500, ..config })
+        assert_detected(500, &["durability"], |config| {
+            inject(Sabotage::CountTwice)(SimConfig { ticks: 1500, ..config })
         });
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_store_that_forgets_what_it_said_to_be_durable_is_found_out() {
-        is_found_out(500, &["durability"], lie(Sabotage::ForgottenRecords));
-        is_found_out(500, &["convergence"], lie(Sabotage::ForgottenRecords));
+    fn a_store_that_drops_durable_records_is_detected() {
+        assert_detected(500, &["durability"], inject(Sabotage::ForgottenRecords));
+        assert_detected(500, &["convergence"], inject(Sabotage::ForgottenRecords));
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn a_register_that_forgets_is_not_linearizable() {
-        is_found_out(500, &["linearizability"], lie(Sabotage::DurableTooEarly));
+        assert_detected(500, &["linearizability"], inject(Sabotage::DurableTooEarly));
     }
 }

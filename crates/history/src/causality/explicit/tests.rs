@@ -4,7 +4,7 @@ use crate::contradiction::script::Random;
 type Register = ExplicitRegister<u32>;
 
 #[test]
-fn a_write_replaces_what_its_context_contains_and_nothing_else() {
+fn a_write_supersedes_exactly_its_context() {
     let mut register = Register::default();
     register.write(1, &CausalHistory::default());
     let (_, context) = register.read();
@@ -16,7 +16,7 @@ fn a_write_replaces_what_its_context_contains_and_nothing_else() {
 }
 
 #[test]
-fn a_replaced_version_that_arrives_late_stays_away_even_if_it_was_never_here() {
+fn a_late_superseded_version_is_ignored() {
     let (mut here, mut there) = (Register::default(), Register::default());
     let first = there.write(1, &CausalHistory::default());
     let second = there.write(2, &there.read().1);
@@ -29,7 +29,7 @@ fn a_replaced_version_that_arrives_late_stays_away_even_if_it_was_never_here() {
 }
 
 #[test]
-fn a_context_stands_for_replaced_versions_too() {
+fn a_context_covers_superseded_versions() {
     let mut register = Register::default();
     register.write(1, &CausalHistory::default());
     let (_, early) = register.read();
@@ -41,7 +41,7 @@ fn a_context_stands_for_replaced_versions_too() {
 
 #[test]
 #[should_panic(expected = "write IDs must be unique")]
-fn a_number_is_not_used_twice() {
+fn a_reused_write_id_panics() {
     let mut register = Register::default();
     register.write(1, &CausalHistory::default());
     register.write(2, &register.read().1);
@@ -73,7 +73,7 @@ fn draw(random: &mut Random) -> Vec<(Register, Vec<ExplicitVersion<u32>>)> {
 }
 
 #[test]
-fn a_register_holds_the_maximal_ones_of_all_versions_that_reached_it() {
+fn a_register_holds_the_maximal_versions() {
     let mut random = Random(3);
     for _ in 0..2000 {
         for (register, seen) in draw(&mut random) {

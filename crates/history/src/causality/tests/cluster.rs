@@ -68,7 +68,7 @@ struct Cluster {
     history: History<u8>,
     replicas: Vec<BTreeMap<u8, Register>>,
     /// In-flight messages to replicas. They may be delayed or lost.
-    under_way: Vec<(usize, u8, ExplicitVersion<OpId>)>,
+    in_flight: Vec<(usize, u8, ExplicitVersion<OpId>)>,
     /// The true expiry time of each put with a TTL.
     expires: BTreeMap<OpId, u64>,
 }
@@ -81,7 +81,7 @@ pub(super) fn run(seed: u64, fault: Fault) -> History<u8> {
         now: 0,
         history: History::default(),
         replicas: vec![BTreeMap::new(); N],
-        under_way: Vec::new(),
+        in_flight: Vec::new(),
         expires: BTreeMap::new(),
     };
     let client = |process| Client { process, key: 0, state: State::Idle, context: BTreeMap::new() };
@@ -97,7 +97,7 @@ pub(super) fn run(seed: u64, fault: Fault) -> History<u8> {
             }
         }
     }
-    while !cluster.under_way.is_empty() {
+    while !cluster.in_flight.is_empty() {
         cluster.arrive(0);
     }
     for (from, to) in [(0, 1), (1, 2), (2, 1), (1, 0)] {
@@ -141,9 +141,9 @@ impl Cluster {
 
     /// Delivers or drops a random in-flight message.
     fn arrive(&mut self, lost_percent: u64) {
-        if !self.under_way.is_empty() {
-            let message = self.random.index(self.under_way.len());
-            let (replica, key, version) = self.under_way.swap_remove(message);
+        if !self.in_flight.is_empty() {
+            let message = self.random.index(self.in_flight.len());
+            let (replica, key, version) = self.in_flight.swap_remove(message);
             if !self.random.chance(lost_percent) {
                 self.take(replica, key, version);
             }
@@ -179,7 +179,7 @@ impl Cluster {
             }
             // The client gives up. Its messages may still be delivered.
             State::Writing { id, version, left, .. } if self.random.chance(8) => {
-                self.under_way
+                self.in_flight
                     .extend(left.into_iter().map(|replica| (replica, key, version.clone())));
                 if self.random.chance(50) {
                     self.history.end(id, Outcome::Indeterminate, Moment(self.now));
@@ -194,7 +194,7 @@ impl Cluster {
                 if taken + 1 < 2 {
                     State::Writing { id, version, left, taken: taken + 1 }
                 } else {
-                    self.under_way
+                    self.in_flight
                         .extend(left.into_iter().map(|replica| (replica, key, version.clone())));
                     self.history.end(id, WRITTEN, Moment(self.now));
                     State::Idle

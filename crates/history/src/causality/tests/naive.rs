@@ -10,14 +10,14 @@ use crate::{Action, History, Moment, OpId, Operation, Outcome};
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Finding {
     read: OpId,
-    pub(super) word: &'static str,
+    pub(super) name: &'static str,
     value: Option<OpId>,
 }
 
 impl Finding {
     pub(super) fn of(anomaly: &Anomaly<u8>) -> Self {
-        let (word, value) = match &anomaly.kind {
-            Kind::Impossible { value, why } => (word(*why), value.as_ref()),
+        let (name, value) = match &anomaly.kind {
+            Kind::Impossible { value, why } => (name(*why), value.as_ref()),
             Kind::Duplicate(value) => ("duplicate", Some(value)),
             Kind::Overwritten { value, .. } => ("overwritten", Some(value)),
             Kind::Resurrected { value, .. } => ("resurrected", Some(value)),
@@ -25,11 +25,11 @@ impl Finding {
             Kind::ReadYourWrites(write) => ("read your writes", Some(write)),
             Kind::MonotonicReads { write, .. } => ("monotonic reads", Some(write)),
         };
-        Self { read: anomaly.read.id, word, value: value.map(|value| value.id) }
+        Self { read: anomaly.read.id, name, value: value.map(|value| value.id) }
     }
 }
 
-fn word(why: Impossible) -> &'static str {
+fn name(why: Impossible) -> &'static str {
     match why {
         Impossible::Unknown => "unknown",
         Impossible::NotWrittenYet => "not written yet",
@@ -87,7 +87,7 @@ pub(super) fn examine(history: &History<u8>) -> BTreeSet<Finding> {
     let (mut found, mut missed, mut seen_again) =
         (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
     for read in reads {
-        let mut report = |word, value| found.insert(Finding { read: read.id, word, value });
+        let mut report = |name, value| found.insert(Finding { read: read.id, name, value });
         let seen = match &read.outcome {
             Outcome::Read(seen) => seen,
             Outcome::ReadUnknown => {
@@ -124,7 +124,7 @@ pub(super) fn examine(history: &History<u8>) -> BTreeSet<Finding> {
         };
         let replaced = |id: &OpId| of_key().any(|y| before(y) && pasts[&y.id].contains(id));
         for id in &values {
-            let word = if replaced(id) {
+            let name = if replaced(id) {
                 "resurrected"
             } else if values.iter().any(|other| pasts[other].contains(id)) {
                 "overwritten"
@@ -132,7 +132,7 @@ pub(super) fn examine(history: &History<u8>) -> BTreeSet<Finding> {
                 continue;
             };
             if seen_again.insert(*id) {
-                report(word, Some(*id));
+                report(name, Some(*id));
             }
         }
         let explains = |y: &Operation<u8>| {
@@ -158,13 +158,13 @@ pub(super) fn examine(history: &History<u8>) -> BTreeSet<Finding> {
                     && earlier.completed.is_some_and(|completed| completed <= read.invoked)
                     && matches!(&earlier.outcome, Outcome::Read(seen) if seen.contains(&x.id))
             };
-            let word = match x.process == read.process {
+            let name = match x.process == read.process {
                 true => "read your writes",
                 false if history.operations().iter().any(saw) => "monotonic reads",
                 false => "lost",
             };
             if missed.insert(x.id) {
-                report(word, Some(x.id));
+                report(name, Some(x.id));
             }
         }
     }

@@ -50,7 +50,7 @@ impl Load {
 }
 
 /// A model for which histories can be generated.
-pub(crate) trait Play:
+pub(crate) trait Generate:
     Model<Input: Clone + core::fmt::Debug, Output: Clone + core::fmt::Debug>
 {
     fn ask(
@@ -68,12 +68,12 @@ pub(crate) trait Play:
         all: &[Call<Self::Input, Self::Output>],
     );
     /// A result that no read can return.
-    fn absurd(&self) -> Self::Output;
+    fn impossible(&self) -> Self::Output;
 }
 
 pub(crate) type Calls<M> = Vec<Call<<M as Model>::Input, <M as Model>::Output>>;
 
-pub(crate) fn history<M: Play>(model: &M, load: &Load, random: &mut Random) -> Calls<M> {
+pub(crate) fn history<M: Generate>(model: &M, load: &Load, random: &mut Random) -> Calls<M> {
     // When each operation is invoked, takes effect, and returns.
     let mut times = Vec::new();
     let mut clock = vec![0; load.clients as usize];
@@ -115,7 +115,12 @@ pub(crate) fn history<M: Play>(model: &M, load: &Load, random: &mut Random) -> C
 }
 
 /// Mutates one result, of the call at position `from` in invocation order or a later one.
-pub(crate) fn falsify<M: Play>(model: &M, calls: &mut Calls<M>, from: usize, random: &mut Random) {
+pub(crate) fn falsify<M: Generate>(
+    model: &M,
+    calls: &mut Calls<M>,
+    from: usize,
+    random: &mut Random,
+) {
     let all = calls.clone();
     let mut order: Vec<_> = (0..calls.len()).collect();
     order.sort_by_key(|index| calls[*index].invoked);
@@ -131,21 +136,22 @@ pub(crate) fn falsify<M: Play>(model: &M, calls: &mut Calls<M>, from: usize, ran
 }
 
 /// Gives an impossible result to the first read at or after position `from` in invocation order.
-pub(crate) fn make_absurd<M: Play>(model: &M, calls: &mut Calls<M>, from: usize) {
-    let absurd = model.absurd();
-    let is_read =
-        |output: &M::Output| core::mem::discriminant(output) == core::mem::discriminant(&absurd);
+pub(crate) fn make_impossible<M: Generate>(model: &M, calls: &mut Calls<M>, from: usize) {
+    let impossible = model.impossible();
+    let is_read = |output: &M::Output| {
+        core::mem::discriminant(output) == core::mem::discriminant(&impossible)
+    };
     let mut order: Vec<_> = (0..calls.len()).collect();
     order.sort_by_key(|index| calls[*index].invoked);
     let read = order
         .into_iter()
         .skip(from)
         .find(|index| calls[*index].returned.as_ref().is_some_and(|(_, output)| is_read(output)));
-    calls[read.unwrap()].returned.as_mut().unwrap().1 = absurd.clone();
+    calls[read.unwrap()].returned.as_mut().unwrap().1 = impossible.clone();
 }
 
-impl Play for Register<u64> {
-    fn absurd(&self) -> register::Output<u64> {
+impl Generate for Register<u64> {
+    fn impossible(&self) -> register::Output<u64> {
         register::Output::Value(u64::MAX)
     }
 
@@ -195,8 +201,8 @@ impl Play for Register<u64> {
     }
 }
 
-impl Play for Set<u64> {
-    fn absurd(&self) -> set::Output<u64> {
+impl Generate for Set<u64> {
+    fn impossible(&self) -> set::Output<u64> {
         set::Output::Elements(vec![u64::MAX])
     }
 
@@ -240,8 +246,8 @@ impl Play for Set<u64> {
     }
 }
 
-impl Play for Text {
-    fn absurd(&self) -> text::Output {
+impl Generate for Text {
+    fn impossible(&self) -> text::Output {
         text::Output::Text("absurd".into())
     }
 

@@ -54,7 +54,7 @@ fn a_key_is_absent_until_it_is_put_and_after_it_is_deleted() {
 }
 
 #[test]
-fn each_key_is_judged_alone_and_the_first_that_is_stuck_is_named() {
+fn keys_are_checked_independently_and_the_first_violation_is_reported() {
     let operations = vec![
         ("b", PUT, WRITTEN),
         ("c", Action::Get, read(&[0])),
@@ -65,7 +65,7 @@ fn each_key_is_judged_alone_and_the_first_that_is_stuck_is_named() {
 }
 
 #[test]
-fn rejected_writes_never_took_place_and_open_ones_may_have() {
+fn rejected_writes_have_no_effect_and_indeterminate_ones_may() {
     for (outcome, fits) in
         [(Outcome::Rejected, false), (Outcome::Indeterminate, true), (Outcome::Pending, true)]
     {
@@ -80,7 +80,7 @@ fn rejected_writes_never_took_place_and_open_ones_may_have() {
 }
 
 #[test]
-fn siblings_and_unknown_values_never_fit() {
+fn siblings_and_unknown_values_are_not_linearizable() {
     let operations = vec![
         ("a", PUT, Outcome::Pending),
         ("a", PUT, Outcome::Pending),
@@ -92,7 +92,7 @@ fn siblings_and_unknown_values_never_fit() {
 
 #[test]
 #[should_panic(expected = "the register model does not support expiry")]
-fn a_put_that_expires_is_the_callers_mistake() {
+fn a_put_with_an_expiry_panics() {
     let expiry = Some(Expiry { earliest: Moment(1), latest: Moment(2) });
     let _ = stuck(vec![("a", Action::Put { expiry }, WRITTEN)]);
 }

@@ -1,8 +1,8 @@
 //! Scalability tests with large histories. The ignored tests are benchmarks; run them with `cargo
 //! test --release -p kvorum-history large -- --ignored --nocapture`.
 
-use super::generate::{Calls, Load, Play, Random, falsify, history, make_absurd};
-use crate::linearizability::search::{self, Reach, Verdict};
+use super::generate::{Calls, Generate, Load, Random, falsify, history, make_impossible};
+use crate::linearizability::search::{self, Limits, Verdict};
 use crate::linearizability::timeline::Timeline;
 use crate::linearizability::{Unexplained, check, solve};
 use crate::model::{Register, Set, Text};
@@ -21,49 +21,49 @@ const BUSY: Load = Load {
 
 /// The mutation applied to a history.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Wrong {
+enum Mutation {
     Nothing,
     /// A result 80% of the way through is changed. The history may still be linearizable.
     Changed,
     /// A result 80% of the way through is impossible.
-    Absurd,
+    Impossible,
 }
 
-fn build<M: Play>(model: &M, load: &Load, wrong: Wrong, seed: u64) -> Calls<M> {
+fn build<M: Generate>(model: &M, load: &Load, mutation: Mutation, seed: u64) -> Calls<M> {
     let random = &mut Random(seed);
     let mut calls = history(model, load, random);
-    match wrong {
-        Wrong::Nothing => {}
-        Wrong::Changed => falsify(model, &mut calls, 8 * load.operations / 10, random),
-        Wrong::Absurd => make_absurd(model, &mut calls, 8 * load.operations / 10),
+    match mutation {
+        Mutation::Nothing => {}
+        Mutation::Changed => falsify(model, &mut calls, 8 * load.operations / 10, random),
+        Mutation::Impossible => make_impossible(model, &mut calls, 8 * load.operations / 10),
     }
     calls
 }
 
 /// Checks generated histories. If `measures` is set, prints the time of the slowest check.
-fn bear<M: Play>(what: &str, model: &M, load: &Load, measures: bool) {
-    for wrong in [Wrong::Nothing, Wrong::Changed, Wrong::Absurd] {
+fn check_workload<M: Generate>(what: &str, model: &M, load: &Load, measures: bool) {
+    for mutation in [Mutation::Nothing, Mutation::Changed, Mutation::Impossible] {
         let (mut slowest, mut stuck) = (0.0_f64, 0);
         for seed in 0..if measures { 4 } else { 1 } {
-            let calls = build(model, load, wrong, seed);
+            let calls = build(model, load, mutation, seed);
             let start = now();
             let found = check(model, &calls);
             slowest = slowest.max(now() - start);
             match found {
-                Ok(_) => assert_ne!(wrong, Wrong::Absurd, "{what}, seed {seed}"),
+                Ok(_) => assert_ne!(mutation, Mutation::Impossible, "{what}, seed {seed}"),
                 Err(Unexplained::Stuck(_)) => {
-                    assert_ne!(wrong, Wrong::Nothing, "{what}, seed {seed}");
+                    assert_ne!(mutation, Mutation::Nothing, "{what}, seed {seed}");
                     stuck += 1;
                 }
                 Err(undecided) => {
-                    println!("{what}, {wrong:?}, seed {seed}: {undecided}");
+                    println!("{what}, {mutation:?}, seed {seed}: {undecided}");
                     assert!(measures, "{what}, seed {seed}");
                 }
             }
         }
         if measures {
             println!(
-                "{what}, {wrong:?}: {stuck} of 4 not linearizable, slowest {:.0} ms",
+                "{what}, {mutation:?}: {stuck} of 4 not linearizable, slowest {:.0} ms",
                 slowest * 1000.0
             );
         }
@@ -83,7 +83,13 @@ fn now() -> f64 {
 }
 
 /// Checks workloads that vary the parameters that make the search hard.
-fn bear_all<M: Play>(what: &str, model: &M, clients: u64, second_percent: u64, measures: bool) {
+fn check_workloads<M: Generate>(
+    what: &str,
+    model: &M,
+    clients: u64,
+    second_percent: u64,
+    measures: bool,
+) {
     for values in [None, Some(5)] {
         for read_percent in [10, 50] {
             for unknown_percent in [0, 10] {
@@ -92,7 +98,7 @@ fn bear_all<M: Play>(what: &str, model: &M, clients: u64, second_percent: u64, m
                     "{what}, {clients} clients, {values_text} values, {read_percent}% reads, \
                      {unknown_percent}% indeterminate"
                 );
-                bear(
+                check_workload(
                     &name,
                     model,
                     &Load {
@@ -111,30 +117,32 @@ fn bear_all<M: Play>(what: &str, model: &M, clients: u64, second_percent: u64, m
 }
 
 #[test]
-fn a_thousand_operations_of_ten_clients_are_judged_in_no_time() {
-    bear_all("register", &Register { initial: 0 }, 10, 0, false);
-    bear_all("set", &Set::default(), 10, 0, false);
-    bear_all("text of appends", &Text, 10, 100, false);
+fn a_thousand_operations_of_ten_clients_are_checked_quickly() {
+    check_workloads("register", &Register { initial: 0 }, 10, 0, false);
+    check_workloads("set", &Set::default(), 10, 0, false);
+    check_workloads("text of appends", &Text, 10, 100, false);
     for unknown_percent in [0, 10] {
         let load = Load { unknown_percent, second_percent: 80, ..BUSY };
-        bear("register with compare-and-set", &Register { initial: 0 }, &load, false);
-        bear("text", &Text, &Load { unknown_percent, second_percent: 50, ..BUSY }, false);
+        check_workload("register with compare-and-set", &Register { initial: 0 }, &load, false);
+        check_workload("text", &Text, &Load { unknown_percent, second_percent: 50, ..BUSY }, false);
     }
 }
 
 #[test]
-fn a_search_that_forgets_layers_comes_to_the_same_verdict() {
+fn evicting_layers_does_not_change_the_verdict() {
     let load =
         Load { operations: 200, values: Some(5), unknown_percent: 10, second_percent: 50, ..BUSY };
     for seed in 0..20 {
-        for (wrong, many) in [(Wrong::Nothing, 0), (Wrong::Nothing, 50), (Wrong::Absurd, 0)] {
-            let calls = build(&Register { initial: 0 }, &load, wrong, seed);
-            let reach = Reach { many, ..search::LONG };
-            let verdict = solve(&Register { initial: 0 }, &calls, &Timeline::new(&calls), reach);
+        for (mutation, eviction_threshold) in
+            [(Mutation::Nothing, 0), (Mutation::Nothing, 50), (Mutation::Impossible, 0)]
+        {
+            let calls = build(&Register { initial: 0 }, &load, mutation, seed);
+            let limits = Limits { eviction_threshold, ..search::LONG };
+            let verdict = solve(&Register { initial: 0 }, &calls, &Timeline::new(&calls), limits);
             assert_eq!(
                 matches!(verdict, Verdict::Linearized(_)),
-                wrong == Wrong::Nothing,
-                "seed {seed}, {reach:?}"
+                mutation == Mutation::Nothing,
+                "seed {seed}, {limits:?}"
             );
         }
     }
@@ -143,25 +151,30 @@ fn a_search_that_forgets_layers_comes_to_the_same_verdict() {
 #[test]
 #[ignore = "benchmark"]
 fn how_long_a_thousand_operations_take() {
-    bear_all("set", &Set::default(), 10, 0, true);
-    bear_all("text of appends", &Text, 10, 100, true);
-    bear_all("register", &Register { initial: 0 }, 10, 0, true);
-    bear_all("register with compare-and-set", &Register { initial: 0 }, 10, 80, true);
-    bear_all("text", &Text, 10, 50, true);
+    check_workloads("set", &Set::default(), 10, 0, true);
+    check_workloads("text of appends", &Text, 10, 100, true);
+    check_workloads("register", &Register { initial: 0 }, 10, 0, true);
+    check_workloads("register with compare-and-set", &Register { initial: 0 }, 10, 80, true);
+    check_workloads("text", &Text, 10, 50, true);
 }
 
 #[test]
 #[ignore = "benchmark"]
 fn how_long_many_clients_take() {
     for clients in [20, 30] {
-        bear_all("set", &Set::default(), clients, 0, true);
-        bear_all("text of appends", &Text, clients, 100, true);
+        check_workloads("set", &Set::default(), clients, 0, true);
+        check_workloads("text of appends", &Text, clients, 100, true);
     }
     for unknown_percent in [0, 10] {
         let name = format!(
             "register, 20 clients, unique values, 50% reads, {unknown_percent}% indeterminate"
         );
-        bear(&name, &Register { initial: 0 }, &Load { clients: 20, unknown_percent, ..BUSY }, true);
+        check_workload(
+            &name,
+            &Register { initial: 0 },
+            &Load { clients: 20, unknown_percent, ..BUSY },
+            true,
+        );
     }
 }
 
@@ -169,5 +182,5 @@ fn how_long_many_clients_take() {
 #[ignore = "benchmark"]
 fn how_long_a_hundred_thousand_operations_on_one_key_take() {
     let load = Load { operations: 100_000, ..BUSY };
-    bear("register, 100,000 operations", &Register { initial: 0 }, &load, true);
+    check_workload("register, 100,000 operations", &Register { initial: 0 }, &load, true);
 }

@@ -1,14 +1,14 @@
 //! Compares the checker with a brute-force oracle that tries every order of small random histories.
 
-use super::generate::{Calls, Load, Play, Random, falsify, history};
-use crate::linearizability::search::{self, Reach, Verdict};
+use super::generate::{Calls, Generate, Load, Random, falsify, history};
+use crate::linearizability::search::{self, Limits, Verdict};
 use crate::linearizability::timeline::Timeline;
 use crate::linearizability::{Stuck, Unexplained, check, linearize, solve};
 use crate::model::{Model, Register, Set, Text};
 use crate::operation::Moment;
 
 /// Whether the calls not in `done` can be linearized from `state`.
-fn has_order<M: Play>(
+fn has_order<M: Generate>(
     model: &M,
     calls: &Calls<M>,
     done: &mut Vec<usize>,
@@ -36,12 +36,12 @@ fn has_order<M: Play>(
     false
 }
 
-fn is_linearizable<M: Play>(model: &M, calls: &Calls<M>) -> bool {
+fn is_linearizable<M: Generate>(model: &M, calls: &Calls<M>) -> bool {
     has_order(model, calls, &mut Vec::new(), &model.initial())
 }
 
 /// The shortest non-linearizable prefix: the call whose return ends it, and all of its calls.
-fn shortest<M: Play>(model: &M, calls: &Calls<M>) -> Option<(usize, Vec<usize>)> {
+fn shortest<M: Generate>(model: &M, calls: &Calls<M>) -> Option<(usize, Vec<usize>)> {
     let mut returns: Vec<(Moment, usize)> = (0..calls.len())
         .filter_map(|index| Some((calls[index].returned.as_ref()?.0, index)))
         .collect();
@@ -49,18 +49,18 @@ fn shortest<M: Play>(model: &M, calls: &Calls<M>) -> Option<(usize, Vec<usize>)>
     returns.iter().find_map(|last| {
         let mut invoked: Vec<_> =
             (0..calls.len()).filter(|index| calls[*index].invoked <= last.0).collect();
-        let mut beginning: Calls<M> = invoked.iter().map(|index| calls[*index].clone()).collect();
-        for (index, call) in invoked.iter().zip(&mut beginning) {
+        let mut prefix: Calls<M> = invoked.iter().map(|index| calls[*index].clone()).collect();
+        for (index, call) in invoked.iter().zip(&mut prefix) {
             call.returned.take_if(|(completed, _)| (*completed, *index) > *last);
         }
         invoked.sort_by_key(|index| (calls[*index].invoked, *index));
-        (!is_linearizable(model, &beginning)).then_some((last.1, invoked))
+        (!is_linearizable(model, &prefix)).then_some((last.1, invoked))
     })
 }
 
 /// Asserts that `order` respects real time and the model, and contains every call that returned
 /// before `but`.
-pub(super) fn assert_explains<M: Play>(
+pub(super) fn assert_explains<M: Generate>(
     model: &M,
     calls: &Calls<M>,
     order: &[usize],
@@ -114,7 +114,7 @@ impl<M: Model> Model for Bare<M> {
     }
 }
 
-fn compare<M: Play>(model: M, rounds: u64, load: impl Fn(&mut Random) -> Load) {
+fn compare<M: Generate>(model: M, rounds: u64, load: impl Fn(&mut Random) -> Load) {
     let (mut verdicts, mut lenient) = ([0, 0], 0);
     let model = Bare(model);
     for seed in 0..rounds {
@@ -152,12 +152,12 @@ fn compare<M: Play>(model: M, rounds: u64, load: impl Fn(&mut Random) -> Load) {
         );
         // With a tiny memory budget, the search sometimes or always takes the nearest layer first.
         let timeline = Timeline::new(&calls);
-        let reach = Reach { many: random.below(3) as usize, ..search::LONG };
-        let verdict = solve(&model.0, &calls, &timeline, reach);
+        let limits = Limits { eviction_threshold: random.below(3) as usize, ..search::LONG };
+        let verdict = solve(&model.0, &calls, &timeline, limits);
         assert_eq!(
             matches!(verdict, Verdict::Linearized(_)),
             expected.is_none(),
-            "seed {seed}, {reach:?}"
+            "seed {seed}, {limits:?}"
         );
         // The lenient search may miss violations, but has no false positives.
         if let Verdict::Stuck { .. } = solve(&model.0, &calls, &timeline, search::LENIENT) {
@@ -186,22 +186,22 @@ fn load(random: &mut Random, second_percent: u64) -> Load {
 }
 
 #[test]
-fn registers_are_judged_as_the_definition_says() {
+fn registers_match_the_oracle() {
     compare(Register { initial: 0 }, 12_000, |random| load(random, 0));
 }
 
 #[test]
-fn registers_with_compare_and_set_are_judged_as_the_definition_says() {
+fn registers_with_compare_and_set_match_the_oracle() {
     compare(Register { initial: 0 }, 12_000, |random| load(random, 70));
 }
 
 #[test]
-fn sets_are_judged_as_the_definition_says() {
+fn sets_match_the_oracle() {
     compare(Set::default(), 12_000, |random| load(random, 0));
 }
 
 #[test]
-fn texts_are_judged_as_the_definition_says() {
+fn texts_match_the_oracle() {
     compare(Text, 12_000, |random| {
         let second_percent = [60, 100][random.below(2) as usize];
         load(random, second_percent)

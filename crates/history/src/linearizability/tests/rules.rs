@@ -45,7 +45,7 @@ fn stuck(calls: &[RegisterCall]) -> Stuck {
 }
 
 #[test]
-fn no_calls_are_linearizable() {
+fn an_empty_history_is_linearizable() {
     assert_eq!(check(&Register { initial: 0 }, &[]), Ok(vec![]));
 }
 
@@ -58,7 +58,7 @@ fn a_read_of_an_overwritten_value_is_found() {
 }
 
 #[test]
-fn what_touches_is_concurrent() {
+fn calls_that_share_an_endpoint_are_concurrent() {
     assert_eq!(judge(&[write(1, 0, 5), read(0, 5, 6)]), Some(vec![1, 0]));
     assert_eq!(judge(&[write(1, 0, 5), read(0, 6, 7)]), None);
     assert_eq!(
@@ -105,7 +105,7 @@ fn unknown_calls_may_build_on_each_other() {
 }
 
 #[test]
-fn the_shortest_beginning_does_not_know_the_answers_to_come() {
+fn the_shortest_prefix_ignores_future_results() {
     // The compare-and-set eventually reports a mismatch. When the first read returns, it could
     // still have swapped, so the violation is at its own return.
     let calls = [cas(0, 1, false, 0, 10), read(1, 1, 2), write(3, 3, 4)];
@@ -125,7 +125,7 @@ fn the_order_in_which_calls_are_listed_does_not_matter() {
 }
 
 #[test]
-fn an_answer_to_another_question_never_fits() {
+fn a_result_of_the_wrong_kind_is_illegal() {
     assert_eq!(judge(&[call(Input::Read, 0, Some((1, Output::Written)))]), None);
     assert_eq!(judge(&[call(Input::Write(1), 0, Some((1, Output::Value(1))))]), None);
     let set = call(set::Input::Add(1), 0, Some((1, set::Output::Elements(vec![1]))));
@@ -136,7 +136,7 @@ fn an_answer_to_another_question_never_fits() {
 
 #[test]
 #[should_panic(expected = "returned before it was invoked")]
-fn a_call_that_returns_before_it_is_invoked_is_the_callers_mistake() {
+fn a_return_before_its_invocation_panics() {
     let _ = judge(&[write(1, 5, 4)]);
 }
 
@@ -182,20 +182,20 @@ fn appends_keep_their_order_and_a_write_forgets_them() {
 }
 
 #[test]
-fn a_search_that_outgrows_its_memory_says_so() {
-    use crate::linearizability::search::{LONG, Reach, Verdict};
+fn exceeding_the_memory_limit_is_undecided() {
+    use crate::linearizability::search::{LONG, Limits, Verdict};
     use crate::linearizability::timeline::Timeline;
     let calls: Vec<_> = (0..12)
         .map(|value| write(value, 0, 10))
         .chain((0..12).map(|value| read(value, 20, 30)))
         .collect();
     let model = Register { initial: 0 };
-    let solve = |most| {
+    let solve = |max_stored| {
         crate::linearizability::solve(
             &model,
             &calls,
             &Timeline::new(&calls),
-            Reach { most, ..LONG },
+            Limits { max_stored, ..LONG },
         )
     };
     assert!(matches!(solve(1 << 20), Verdict::Stuck { .. }));
@@ -203,7 +203,7 @@ fn a_search_that_outgrows_its_memory_says_so() {
 }
 
 #[test]
-fn a_long_order_is_no_matter_for_the_stack() {
+fn a_long_linearization_does_not_overflow_the_stack() {
     let calls: Vec<_> = (0..300_000).map(|at| write(at % 3, 2 * at, 2 * at + 1)).collect();
     assert_eq!(judge(&calls).map(|order| order.len()), Some(calls.len()));
 }

@@ -43,7 +43,7 @@ fn holds(store: &mut Store, number: u64) -> bool {
 }
 
 #[test]
-fn what_was_written_goes_through_tables_and_outlives_every_death() {
+fn writes_survive_flushes_compactions_and_crashes() {
     for seed in 0..20 {
         let mut store = opened(&config(seed));
         for number in 1..=60 {
@@ -52,7 +52,10 @@ fn what_was_written_goes_through_tables_and_outlives_every_death() {
             // After a crash, the next process immediately flushes the recovered memtable to a
             // table.
             if number % 30 == 0 {
-                store.die(if seed % 2 == 0 { Death::Killed } else { Death::PowerLost }, Vec::new());
+                store.die(
+                    if seed % 2 == 0 { CrashKind::Killed } else { CrashKind::PowerLost },
+                    Vec::new(),
+                );
                 store.open().unwrap();
             }
         }
@@ -62,61 +65,65 @@ fn what_was_written_goes_through_tables_and_outlives_every_death() {
             flushes > 0 && compactions > 0,
             "seed {seed}: {flushes} flushes, {compactions} compactions"
         );
-        assert!(store.surprises().is_empty(), "seed {seed}: {:?}", store.surprises());
+        assert!(
+            store.unexpected_errors().is_empty(),
+            "seed {seed}: {:?}",
+            store.unexpected_errors()
+        );
     }
 }
 
 #[test]
-fn damage_is_a_surprise_and_a_planned_failure_is_none() {
+fn corruption_is_unexpected_and_an_injected_failure_is_not() {
     let mut store = opened(&config(1));
     store.fail(Operation::Sync);
     let failed = (1..=10).find_map(|number| put(&mut store, number).err());
     assert!(matches!(failed, Some(StoreError::Io(_))), "{failed:?}");
     assert!(matches!(put(&mut store, 11), Err(StoreError::Io(_))), "later writes must fail too");
-    assert!(store.surprises().is_empty());
-    store.die(Death::PowerLost, Vec::new());
+    assert!(store.unexpected_errors().is_empty());
+    store.die(CrashKind::PowerLost, Vec::new());
     store.open().unwrap();
     for number in 1..=20 {
         put(&mut store, number).unwrap();
     }
     store.db().flush().unwrap();
     // Restart, so that reads cannot be served from memory.
-    store.die(Death::Killed, Vec::new());
+    store.die(CrashKind::Killed, Vec::new());
     store.open().unwrap();
     let tables = store.medium.list(Path::new(DATABASE)).unwrap();
     let table = tables.iter().rfind(|name| name.ends_with(".table")).unwrap();
     store.medium.flip_bit(&Path::new(DATABASE).join(table), 100, 0).unwrap();
     let damaged = (1..=20).find_map(|number| store.load(&key(number)).err());
     assert!(matches!(damaged, Some(StoreError::Corruption(_))), "{damaged:?}");
-    assert_eq!(store.surprises().len(), 1);
+    assert_eq!(store.unexpected_errors().len(), 1);
 }
 
 #[test]
-fn a_failure_that_nobody_planned_is_a_surprise() {
+fn an_uninjected_failure_is_unexpected() {
     let mut store = opened(&config(1));
     store.medium.fail(Operation::Sync, 0, ErrorKind::Other);
     assert!(put(&mut store, 1).is_err());
-    assert_eq!(store.surprises().len(), 1);
+    assert_eq!(store.unexpected_errors().len(), 1);
     assert!(put(&mut store, 2).is_err());
-    assert_eq!(store.surprises().len(), 1, "follow-up errors are expected");
+    assert_eq!(store.unexpected_errors().len(), 1, "follow-up errors are expected");
 }
 
 #[test]
-fn failures_that_are_withdrawn_do_not_come() {
+fn cancelled_failures_do_not_fire() {
     for seed in 0..20 {
         let mut store = opened(&config(seed));
         store.fail_sync();
         store.fail_write();
-        store.withdraw();
+        store.cancel_failures();
         (1..=20).for_each(|number| put(&mut store, number).unwrap());
-        store.die(Death::Killed, Vec::new());
+        store.die(CrashKind::Killed, Vec::new());
         store.open().unwrap();
         (1..=20).for_each(|number| put(&mut store, number).unwrap());
     }
 }
 
 #[test]
-fn a_full_disk_fails_in_the_end_and_takes_writes_again_when_there_is_room() {
+fn a_full_disk_fails_writes_until_space_is_freed() {
     let mut store = opened(&config(3));
     store.set_full(true);
     let work =
@@ -124,20 +131,20 @@ fn a_full_disk_fails_in_the_end_and_takes_writes_again_when_there_is_room() {
     let failed = (1..=1000).find_map(|number| work(&mut store, number));
     assert!(matches!(failed, Some(StoreError::Io(_))), "{failed:?}");
     store.set_full(false);
-    store.die(Death::Killed, Vec::new());
+    store.die(CrashKind::Killed, Vec::new());
     store.open().unwrap();
     (1..=100).for_each(|number| assert_eq!(work(&mut store, number), None));
-    assert!(store.surprises().is_empty(), "{:?}", store.surprises());
+    assert!(store.unexpected_errors().is_empty(), "{:?}", store.unexpected_errors());
 }
 
 #[test]
-fn a_log_that_is_not_synced_loses_what_was_written_or_is_found_damaged() {
+fn an_unsynced_log_loses_writes_or_is_corrupt() {
     let lies = SimConfig { sabotage: Some(Sabotage::UnsyncedLog), ..config(0) };
     let is_bad = |seed| {
         let mut store = Store::new(&SimConfig { seed, ..lies.clone() }, 0);
         store.open().unwrap();
         (1..=5).for_each(|number| put(&mut store, number).unwrap());
-        store.die(Death::PowerLost, Vec::new());
+        store.die(CrashKind::PowerLost, Vec::new());
         store.open().is_err() || !(1..=5).all(|number| holds(&mut store, number))
     };
     assert!((0..20).any(is_bad));
@@ -151,7 +158,7 @@ fn the_same_seed_makes_the_same_calls() {
             put(&mut store, number).unwrap();
             store.work().unwrap();
         }
-        store.die(Death::PowerLost, (41..=50).map(batch).collect());
+        store.die(CrashKind::PowerLost, (41..=50).map(batch).collect());
         store.open().unwrap();
         let survivors = (41..=50).filter(|number| holds(&mut store, *number)).count();
         (survivors, store.calls())

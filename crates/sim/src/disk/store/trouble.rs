@@ -11,7 +11,7 @@ use kvorum_lsm::disk::sim::{Operation, SimDisk, SyncCall};
 use super::Store;
 use crate::config::sabotage::Sabotage;
 
-/// A scratch file next to the database; see [`Store::withdraw`].
+/// A scratch file next to the database; see [`Store::cancel_failures`].
 const SCRATCH: &str = "scratch";
 /// A scheduled failure hits one of this many next calls of its kind.
 const FAILS_WITHIN: u64 = 4;
@@ -104,7 +104,7 @@ impl Store {
 
     /// Cancels the scheduled failures that have not fired. The simulated disk cannot unschedule
     /// them, so this triggers them on the scratch file.
-    pub(crate) fn withdraw(&mut self) {
+    pub(crate) fn cancel_failures(&mut self) {
         let scratch =
             self.medium.open(Path::new(SCRATCH)).expect("faults are never injected into open");
         for _ in 0..FAILS_WITHIN {

@@ -6,13 +6,13 @@ use core::time::Duration;
 use kvorum_history::Outcome;
 use kvorum_node::{ActorId, Attempt, Operation};
 
-use super::{Clients, One, Question, Waiting};
+use super::{Clients, One, Query, Waiting};
 use crate::environment::Environment;
 use crate::environment::event::HostIndex;
 
 /// The retry state of a write.
 #[derive(Clone, Copy)]
-pub(super) struct Named {
+pub(super) struct RetryState {
     /// Time of the first attempt.
     since: Duration,
     /// Remaining retries.
@@ -20,14 +20,14 @@ pub(super) struct Named {
     /// The process that received the first attempt, and may have started it.
     first_asked: Option<ActorId>,
     /// Whether an earlier attempt may have taken effect, regardless of the last one's outcome.
-    in_doubt: bool,
+    indeterminate: bool,
 }
 
 impl Clients {
     /// Generates the write ID of a client's next write. One-shot clients use none.
     pub(super) fn attempt(&mut self, session: usize) -> Option<Attempt> {
-        let is_named = self.retries.is_some() && !self.copies && self.sessions[session].works;
-        is_named.then(|| Attempt {
+        let has_write_id = self.retries.is_some() && !self.copies && self.sessions[session].loops;
+        has_write_id.then(|| Attempt {
             id: self.names.next(),
             retried_after_ms: None,
             first_asked: None,
@@ -35,12 +35,12 @@ impl Clients {
     }
 
     /// Creates the retry state for an operation, if it can be retried.
-    pub(super) fn named(
+    pub(super) fn retry_state(
         &self,
         operation: &Operation,
         host: HostIndex,
         env: &Environment,
-    ) -> Option<Named> {
+    ) -> Option<RetryState> {
         let (Operation::Put { attempt: Some(_), .. }
         | Operation::Put { copy: Some(_), .. }
         | Operation::Delete { attempt: Some(_), .. }) = operation
@@ -48,40 +48,41 @@ impl Clients {
             return None;
         };
         let first_asked = env.process(host);
-        self.retries.map(|retries| Named {
+        self.retries.map(|retries| RetryState {
             since: env.now,
             left: retries.most,
             first_asked,
-            in_doubt: false,
+            indeterminate: false,
         })
     }
 
     /// Retries an indeterminate write through a random node. Returns `waiting` unchanged if the
     /// write cannot be retried or has no retries left.
-    pub(super) fn ask_again(
+    pub(super) fn retry_write(
         &mut self,
         session: usize,
         waiting: Waiting,
         env: &mut Environment,
     ) -> Option<Waiting> {
         let Waiting { request, host, timeout, asked } = waiting;
-        let Question::One(One {
+        let Query::One(One {
             id,
             operation,
             retries,
-            named: Some(named @ Named { since, left: 1.., .. }),
+            retry_state: Some(retry_state @ RetryState { since, left: 1.., .. }),
         }) = asked
         else {
             return Some(Waiting { request, host, timeout, asked });
         };
-        let operation = tried_before(operation, env.now - since, named.first_asked);
-        let named = Some(Named { left: named.left - 1, in_doubt: true, ..named });
+        let operation = mark_as_retry(operation, env.now - since, retry_state.first_asked);
+        let retry_state =
+            Some(RetryState { left: retry_state.left - 1, indeterminate: true, ..retry_state });
         let another = self.names.index(self.hosts);
         env.stats.asked_again += 1;
         self.send(
             session,
             another,
-            Question::One(One { id, operation: operation.clone(), retries, named }),
+            Query::One(One { id, operation: operation.clone(), retries, retry_state }),
             operation,
             timeout,
             env,
@@ -90,13 +91,13 @@ impl Clients {
     }
 
     /// Starts a retry storm: every client with a write in flight retries it immediately.
-    pub(crate) fn ask_at_once(&mut self, env: &mut Environment) {
+    pub(crate) fn start_retry_storm(&mut self, env: &mut Environment) {
         if !self.retries.is_some_and(|retries| retries.storms) {
             return;
         }
         for session in 0..self.sessions.len() {
             if let Some(waiting) = self.sessions[session].waiting.take() {
-                let left = self.ask_again(session, waiting, env);
+                let left = self.retry_write(session, waiting, env);
                 self.sessions[session].waiting = self.sessions[session].waiting.take().or(left);
             }
         }
@@ -107,27 +108,31 @@ impl One {
     /// The outcome across all attempts: a rejection of the last says nothing about earlier ones.
     pub(super) fn known(&self, outcome: Outcome) -> Outcome {
         match outcome {
-            Outcome::Rejected if self.is_in_doubt() => Outcome::Indeterminate,
+            Outcome::Rejected if self.is_indeterminate() => Outcome::Indeterminate,
             outcome => outcome,
         }
     }
 
     /// Redirects a rejected operation to another node.
-    pub(super) fn elsewhere(self, host: HostIndex, env: &Environment) -> Self {
+    pub(super) fn redirect(self, host: HostIndex, env: &Environment) -> Self {
         let first_asked = env.process(host);
-        let named = self
-            .named
-            .map(|named| if named.in_doubt { named } else { Named { first_asked, ..named } });
-        Self { retries: self.retries - 1, named, ..self }
+        let retry_state = self.retry_state.map(|retry_state| {
+            if retry_state.indeterminate {
+                retry_state
+            } else {
+                RetryState { first_asked, ..retry_state }
+            }
+        });
+        Self { retries: self.retries - 1, retry_state, ..self }
     }
 
-    pub(super) fn is_in_doubt(&self) -> bool {
-        self.named.is_some_and(|named| named.in_doubt)
+    pub(super) fn is_indeterminate(&self) -> bool {
+        self.retry_state.is_some_and(|retry_state| retry_state.indeterminate)
     }
 }
 
 /// Marks a request as a retry.
-fn tried_before(
+fn mark_as_retry(
     mut operation: Operation,
     since: Duration,
     first_asked: Option<ActorId>,

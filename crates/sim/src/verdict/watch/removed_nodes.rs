@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kvorum_history::{Moment, Operation};
 use kvorum_node::{ClientRef, NodeId, Request, View, partition_of_request};
 
-pub(crate) struct GivenUp {
+pub(crate) struct RemovedNodes {
     /// The minimum number of replicas that a read queries.
     read_replicas: usize,
     /// The last layout epoch that lists each node as removed.
@@ -17,7 +17,7 @@ pub(crate) struct GivenUp {
     asked: BTreeSet<(u64, Moment)>,
 }
 
-impl GivenUp {
+impl RemovedNodes {
     pub(super) fn new(read_replicas: usize) -> Self {
         Self { read_replicas, epochs: BTreeMap::new(), asked: BTreeSet::new() }
     }
@@ -49,7 +49,7 @@ impl GivenUp {
     }
 
     /// Whether removed nodes alone may have served this read.
-    pub(crate) fn may_have_answered<K>(&self, read: &Operation<K>) -> bool {
+    pub(crate) fn may_have_served<K>(&self, read: &Operation<K>) -> bool {
         let until = read.completed.unwrap_or(read.invoked);
         self.asked.range((read.process, read.invoked)..=(read.process, until)).next().is_some()
     }

@@ -9,7 +9,7 @@ use kvorum_sim::{
     FaultRates, Levels, LosableDisks, Mix, Sabotage, Scenario, SimConfig, Stats, run,
 };
 
-use crate::common::{assert_clean, clean_runs, is_found_out, lie};
+use crate::common::{assert_clean, assert_detected, clean_runs, inject};
 
 /// Three replicas, writes at `all` and reads at `one`. Two disks can be lost at a time, provided
 /// that their nodes serve no reads.
@@ -27,14 +27,14 @@ fn two_disks_of_three_are_lost(config: SimConfig) -> SimConfig {
 }
 
 #[test]
-fn a_node_in_doubt_that_answers_reads_is_found_out() {
-    is_found_out(100, &["durability", "quorum"], |config| {
-        lie(Sabotage::DoubtIgnored)(two_disks_of_three_are_lost(config))
+fn a_recovering_node_that_serves_reads_is_detected() {
+    assert_detected(100, &["durability", "quorum"], |config| {
+        inject(Sabotage::DoubtIgnored)(two_disks_of_three_are_lost(config))
     });
 }
 
 #[test]
-fn nodes_in_doubt_cost_no_acknowledged_write() {
+fn recovering_nodes_lose_no_acknowledged_write() {
     let mut total = Stats::default();
     for seed in 0..50 {
         let report = run(two_disks_of_three_are_lost(SimConfig::from_seed(seed)));
@@ -45,15 +45,15 @@ fn nodes_in_doubt_cost_no_acknowledged_write() {
 }
 
 #[test]
-fn nodes_that_all_lose_their_last_writes_at_once_go_on_by_themselves() {
+fn the_cluster_resumes_automatically_after_a_blackout() {
     let total = clean_runs(0..20, Scenario::Blackout);
     assert!(total.power_losses >= 40 && total.pulled > 20, "{total}");
 }
 
 #[test]
-fn what_is_written_after_all_went_down_counts_again() {
-    is_found_out(20, &["durability"], |config| {
-        lie(Sabotage::ForgottenRecords)(config.with_scenario(Scenario::Blackout))
+fn writes_after_a_blackout_are_checked() {
+    assert_detected(20, &["durability"], |config| {
+        inject(Sabotage::ForgottenRecords)(config.with_scenario(Scenario::Blackout))
     });
 }
 
@@ -69,23 +69,23 @@ fn one_disk_of_three_is_lost(config: SimConfig) -> SimConfig {
 }
 
 #[test]
-fn a_pull_that_fetches_nothing_is_found_out() {
-    is_found_out(20, &["quorum", "causality"], |config| {
-        lie(Sabotage::PullSkipped)(config.with_scenario(Scenario::LostDisk))
+fn a_skipped_resync_is_detected() {
+    assert_detected(20, &["quorum", "causality"], |config| {
+        inject(Sabotage::PullSkipped)(config.with_scenario(Scenario::LostDisk))
     });
 }
 
 /// The recovering node accepts writes but cannot report the newest version to their coordinators,
 /// so clocks decide the order.
 #[test]
-fn a_node_whose_doubt_the_others_do_not_know_of_is_found_out() {
-    is_found_out(60, &["quorum"], |config| {
-        lie(Sabotage::DoubtHidden)(config.with_scenario(Scenario::LostWitness))
+fn recovery_hidden_from_peers_is_detected() {
+    assert_detected(60, &["quorum"], |config| {
+        inject(Sabotage::DoubtHidden)(config.with_scenario(Scenario::LostWitness))
     });
 }
 
 #[test]
-fn a_write_is_sent_again_when_a_replica_that_had_answered_loses_its_disk() {
+fn a_write_is_resent_when_an_acknowledging_replica_loses_its_disk() {
     let total = clean_runs(0..10, Scenario::LostVote);
     assert!(total.lost_disks >= 10 && total.sent_again > 10, "{total}");
 }
@@ -98,16 +98,16 @@ fn with_two_disks_of_five_lost_reads_need_all_three_others() {
 }
 
 #[test]
-fn a_majority_of_the_survivors_is_found_out() {
-    is_found_out(10, &["quorum", "causality"], |config| {
-        lie(Sabotage::SurvivorsCounted)(config.with_scenario(Scenario::TwoLostDisks))
+fn a_majority_of_the_survivors_is_detected() {
+    assert_detected(10, &["quorum", "causality"], |config| {
+        inject(Sabotage::SurvivorsCounted)(config.with_scenario(Scenario::TwoLostDisks))
     });
 }
 
 #[test]
-fn who_fetches_from_only_some_of_the_others_is_found_out() {
-    is_found_out(10, &["durability", "quorum", "causality"], |config| {
-        lie(Sabotage::SourcesSkipped)(config.with_scenario(Scenario::TwoLostDisks))
+fn a_resync_from_too_few_sources_is_detected() {
+    assert_detected(10, &["durability", "quorum", "causality"], |config| {
+        inject(Sabotage::SourcesSkipped)(config.with_scenario(Scenario::TwoLostDisks))
     });
 }
 
@@ -117,13 +117,13 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_pull_that_fetches_nothing_is_found_out_among_all_other_faults_too() {
-        is_found_out(300, &["durability", "quorum", "causality"], lie(Sabotage::PullSkipped));
+    fn a_skipped_resync_is_detected_under_random_faults() {
+        assert_detected(300, &["durability", "quorum", "causality"], inject(Sabotage::PullSkipped));
     }
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn a_lost_disk_and_an_old_copy_at_a_time_cost_no_acknowledged_write_and_leave_doubt() {
+    fn a_lost_disk_and_a_restored_backup_recover_without_losing_writes() {
         let mut five = 0;
         for seed in 0..80 {
             let report = run(SimConfig::from_seed(seed).with_scenario(Scenario::LostDisk));
@@ -170,7 +170,7 @@ mod long {
 
     #[test]
     #[ignore = "cargo xtask ci runs it"]
-    fn blind_writes_follow_real_time_beside_a_node_in_doubt() {
+    fn blind_writes_follow_real_time_while_a_replica_recovers() {
         let mut total = Stats::default();
         for seed in 0..60 {
             let config = SimConfig::from_seed(seed);
