@@ -106,13 +106,13 @@ mod tests {
             retry_after: Duration::ZERO,
             page: 0,
         };
-        let least = Config {
+        let smallest = Config {
             in_flight: 1,
             bytes_per_second: 1,
             retry_after: Duration::from_millis(1),
             page: 1,
             ..zero
         };
-        assert_eq!(zero.clamped(), least);
+        assert_eq!(zero.clamped(), smallest);
     }
 }

@@ -148,12 +148,12 @@ impl<T: Clone> Comparison<T> {
     }
 
     /// Returns the next step, or `None` when the comparison is finished. `tree` looks up the local
-    /// trees, and `most` limits the queries per message. Use a new `salt` for each message (a
+    /// trees, and `max` limits the queries per message. Use a new `salt` for each message (a
     /// counter is sufficient), and send it to the peer. Queries without a response are repeated.
     pub fn next<'a>(
         &mut self,
         tree: impl Fn(&T) -> Option<&'a Tree>,
-        most: usize,
+        max: usize,
         salt: u64,
     ) -> Option<Step<T>> {
         if let Some(found) = self.found.pop_front() {
@@ -164,7 +164,7 @@ impl<T: Clone> Comparison<T> {
         }
         self.salt = salt;
         let mut questions = Vec::new();
-        while questions.len() < most.max(1)
+        while questions.len() < max.max(1)
             && let Some(open) = self.open.pop_front()
         {
             let Some(own) = tree(&open.tree) else {

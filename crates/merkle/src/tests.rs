@@ -29,19 +29,19 @@ fn tree(level: u8, set: &Set) -> Tree {
 fn compare(
     direction: Direction,
     (mine, theirs): (&Tree, &Tree),
-    most: usize,
+    max: usize,
     lossy: u64,
     salts: u64,
 ) -> (Vec<Step<()>>, bool) {
     let mut comparison = Comparison::new(direction, [((), Part::WHOLE)]);
     let (mut found, mut sent) = (Vec::new(), salts);
-    while let Some(step) = comparison.next(|()| Some(mine), most, sent) {
+    while let Some(step) = comparison.next(|()| Some(mine), max, sent) {
         match step {
             Step::Ask(questions) => {
                 let salt = sent;
                 sent += 1;
                 assert!(sent < salts + 100_000, "the comparison terminates");
-                assert!(questions.len() <= most.max(1));
+                assert!(questions.len() <= max.max(1));
                 if lossy == 0 || !sent.is_multiple_of(lossy) {
                     let answers = answer(&questions, salt, |()| Some(theirs));
                     comparison.answered(&answers, |()| Some(mine));
@@ -68,7 +68,7 @@ proptest! {
     #[test]
     fn a_comparison_finds_the_parts_that_differ_and_no_others(
         mine: Set, theirs: Set,
-        levels in (0..6u8, 0..6u8), most in 0..9usize,
+        levels in (0..6u8, 0..6u8), max in 0..9usize,
         lossy in prop::sample::select(&[0u64, 2, 3, 7][..]),
     ) {
         let level = levels.0.min(levels.1);
@@ -79,7 +79,7 @@ proptest! {
         // One in 65,536 differences is missed, but not the same one under another salt.
         let mut found = BTreeSet::new();
         for salts in [0, 1 << 20, 1 << 40] {
-            let (steps, is_same) = compare(Direction::Pull, (&a, &b), most, lossy, salts);
+            let (steps, is_same) = compare(Direction::Pull, (&a, &b), max, lossy, salts);
             prop_assert_eq!(is_same, mine == theirs);
             found.extend(pulled(&steps));
         }
@@ -129,7 +129,7 @@ proptest! {
     /// and only valid ranges are reported.
     #[test]
     fn a_comparison_with_a_faulty_peer_terminates(
-        mine: Set, levels in prop::collection::vec(0..5u8, 1..9), most in 1..9usize,
+        mine: Set, levels in prop::collection::vec(0..5u8, 1..9), max in 1..9usize,
         forged in prop::collection::vec((0..9u8, any::<u16>()), 1..9),
     ) {
         let trees: Vec<Tree> = levels.iter().map(|level| tree(*level, &mine)).collect();
@@ -145,7 +145,7 @@ proptest! {
         let mut comparison = Comparison::new(Direction::Pull, [((), Part::WHOLE)]);
         let (mut asked, mut found) = (BTreeSet::new(), BTreeSet::new());
         let mut own = trees.iter().cycle();
-        while let Some(step) = comparison.next(|()| own.clone().next(), most, 7) {
+        while let Some(step) = comparison.next(|()| own.clone().next(), max, 7) {
             match step {
                 Step::Ask(questions) => {
                     let about = |question: &Question<()>| {
@@ -153,7 +153,7 @@ proptest! {
                     };
                     prop_assert!(questions.iter().all(|question| asked.insert(about(question))));
                     own.next();
-                    let answers: Vec<Answer> = forged.by_ref().take(most + 1).collect();
+                    let answers: Vec<Answer> = forged.by_ref().take(max + 1).collect();
                     comparison.answered(&answers, |()| own.clone().next());
                 }
                 Step::Pull((), part) => {

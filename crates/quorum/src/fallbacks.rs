@@ -61,7 +61,7 @@ impl Fallbacks {
         out.extend(slots.iter().map(|replica| Effect::StandIn { replica }));
     }
 
-    /// Chooses up to `most` slots that meet the requirement together with `succeeded`, using as few
+    /// Chooses up to `max` slots that meet the requirement together with `succeeded`, using as few
     /// as possible. Stops early if more slots would not help, leaving the requirement unmet.
     ///
     /// The choice is greedy: first the slot in the most unmet sets, then one in `better`, then the
@@ -74,11 +74,11 @@ impl Fallbacks {
         succeeded: ReplicaSet,
         better: ReplicaSet,
         others: ReplicaSet,
-        most: usize,
+        max: usize,
     ) -> ReplicaSet {
         let mut chosen = ReplicaSet::EMPTY;
         let candidates = better.union(others).difference(self.asked).difference(succeeded);
-        while chosen.len() < most.min(self.left) {
+        while chosen.len() < max.min(self.left) {
             let left = candidates.difference(chosen);
             let serves = |slot: usize| {
                 let sets = requirement.sets().iter();

@@ -52,11 +52,11 @@ pub(crate) fn some_of(
     proptest::sample::subsequence((0..n).collect::<Vec<_>>(), how_many)
 }
 
-/// One to `most` sets of the first `n` positions, overlapping or not.
-pub(crate) fn any_sets(n: usize, most: usize) -> impl Strategy<Value = Sets> {
+/// One to `max` sets of the first `n` positions, overlapping or not.
+pub(crate) fn any_sets(n: usize, max: usize) -> impl Strategy<Value = Sets> {
     let one = some_of(n, 1..=n)
         .prop_flat_map(|members| (1..=members.len()).prop_map(move |need| (members.clone(), need)));
-    proptest::collection::vec(one, 1..=most)
+    proptest::collection::vec(one, 1..=max)
 }
 
 /// Any input for one of the first `n` positions, biased towards responses and errors.
@@ -169,16 +169,16 @@ pub(crate) fn enough(sets: &Sets, slots: &[usize]) -> bool {
 }
 
 /// The minimum number of candidates that satisfy the sets together with `has`, or `None` if more
-/// than `most` are needed. Uses brute force.
+/// than `max` are needed. Uses brute force.
 pub(crate) fn fewest(
     sets: &Sets,
     has: &[usize],
     candidates: &[usize],
-    most: usize,
+    max: usize,
 ) -> Option<usize> {
     if enough(sets, has) {
         return Some(0);
     }
-    let good = |more: &Vec<usize>| more.len() <= most && enough(sets, &all(&[has, more]));
+    let good = |more: &Vec<usize>| more.len() <= max && enough(sets, &all(&[has, more]));
     subsets(candidates).into_iter().filter(good).map(|more| more.len()).min()
 }

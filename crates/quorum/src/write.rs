@@ -274,16 +274,16 @@ impl Write {
         let expected = self.succeeded().union(self.fallbacks.pending()).union(open);
         // Prefer replicas that have no hint yet.
         let better = self.tally.failed.difference(self.hinted);
-        let (requirement, most) = (&self.tally.requirement, self.fallbacks.left);
-        let slots = self.fallbacks.choose(requirement, expected, better, self.tally.failed, most);
+        let (requirement, max) = (&self.tally.requirement, self.fallbacks.left);
+        let slots = self.fallbacks.choose(requirement, expected, better, self.tally.failed, max);
         self.tally.is_met(expected.union(slots)).then_some(slots)
     }
 
     /// The unresponsive slots that need fallbacks after `cover_after`.
     fn choose_unresponsive(&self) -> ReplicaSet {
         let certain = self.succeeded().union(self.fallbacks.pending());
-        let (requirement, most) = (&self.tally.requirement, self.fallbacks.left);
-        self.fallbacks.choose(requirement, certain, self.open(), ReplicaSet::EMPTY, most)
+        let (requirement, max) = (&self.tally.requirement, self.fallbacks.left);
+        self.fallbacks.choose(requirement, certain, self.open(), ReplicaSet::EMPTY, max)
     }
 
     /// Requests a hint for every replica that the write no longer waits for. A slot with an
@@ -298,8 +298,8 @@ impl Write {
             Some(Outcome::Impossible | Outcome::TimedOut) => false,
         };
         let missing = self.missing();
-        let given_up = self.tally.failed.difference(self.fallbacks.pending());
-        let hints = if waits { missing.intersection(given_up) } else { missing };
+        let abandoned = self.tally.failed.difference(self.fallbacks.pending());
+        let hints = if waits { missing.intersection(abandoned) } else { missing };
         self.hinted = self.hinted.union(hints);
         out.extend(hints.iter().map(|replica| Effect::Hint { replica }));
     }

@@ -234,9 +234,9 @@ impl<'a, I: Ord> DataCentre<'a, I> {
         ranks: &mut Ranks,
     ) -> Option<Vec<(usize, usize, usize)>> {
         let nodes = 0..self.loads.len();
-        let is_over = |node: &usize| self.loads[*node] > self.quotas[*node];
+        let is_over_quota = |node: &usize| self.loads[*node] > self.quotas[*node];
         let is_under = |node: &usize| self.loads[*node] < self.quotas[*node];
-        let mut over: Vec<usize> = nodes.clone().filter(is_over).collect();
+        let mut over: Vec<usize> = nodes.clone().filter(is_over_quota).collect();
         over.sort_by_key(|node| Reverse(self.loads[*node] - self.quotas[*node]));
         let mut under: Vec<usize> = nodes.clone().filter(is_under).collect();
         under.sort_by_key(|node| Reverse(self.quotas[*node] - self.loads[*node]));

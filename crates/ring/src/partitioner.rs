@@ -130,13 +130,14 @@ impl Partitioner for KeyRanges {
 
     fn grown(&self) -> Result<Self, Error> {
         let mut grown = self.clone();
-        let begin = |range: usize| match self.ranges.get(range) {
+        let range_start = |range: usize| match self.ranges.get(range) {
             Some((from, _)) => self.sample.partition_point(|key| key < from),
             None => self.sample.len(),
         };
-        let fullest = (0..self.ranges.len()).max_by_key(|range| begin(range + 1) - begin(*range));
+        let fullest =
+            (0..self.ranges.len()).max_by_key(|range| range_start(range + 1) - range_start(*range));
         let fullest = fullest.unwrap_or(0);
-        let middle = usize::midpoint(begin(fullest), begin(fullest + 1));
+        let middle = usize::midpoint(range_start(fullest), range_start(fullest + 1));
         let from = self.sample.get(middle).cloned().unwrap_or_default();
         grown.ranges.insert(fullest + 1, (from, self.ranges.len()));
         Ok(grown)
@@ -162,8 +163,8 @@ mod tests {
             loads[node] += 1;
             moved += usize::from(node != before.node_of(&key));
         }
-        let most = loads.iter().max().unwrap() * loads.len();
-        (moved * 100 / keys().count(), most * 100 / keys().count() - 100)
+        let max = loads.iter().max().unwrap() * loads.len();
+        (moved * 100 / keys().count(), max * 100 / keys().count() - 100)
     }
 
     #[test]

@@ -149,19 +149,19 @@ impl<'a> Reader<'a> {
         Err(self.malformed("a number above 64 bits"))
     }
 
-    /// Reads a count of items of at least `least_bytes` each. Rejects a count that the remaining
+    /// Reads a count of items of at least `min_bytes` each. Rejects a count that the remaining
     /// input cannot hold, before any allocation.
-    pub(crate) fn count(&mut self, least_bytes: usize) -> Result<usize, Error> {
+    pub(crate) fn count(&mut self, min_bytes: usize) -> Result<usize, Error> {
         let count = self.varint()?;
-        self.fitting(count, least_bytes)
+        self.fitting(count, min_bytes)
     }
 
     /// Applies the same check to a count that was packed into another field.
     #[inline]
-    pub(crate) fn fitting(&self, count: u64, least_bytes: usize) -> Result<usize, Error> {
+    pub(crate) fn fitting(&self, count: u64, min_bytes: usize) -> Result<usize, Error> {
         usize::try_from(count)
             .ok()
-            .filter(|count| *count <= self.remaining() / least_bytes)
+            .filter(|count| *count <= self.remaining() / min_bytes)
             .ok_or_else(|| self.malformed("a count larger than the input"))
     }
 

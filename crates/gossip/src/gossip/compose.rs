@@ -21,7 +21,7 @@ const MIN_USEFUL_BYTES: usize = 24;
 /// Stop filling a message after this many records did not fit.
 const MAX_MISSES: usize = 8;
 /// Maximum number of requested records to queue for a response. No message can hold more.
-pub(super) const MAX_ANSWERS: usize = 256;
+pub(super) const MAX_RESPONSES: usize = 256;
 
 /// How much a message includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub(super) enum Detail {
 #[derive(Clone, Debug)]
 pub(super) struct Exchange<I> {
     /// Members whose records the peer is missing, each with the version that the peer has.
-    pub(super) answers: BTreeMap<I, u64>,
+    pub(super) responses: BTreeMap<I, u64>,
     /// Members whose records this node is missing.
     pub(super) wanted: BTreeSet<I>,
     /// The two member lists differ and should be compared.
@@ -47,17 +47,17 @@ pub(super) struct Exchange<I> {
 
 impl<I: Ord> Exchange<I> {
     pub(super) fn new() -> Self {
-        Self { answers: BTreeMap::new(), wanted: BTreeSet::new(), compare: false }
+        Self { responses: BTreeMap::new(), wanted: BTreeSet::new(), compare: false }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.answers.is_empty() && self.wanted.is_empty()
+        self.responses.is_empty() && self.wanted.is_empty()
     }
 
     pub(super) fn answer(&mut self, id: I, after: u64) {
-        if self.answers.len() < MAX_ANSWERS {
-            let least = self.answers.entry(id).or_insert(after);
-            *least = after.min(*least);
+        if self.responses.len() < MAX_RESPONSES {
+            let min = self.responses.entry(id).or_insert(after);
+            *min = after.min(*min);
         }
     }
 }
@@ -170,13 +170,13 @@ impl<I: Id, A: Address> Gossip<I, A> {
         let retransmit_limit = self.retransmit_limit();
         let mut sent = Vec::new();
         let mut misses = 0;
-        let answers = exchange.answers.iter().map(|(id, after)| (id, *after, false));
+        let responses = exchange.responses.iter().map(|(id, after)| (id, *after, false));
         let rumours = self.rumours.iter().map(|(id, after)| (id, after, true));
-        for (id, after, is_rumour) in answers.chain(rumours) {
+        for (id, after, is_rumour) in responses.chain(rumours) {
             if *space < MIN_USEFUL_BYTES || misses >= MAX_MISSES {
                 break;
             }
-            if is_rumour && exchange.answers.contains_key(id) {
+            if is_rumour && exchange.responses.contains_key(id) {
                 continue;
             }
             let Some(index) = self.roster.index_of(id) else { continue };
@@ -232,7 +232,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
     /// Queues the records that a peer's range is missing. Members that are down are included only
     /// if the peer is missing so many that it must have just joined (`is_new`). The scan starts at
     /// a random position, so that several peers that are asked concurrently send different records.
-    pub(super) fn answer_range(
+    pub(super) fn respond_to_range(
         &mut self,
         range: &Range<I>,
         sender: &I,
@@ -255,7 +255,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
                 continue;
             }
             exchange.answer(id.clone(), 0);
-            if exchange.answers.len() >= MAX_ANSWERS {
+            if exchange.responses.len() >= MAX_RESPONSES {
                 break;
             }
         }

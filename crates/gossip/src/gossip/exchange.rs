@@ -44,7 +44,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
             for digest in &range.digests {
                 self.on_digest(now, digest, false, &mut exchange, out);
             }
-            self.answer_range(range, &sender.id, self.is_far_from(members), &mut exchange);
+            self.respond_to_range(range, &sender.id, self.is_far_from(members), &mut exchange);
         }
         // Do not request a record that this message has just delivered.
         let held =
@@ -70,7 +70,7 @@ impl<I: Id, A: Address> Gossip<I, A> {
                 (MessageKind::Ack, if is_full { Detail::Full } else { Detail::Brief })
             }
             // The response to an `Ack2` requests nothing, so the exchange terminates.
-            MessageKind::Ack2 if exchange.answers.is_empty() => return,
+            MessageKind::Ack2 if exchange.responses.is_empty() => return,
             MessageKind::Ack2 => {
                 exchange.wanted.clear();
                 (MessageKind::Ack2, Detail::Answer)

@@ -42,9 +42,9 @@ impl Chaos {
 
     /// Executes the plan, timed from now. Dropping the future resumes any paused nodes.
     pub(crate) async fn execute(&self, members: &Members, progress: &dyn Observer) {
-        let (begin, mut paused) = (Instant::now(), BTreeMap::new());
+        let (started, mut paused) = (Instant::now(), BTreeMap::new());
         for Step { at, node, action } in self.plan.steps() {
-            sleep_until(begin + *at).await;
+            sleep_until(started + *at).await;
             let done = match action {
                 Action::Kill => self.nodes.kill(node).map(|()| Some("killed")),
                 // The `up` event is recorded later, when the cluster reports it.

@@ -99,13 +99,13 @@ async fn load_into(
             ..RequestOptions::default()
         },
     });
-    let begin = Instant::now();
+    let started = Instant::now();
     let mut tasks = JoinSet::new();
     for (number, store) in (0u64..).zip(handles) {
         tasks.spawn(write_records(Arc::clone(&job), store, Random::new(dataset.seed, number)));
     }
     observer.start(Some(dataset.records));
-    let outcome = watch(&mut tasks, &job, observer, begin).await;
+    let outcome = watch(&mut tasks, &job, observer, started).await;
     observer.finish();
     outcome.map_err(|(key, source)| {
         let done = grouped(job.done.load(Ordering::Relaxed));
@@ -113,7 +113,7 @@ async fn load_into(
         let context = format!("cannot load {key} into {nodes} ({done} records loaded)");
         Error::Load { context, source }
     })?;
-    Ok(Loaded { dataset, time: begin.elapsed() })
+    Ok(Loaded { dataset, time: started.elapsed() })
 }
 
 /// The key that failed, and why.
@@ -163,7 +163,7 @@ async fn watch(
     tasks: &mut JoinSet<Result<(), LoadFailure>>,
     job: &Job,
     progress: &dyn Observer,
-    begin: Instant,
+    started: Instant,
 ) -> Result<(), LoadFailure> {
     let mut ticks = interval(TICK);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -175,7 +175,7 @@ async fn watch(
             },
             _ = ticks.tick() => {
                 let done = job.done.load(Ordering::Relaxed);
-                let rate = per_second(done, begin.elapsed());
+                let rate = per_second(done, started.elapsed());
                 progress.advance(done);
                 let rate = grouped(rate.round() as u64);
                 progress.status(&format!("{} records, {rate}/s", grouped(done)));

@@ -61,7 +61,7 @@ impl Report {
     pub(crate) fn new(options: &RunOptions, recorder: &Recorder, measured: &Measured) -> Report {
         let (ops, errors) = (recorder.ops(), recorder.errors());
         let Measured { time, cpu, stragglers, not_begun, .. } = *measured;
-        let since_begin =
+        let since_start =
             |at: Instant| rounded(at.saturating_duration_since(measured.begin).as_secs_f64(), 3);
         let open_loop = options.rate.map(Rate::mean).map(|rate| {
             let kept_up = per_second(ops, time) >= 0.99 * rate as f64 && not_begun <= ops / 100;
@@ -71,7 +71,7 @@ impl Report {
             (latencies.count() > 0).then(|| latencies.percentiles())
         };
         let event = |change: &Change| Event {
-            at: since_begin(change.at),
+            at: since_start(change.at),
             node: change.node.clone(),
             state: change.state.clone(),
         };
@@ -96,7 +96,7 @@ impl Report {
             throughput: rounded(per_second(ops - stragglers, time), 1),
             stragglers,
             longest_without_success: Outage {
-                from: since_begin(measured.outage.from),
+                from: since_start(measured.outage.from),
                 seconds: rounded(measured.outage.length.as_secs_f64(), 3),
             },
             latency_us: recorder

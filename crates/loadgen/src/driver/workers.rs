@@ -50,7 +50,7 @@ pub(crate) async fn work(caller: Caller, mut random: Random) {
         let operation = job.workload.draw(&mut random);
         let key = keys.key(job.records.choose(operation, &mut random));
         let run_state = turn.counts.then_some(&job.run_state);
-        let in_flight = InFlight { run_state, operation, start, began: Instant::now() };
+        let in_flight = InFlight { run_state, operation, start, started: Instant::now() };
         let outcome = caller.perform(operation, key, &mut random).await;
         let end = Instant::now();
         let failed = outcome.is_err();
@@ -73,7 +73,7 @@ struct InFlight<'a> {
     operation: Operation,
     /// The scheduled start, from which latency is measured.
     start: Instant,
-    began: Instant,
+    started: Instant,
 }
 
 impl InFlight<'_> {
@@ -83,14 +83,14 @@ impl InFlight<'_> {
 
     fn record(&mut self, outcome: Result<Finding, Problem>, end: Instant) {
         let Some(run_state) = self.run_state.take() else { return };
-        let InFlight { operation, start, began, .. } = *self;
+        let InFlight { operation, start, started, .. } = *self;
         run_state.recorded(|recorder| match outcome {
             Ok(finding) => {
                 recorder.succeeded(operation, start, end);
                 recorder.found(finding);
             }
             Err(problem @ Problem::Error(Error::Overloaded { .. })) => {
-                let after = end.saturating_duration_since(began);
+                let after = end.saturating_duration_since(started);
                 recorder.rejected(operation, (start, end), after, || describe(operation, &problem));
             }
             Err(problem) => {

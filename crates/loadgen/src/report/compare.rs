@@ -92,9 +92,9 @@ impl Row {
         });
         let ratio = Ratio::of(&one, &other).filter(|_| !has_failures);
         let is_apart = || {
-            let most = |values: &[f64]| values.iter().copied().fold(f64::MIN, f64::max);
-            let least = |values: &[f64]| values.iter().copied().fold(f64::MAX, f64::min);
-            most(&one) < least(&other) || most(&other) < least(&one)
+            let max = |values: &[f64]| values.iter().copied().fold(f64::MIN, f64::max);
+            let min = |values: &[f64]| values.iter().copied().fold(f64::MAX, f64::min);
+            max(&one) < min(&other) || max(&other) < min(&one)
         };
         let is_shown = match ratio {
             Some(ratio) => ratio.is_shown(),

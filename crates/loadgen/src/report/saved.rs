@@ -163,9 +163,9 @@ impl SavedReport {
         differing.collect()
     }
 
-    /// Downsamples to at most `most` intervals. A merged interval keeps the worst latency.
-    pub(crate) fn downsampled(&self, most: usize) -> SavedReport {
-        let together = self.intervals.len().div_ceil(most).max(1);
+    /// Downsamples to at most `limit` intervals. A merged interval keeps the worst latency.
+    pub(crate) fn downsampled(&self, limit: usize) -> SavedReport {
+        let together = self.intervals.len().div_ceil(limit).max(1);
         let worst =
             |seconds: &[Second], of: fn(&Second) -> f64| seconds.iter().map(of).fold(0.0, f64::max);
         let thin = |seconds: &[Second]| Second {

@@ -46,7 +46,7 @@ impl Generator {
     ) -> Generator {
         let busy = cpu.as_secs_f64() / time.as_secs_f64().max(1e-9);
         let late = lateness.percentiles();
-        let at_fault = |late: f64, took: f64, least| late >= least && late >= took / 2.0;
+        let at_fault = |late: f64, took: f64, min| late >= min && late >= took / 2.0;
         let limit = if busy >= BUSY {
             Limit::Busy
         } else if at_fault(late.p99, durations.quantile(0.99), OFTEN_US)

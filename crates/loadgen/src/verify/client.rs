@@ -38,11 +38,11 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    /// Runs until `is_over` returns true.
-    pub(crate) async fn work(&self, mut random: Random, is_over: impl Fn() -> bool) {
+    /// Runs until `is_done` returns true.
+    pub(crate) async fn work(&self, mut random: Random, is_done: impl Fn() -> bool) {
         let ledger = &self.job.ledger;
         let mut own = None;
-        while !is_over() {
+        while !is_done() {
             let mut to_read = ledger.choose(&mut random);
             if random.below(2) == 0 {
                 own = own.or_else(|| ledger.add());

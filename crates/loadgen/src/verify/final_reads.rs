@@ -19,15 +19,15 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Rereads each key until it has its last acknowledged value. Returns the number of keys that could
 /// not be read.
 pub(crate) async fn settle(workers: &[Arc<Worker>]) -> usize {
-    let begin = Instant::now();
+    let started = Instant::now();
     let ledger = &workers[0].job.ledger;
     let mut left = unseen(&workers[0]).await;
     let mut is_first = true;
-    while !left.is_empty() && begin.elapsed() < SETTLE_TIMEOUT {
+    while !left.is_empty() && started.elapsed() < SETTLE_TIMEOUT {
         if !is_first {
             sleep(RETRY_DELAY).await;
         }
-        left = read_all(workers, left, is_first, begin + SETTLE_TIMEOUT).await;
+        left = read_all(workers, left, is_first, started + SETTLE_TIMEOUT).await;
         is_first = false;
     }
     let mut unread = 0;

@@ -61,27 +61,27 @@ pub async fn verify(options: VerifyOptions, observer: Arc<dyn Observer>) -> Resu
             })
         })
         .collect();
-    let begin = Instant::now();
-    let mut watching = watch(&options, &job, begin);
+    let started = Instant::now();
+    let mut watching = watch(&options, &job, started);
     if let Some(chaos) = chaos {
         let progress = job.progress.clone();
         watching.spawn(async move { chaos.execute(&Members::default(), &*progress).await });
     }
-    let is_over = Arc::new(AtomicBool::new(false));
+    let is_done = Arc::new(AtomicBool::new(false));
     let mut working = JoinSet::new();
     for worker in &workers {
-        let (worker, is_over) = (Arc::clone(worker), Arc::clone(&is_over));
+        let (worker, is_done) = (Arc::clone(worker), Arc::clone(&is_done));
         let random = Random::new(options.seed, worker.number as u64);
         working.spawn(async move {
-            worker.work(random, || is_over.load(Ordering::Relaxed)).await;
+            worker.work(random, || is_done.load(Ordering::Relaxed)).await;
         });
     }
     tokio::select! {
         () = sleep(options.duration) => {}
         () = signals.next() => {}
     }
-    is_over.store(true, Ordering::Relaxed);
-    let time = begin.elapsed();
+    is_done.store(true, Ordering::Relaxed);
+    let time = started.elapsed();
     let ending = async {
         working.join_all().await;
         final_reads::settle(&workers).await
@@ -135,7 +135,7 @@ async fn check_mode(client: &Client, name: &str) -> Result<(), Error> {
 }
 
 /// Spawns the tasks that report progress and state changes of nodes.
-fn watch(options: &VerifyOptions, job: &Arc<Job>, begin: Instant) -> JoinSet<()> {
+fn watch(options: &VerifyOptions, job: &Arc<Job>, started: Instant) -> JoinSet<()> {
     let mut watching = JoinSet::new();
     let (endpoints, progress) = (options.target.endpoints.clone(), job.progress.clone());
     watching.spawn(async move { Members::default().watch(&endpoints, &*progress).await });
@@ -147,7 +147,7 @@ fn watch(options: &VerifyOptions, job: &Arc<Job>, begin: Instant) -> JoinSet<()>
             job.progress.status(&format!(
                 "{:.0} s  {writes} writes  {reads} reads  {in_doubt} indeterminate  {failed} \
                  failed  {wrong} violations",
-                begin.elapsed().as_secs_f64()
+                started.elapsed().as_secs_f64()
             ));
             sleep(TICK).await;
         }

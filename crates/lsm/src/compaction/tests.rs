@@ -283,18 +283,18 @@ fn compaction_preserves_every_snapshot() {
             left.len()
         );
         type Versions = BTreeMap<(Vec<u8>, Sequence), Option<Vec<u8>>>;
-        let look = |versions: &Versions, key: &[u8], at: Sequence| {
+        let lookup = |versions: &Versions, key: &[u8], at: Sequence| {
             let newest = versions.range((key.to_vec(), 0)..=(key.to_vec(), at)).next_back();
             newest
                 .filter(|((key, sequence), _)| !dropped[0].covers(key, *sequence))
                 .and_then(|(_, value)| value.clone())
         };
         for (at, key) in snapshots.iter().flat_map(|at| (b'a'..b'g').map(move |key| (at, [key]))) {
-            let before = look(&versions, &key, *at);
+            let before = lookup(&versions, &key, *at);
             // The filter may only remove entries that no live snapshot sees. The last sequence
             // number is not a live snapshot.
             let removed = filtered && before == Some(vec![0]) && *at == 60;
-            let after = look(&left, &key, *at);
+            let after = lookup(&left, &key, *at);
             assert!(after == before || removed && after.is_none(), "seed {seed}: {key:?} at {at}");
         }
         assert!(

@@ -199,11 +199,11 @@ impl Engine {
                 let can_proceed = || self.pace(memtable_bytes, bytes) != Pace::Wait;
                 // Regardless of pacing, a full memtable must wait until it can be sealed.
                 let full = memtable_bytes >= self.options.memtable_bytes;
-                let is_over = || match full {
+                let is_done = || match full {
                     true => now() + 1 < self.options.memtables,
                     false => now() < sealed || can_proceed(),
                 };
-                self.jobs.wait_until(|| self.health.is_poisoned() || is_over());
+                self.jobs.wait_until(|| self.health.is_poisoned() || is_done());
                 !self.jobs.is_closing()
             }
         };

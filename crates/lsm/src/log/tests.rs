@@ -27,14 +27,14 @@ fn segment(path: &Path, number: u64) -> Segment<'_> {
     Segment { path, number, recycle: None, preallocate: 4096 }
 }
 
-fn random_batch(random: &mut Random, most_bytes: u64) -> Batch {
+fn random_batch(random: &mut Random, max_bytes: u64) -> Batch {
     let mut batch = Batch::new();
     for _ in 0..=random.below(3) {
         let key: Vec<u8> = (0..=random.below(20)).map(|_| random.next() as u8).collect();
         if random.below(4) == 0 {
             batch.delete(&key).unwrap();
         } else {
-            batch.put(&key, &vec![random.next() as u8; random.below(most_bytes) as usize]).unwrap();
+            batch.put(&key, &vec![random.next() as u8; random.below(max_bytes) as usize]).unwrap();
         }
     }
     batch
@@ -83,9 +83,9 @@ fn batches_of_every_size_are_read_back() {
         let mut writer = Writer::create(disk, segment(&path, 9), 100).unwrap();
         let (mut batches, mut next, mut durable) = (Vec::new(), 100, 99);
         for round in 0..30 {
-            let most = [100, 5000, 100_000, 1_500_000][round % 4];
+            let max = [100, 5000, 100_000, 1_500_000][round % 4];
             let group: Vec<Batch> =
-                (0..random.below(5)).map(|_| random_batch(&mut random, most)).collect();
+                (0..random.below(5)).map(|_| random_batch(&mut random, max)).collect();
             if group.iter().any(|batch| !batch.is_empty()) {
                 durable = writer.synced_upto();
             }

@@ -36,13 +36,13 @@ unsafe impl Send for Arena {}
 impl Arena {
     /// Creates an arena with an expected total size of `capacity` bytes.
     pub(super) fn new(capacity: usize) -> Self {
-        let most = (capacity / MAX_WASTE_DIVISOR).clamp(SMALLEST_CHUNK, LARGEST_CHUNK);
+        let max = (capacity / MAX_WASTE_DIVISOR).clamp(SMALLEST_CHUNK, LARGEST_CHUNK);
         Self {
             chunks: Vec::new(),
             free: NonNull::dangling(),
             left: 0,
             next_chunk: SMALLEST_CHUNK,
-            largest_chunk: 1 << most.ilog2(),
+            largest_chunk: 1 << max.ilog2(),
             bytes: 0,
         }
     }

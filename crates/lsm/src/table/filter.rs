@@ -124,8 +124,8 @@ pub(super) fn false_positive_rate(bits_per_key: f64, probes: u32) -> f64 {
     let mean = LINE as f64 / bits_per_key.max(0.01);
     let (mut rate, mut log_chance) = (0.0, -mean);
     // Lines with more keys than this have negligible probability.
-    let most = (mean + 12.0 * mean.sqrt() + 12.0) as u32;
-    for keys in 0..=most {
+    let max = (mean + 12.0 * mean.sqrt() + 12.0) as u32;
+    for keys in 0..=max {
         let empty = (1.0 - 1.0 / LINE as f64).powi((keys * probes) as i32);
         rate += log_chance.exp() * (1.0 - empty).powi(probes as i32);
         log_chance += mean.ln() - f64::from(keys + 1).ln();

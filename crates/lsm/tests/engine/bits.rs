@@ -89,7 +89,7 @@ struct Shown {
     error: Option<Error>,
 }
 
-fn look(disk: &SimDisk, dir: &Path, random: &mut Random) -> Shown {
+fn inspect(disk: &SimDisk, dir: &Path, random: &mut Random) -> Shown {
     let mut shown = Shown { forward: Model::new(), single: Model::new(), error: None };
     let db = match open(disk, dir) {
         Ok(db) => db,
@@ -134,8 +134,8 @@ fn flip_bits(
         let bytes = disk.read(&path).unwrap();
         // Only sample the preallocated part of a WAL segment, unless all bits were requested.
         let used = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-        let places = (0..bytes.len()).filter(|place| all || *place < used || place % 64 == 0);
-        for (offset, bit) in places.flat_map(|place| (0..8).map(move |bit| (place as u64, bit))) {
+        let offsets = (0..bytes.len()).filter(|place| all || *place < used || place % 64 == 0);
+        for (offset, bit) in offsets.flat_map(|place| (0..8).map(move |bit| (place as u64, bit))) {
             if !all && bit != (offset.wrapping_mul(0x9e37_79b9) >> 7) as u8 % 8 {
                 continue;
             }
@@ -143,7 +143,7 @@ fn flip_bits(
             disk.flip_bit(&path, offset, bit).unwrap();
             flipped += 1;
             let what = format!("bit {bit} of byte {offset} of {}", path.display());
-            let shown = look(&disk, dir, random);
+            let shown = inspect(&disk, dir, random);
             match shown.error {
                 None => {
                     let right = shown.forward == expected || allowed(&path, &shown.forward);

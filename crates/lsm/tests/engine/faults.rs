@@ -248,7 +248,7 @@ fn repair_salvages_readable_data() {
             "seed {seed}: nothing is invented"
         );
         let name = path.to_string_lossy();
-        let least = if name.ends_with(".table") {
+        let min = if name.ends_with(".table") {
             200
         } else if name.ends_with(".log") {
             300
@@ -256,7 +256,7 @@ fn repair_salvages_readable_data() {
             350
         };
         assert!(
-            found.len() >= least,
+            found.len() >= min,
             "seed {seed}: of {} only {} are left, {name}",
             before.len(),
             found.len()

@@ -310,7 +310,7 @@ fn corruption_cannot_undo_a_drop_after_close() {
 }
 
 #[test]
-fn a_checkpoint_is_a_database_of_its_own() {
+fn a_checkpoint_is_an_independent_database() {
     let (disk, db) = db();
     put_many(&db, "a", 200, "then");
     db.checkpoint("copy").unwrap();

@@ -139,7 +139,7 @@ fn an_unresponsive_peer_raises_the_estimate_until_samples_resume() {
 }
 
 #[test]
-fn waiting_never_lowers_the_estimate_and_is_no_sample() {
+fn waiting_never_lowers_the_estimate_and_is_not_a_sample() {
     let mut latency = Latency::new(ms(10.0));
     let before = latency;
     for waited in [0.0, 9.0, 10.0] {

@@ -157,9 +157,9 @@ fn always_meet(read: &Requirement, write: &Requirement, replicas: &[usize]) -> b
     meeting(read).iter().all(|r| writes.iter().all(|w| !r.intersection(*w).is_empty()))
 }
 
-/// Up to `most` sets over positions `0..n`.
-fn requirements(n: usize, most: usize) -> impl Strategy<Value = Requirement> {
-    any_sets(n, most).prop_map(|sets| requirement(&sets))
+/// Up to `max` sets over positions `0..n`.
+fn requirements(n: usize, max: usize) -> impl Strategy<Value = Requirement> {
+    any_sets(n, max).prop_map(|sets| requirement(&sets))
 }
 
 fn replica_sets(n: usize) -> impl Strategy<Value = ReplicaSet> {

@@ -5,8 +5,8 @@
 #[derive(Debug)]
 struct Rack {
     nodes: Vec<usize>,
-    least: usize,
-    most: usize,
+    min: usize,
+    max: usize,
 }
 
 /// Returns each node's quota. The quotas sum to `copies * partitions`. Fractional shares are
@@ -22,10 +22,10 @@ pub(super) fn quotas(
     let repeats = copies.saturating_sub(count);
     let rack = |rack| {
         let nodes: Vec<usize> = (0..racks.len()).filter(|node| racks[*node] == rack).collect();
-        let most = partitions * nodes.len().min(1 + repeats);
+        let max = partitions * nodes.len().min(1 + repeats);
         // With fewer racks than replicas, every partition has a replica in every rack.
-        let least = if count < copies { partitions } else { 0 };
-        Rack { nodes, least, most }
+        let min = if count < copies { partitions } else { 0 };
+        Rack { nodes, min, max }
     };
     let all: Vec<Rack> = (0..count).map(rack).collect();
     let share = |node: usize, level: f64| (level * f64::from(weights[node])).min(partitions as f64);
@@ -33,7 +33,7 @@ pub(super) fn quotas(
         rack.nodes.iter().map(|node| share(*node, level)).sum()
     };
     let within =
-        |rack: &Rack, level: f64| held(rack, level).clamp(rack.least as f64, rack.most as f64);
+        |rack: &Rack, level: f64| held(rack, level).clamp(rack.min as f64, rack.max as f64);
     let total = copies * partitions;
     let level =
         level(partitions, total as f64, |level| all.iter().map(|rack| within(rack, level)).sum());

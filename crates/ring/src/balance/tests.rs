@@ -61,9 +61,9 @@ fn check(count: u32, copies: u8, members: &[Member<u64>], replica_sets: &[Replic
     let all = f64::from(count);
     let weights_fit = weighted_members.iter().all(|member| share(member.weight) <= all)
         && racks.iter().all(|rack| {
-            let least = if racks.len() < copies { all } else { 0.0 };
-            let most = all * (1 + copies.saturating_sub(racks.len())) as f64;
-            (least..=most).contains(&rack_share(rack))
+            let min = if racks.len() < copies { all } else { 0.0 };
+            let max = all * (1 + copies.saturating_sub(racks.len())) as f64;
+            (min..=max).contains(&rack_share(rack))
         });
     for weighted in weighted_members.iter().filter(|_| weights_fit) {
         let difference = load(replica_sets, weighted.id) as f64 - share(weighted.weight);
@@ -243,8 +243,8 @@ proptest! {
         let first = plan(8, copies, &before, &[]);
         let second = plan(8, copies, &after, &first);
         let allowed = allowed(usize::from(copies).min(after.len()), &after);
-        let least = fewest_moves(&first, &allowed, &after, &second);
+        let min = fewest_moves(&first, &allowed, &after, &second);
         let moved = moved(&first, &second);
-        prop_assert!(moved <= least + 1 + least / 5, "{} instead of {}", moved, least);
+        prop_assert!(moved <= min + 1 + min / 5, "{} instead of {}", moved, min);
     }
 }

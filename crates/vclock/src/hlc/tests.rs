@@ -161,7 +161,7 @@ proptest! {
         let mut ceiling = floor;
         for step in steps {
             let before = clock.clone();
-            let (minted, least, wall) = match step {
+            let (minted, min, wall) = match step {
                 Step::Mint { wall_ms } => (clock.mint(wall_ms), Timestamp::MIN, wall_ms),
                 Step::MintAbove { above, wall_ms } => {
                     (clock.mint_above(above, wall_ms), above, wall_ms)
@@ -185,7 +185,7 @@ proptest! {
             };
             match minted {
                 Ok(time) => {
-                    prop_assert!(time > newest && time > least && time >= t(wall, 0));
+                    prop_assert!(time > newest && time > min && time >= t(wall, 0));
                     prop_assert!(time <= ceiling);
                     newest = time;
                 }
@@ -198,7 +198,7 @@ proptest! {
                         }
                         Error::Overflow => {
                             prop_assert!(
-                                newest.max(least) == Timestamp::MAX || wall > Timestamp::MAX_MILLIS
+                                newest.max(min) == Timestamp::MAX || wall > Timestamp::MAX_MILLIS
                             );
                         }
                         other => prop_assert!(false, "{other:?} is not for a clock"),

@@ -6,9 +6,9 @@ use crate::codec::{FIXED, Reader, Times};
 use crate::{Error, Limits, Timestamp};
 
 /// Minimum encoded size of an actor's entry: its id, its head, and one timestamp.
-const LEAST_ENTRY: usize = FIXED + 2;
+const MIN_ENTRY_BYTES: usize = FIXED + 2;
 /// Minimum encoded size of a live dot: its timestamp and its value's length.
-const LEAST_LIVE: usize = 2;
+const MIN_LIVE_BYTES: usize = 2;
 
 /// An element of an encoded record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,7 +34,7 @@ pub(super) struct Cursor<'a> {
 impl<'a> Cursor<'a> {
     pub(super) fn new(input: &'a [u8], limits: Limits) -> Result<Self, Error> {
         let mut reader = Reader::new(input, limits)?;
-        let actors_left = reader.count(LEAST_ENTRY)?;
+        let actors_left = reader.count(MIN_ENTRY_BYTES)?;
         reader.spend(actors_left)?;
         let newest = if actors_left == 0 { 0 } else { reader.fixed()? };
         let times = Times::up_to(Timestamp::from_bits(newest));
@@ -72,7 +72,7 @@ impl<'a> Cursor<'a> {
             return Err(self.reader.malformed("an empty entry"));
         }
         let has_discard = head & 1 == 1;
-        let live = self.reader.fitting(head >> 1, LEAST_LIVE)?;
+        let live = self.reader.fitting(head >> 1, MIN_LIVE_BYTES)?;
         self.reader.spend(live)?;
         let discard = if has_discard { self.times.read(&mut self.reader)? } else { Timestamp::MIN };
         self.live_left = live;

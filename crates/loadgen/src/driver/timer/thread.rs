@@ -54,9 +54,9 @@ mod tests {
         let hour = timer.wait(Duration::from_secs(3600));
         assert!(tokio::time::timeout(Duration::from_millis(1), hour).await.is_err());
         for left in [0, 50, 300, 5000].map(Duration::from_micros) {
-            let begin = Instant::now();
+            let started = Instant::now();
             timer.wait(left).await.unwrap();
-            assert!(begin.elapsed() >= left);
+            assert!(started.elapsed() >= left);
         }
     }
 }

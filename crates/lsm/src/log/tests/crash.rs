@@ -42,9 +42,9 @@ impl User {
         for _ in 0..15 {
             match random.below(10) {
                 0..5 => {
-                    let most = if random.below(5) == 0 { 6000 } else { 200 };
+                    let max = if random.below(5) == 0 { 6000 } else { 200 };
                     let group: Vec<Batch> =
-                        (0..=random.below(4)).map(|_| random_batch(random, most)).collect();
+                        (0..=random.below(4)).map(|_| random_batch(random, max)).collect();
                     self.batches.extend(group.iter().cloned());
                     next = writer.append(next, &group)? + 1;
                 }

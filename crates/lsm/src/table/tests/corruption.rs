@@ -35,7 +35,7 @@ struct Seen {
 }
 
 /// Reads a file by every method, asserting that all returned data is correct.
-fn look(bytes: Vec<u8>, entries: &Entries, number: u64, cache: Arc<dyn BlockCache>) -> Seen {
+fn inspect(bytes: Vec<u8>, entries: &Entries, number: u64, cache: Arc<dyn BlockCache>) -> Seen {
     let disk = MemoryDisk::default();
     disk.put(PATH, bytes);
     let mut seen = Seen { errors: Vec::new(), verified: false };
@@ -109,14 +109,14 @@ fn every_corrupt_byte_is_reported() {
     let entries = entries();
     for form in forms() {
         let bytes = written(form);
-        let seen = look(bytes.clone(), &entries, form.number, pinning_cache());
+        let seen = inspect(bytes.clone(), &entries, form.number, pinning_cache());
         assert!(seen.errors.is_empty() && seen.verified, "{:?}", seen.errors);
         for at in 0..bytes.len() {
             for flip in [1 << (at % 8), 0xff] {
                 let mut corrupt = bytes.clone();
                 corrupt[at] ^= flip;
                 let cache = if at % 2 == 0 { pinning_cache() } else { no_cache() };
-                let seen = look(corrupt, &entries, form.number, cache);
+                let seen = inspect(corrupt, &entries, form.number, cache);
                 assert!(!seen.verified, "byte {at} is covered by no check");
                 assert_named(&seen, at);
             }
@@ -129,14 +129,14 @@ fn every_truncation_and_extension_is_reported() {
     let (entries, bytes) = (entries(), written(SMALL));
     for len in 0..bytes.len() {
         assert_named(
-            &look(bytes[..len].to_vec(), &entries, SMALL.number, pinning_cache()),
+            &inspect(bytes[..len].to_vec(), &entries, SMALL.number, pinning_cache()),
             bytes.len(),
         );
     }
     for more in 1..100 {
         let mut longer = bytes.clone();
         longer.resize(bytes.len() + more, more as u8);
-        assert_named(&look(longer, &entries, SMALL.number, pinning_cache()), bytes.len() + more);
+        assert_named(&inspect(longer, &entries, SMALL.number, pinning_cache()), bytes.len() + more);
     }
 }
 
@@ -168,22 +168,22 @@ fn misdirected_blocks_are_reported() {
     let mut swapped = bytes.clone();
     swapped.copy_within(range(second), range(first).start);
     swapped[range(second)].copy_from_slice(&bytes[range(first)]);
-    let seen = look(swapped, &entries, SMALL.number, pinning_cache());
+    let seen = inspect(swapped, &entries, SMALL.number, pinning_cache());
     assert!(!seen.verified);
     assert_named(&seen, bytes.len());
 
     let mut misdirected = bytes.clone();
     misdirected.copy_within(range(second), range(first).start);
-    assert!(!look(misdirected, &entries, SMALL.number, no_cache()).verified);
+    assert!(!inspect(misdirected, &entries, SMALL.number, no_cache()).verified);
 
     // The same entries have different checksums in another file, so copying a block or the whole
     // file from there is detected.
     let other = MemoryDisk::default();
     write(&other, &entries, Form { number: 8, ..SMALL });
-    assert_named(&look(other.read(PATH), &entries, SMALL.number, no_cache()), bytes.len());
+    assert_named(&inspect(other.read(PATH), &entries, SMALL.number, no_cache()), bytes.len());
     let mut mixed = bytes.clone();
     mixed[range(first)].copy_from_slice(&other.read(PATH)[range(first)]);
-    assert!(!look(mixed, &entries, SMALL.number, no_cache()).verified);
+    assert!(!inspect(mixed, &entries, SMALL.number, no_cache()).verified);
 }
 
 /// Frames with valid checksums and invalid contents. The reader may succeed or fail, but must

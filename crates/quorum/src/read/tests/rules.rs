@@ -59,7 +59,7 @@ fn a_local_quorum_never_asks_another_data_centre() {
 }
 
 #[test]
-fn a_replica_shared_by_two_sets_is_asked_once_and_replaced_in_both() {
+fn a_replica_shared_by_two_sets_is_contacted_once_and_replaced_in_both() {
     // Replicas are moving from {0, 1, 2} to {1, 2, 3}; two of each are needed.
     let sets: Sets = vec![(vec![0, 1, 2], 2), (vec![1, 2, 3], 2)];
     let (mut read, mut effects) = start_of(requirement(&sets), 4, &[], None);

@@ -66,7 +66,7 @@ fn down_replicas_get_fallbacks_at_the_start() {
 }
 
 #[test]
-fn replicas_that_are_down_are_asked_when_the_fallbacks_are_not_enough() {
+fn down_replicas_are_contacted_when_there_are_too_few_fallbacks() {
     let mut bench = Bench::new(3, 4, &[0, 1, 3], 1, None);
     assert_eq!(bench.started, [covers([0]), sends([2, 1])].concat());
     // When the fallback fails, the down replica itself is tried, and then the last down replica.
@@ -188,7 +188,7 @@ fn an_early_hedge_without_a_candidate_is_not_charged() {
 }
 
 #[test]
-fn a_replica_asked_for_a_failure_is_no_hedge() {
+fn replacing_a_failed_replica_is_not_a_hedge() {
     let mut bench = Bench::new(1, 3, &[], 0, Some(EARLY_THEN_LATE));
     assert_eq!(bench.error(0), sends([1]));
     assert_eq!(bench.read.hedged(), ReplicaSet::EMPTY);

@@ -87,7 +87,7 @@ pub(super) fn judge(
 
     let missing = without(&(0..case.n).collect::<Vec<_>>(), &[&has, &facts.hinted]);
     let pending = all(&[&facts.pending, &covered]);
-    let given_up = match outcome {
+    let abandoned = match outcome {
         // A write that succeeds in this step settles later; one that succeeded earlier may settle
         // now.
         None => failed,
@@ -96,8 +96,10 @@ pub(super) fn judge(
     };
     let waits = outcome.is_none()
         || (outcome == Some(Outcome::Reached) && (phase != Phase::Over || ended.is_some()));
-    let hinted =
-        missing.iter().copied().filter(|p| given_up.contains(p) && !(waits && pending.contains(p)));
+    let hinted = missing
+        .iter()
+        .copied()
+        .filter(|p| abandoned.contains(p) && !(waits && pending.contains(p)));
 
     let mut expected: Vec<Effect> =
         covered.iter().map(|&replica| Effect::StandIn { replica }).collect();
@@ -145,10 +147,10 @@ fn judge_covering(
         let shortfall =
             need.saturating_sub(members.iter().filter(|slot| certain.contains(slot)).count());
         let unresponsive_slots = within(&without(&open, &[&facts.covered]), members);
-        let most = if phase == Phase::Early { 0 } else { shortfall.min(left - needed) };
+        let max = if phase == Phase::Early { 0 } else { shortfall.min(left - needed) };
         assert_eq!(
             unresponsive,
-            unresponsive_slots[..most.min(unresponsive_slots.len())],
+            unresponsive_slots[..max.min(unresponsive_slots.len())],
             "{case:?} {facts:?}: {effects:?}"
         );
     } else {

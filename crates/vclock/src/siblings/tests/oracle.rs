@@ -176,11 +176,11 @@ impl World {
                 self.clients[client % count].context.prune(keep);
             }
             Step::Settle { up_to } => {
-                let lacking = |event: &usize| {
+                let missing = |event: &usize| {
                     self.replicas.iter().any(|replica| !replica.known.contains(event))
                 };
                 let times = (0..self.events.len())
-                    .filter(lacking)
+                    .filter(missing)
                     .map(|event| self.events[event].dot.time.to_bits());
                 let bound = times.min().map_or(up_to, |time| up_to.min(time - 1));
                 self.stable = self.stable.max(bound);
