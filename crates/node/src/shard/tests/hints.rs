@@ -3,7 +3,7 @@
 use kvorum_quorum::Level;
 
 use super::bench::*;
-use crate::shard::{HINTS_KEYSPACE, HintQueue, Input, Limits, Report};
+use crate::shard::{HINTS_KEYSPACE, HintQueue, Input, Limits, Report, ShardConfig};
 use crate::{CatalogChange, FailureKind, Lane, Message, NodeId, Op, Record, StoredKey};
 
 /// A harness that has received `Input::Started`.
@@ -159,6 +159,35 @@ fn a_hint_stored_before_recovery_is_counted_once() {
     bench.handle(Input::Started);
     let queues = reported_queues(&mut bench);
     assert!(matches!(queues[..], [HintQueue { count: 2, .. }]), "{queues:?}");
+}
+
+/// Neither process lives long enough to raise the clock's high-water mark, and each stores its hint
+/// before recovery. With equal sequence numbers, the second order row would overwrite the first.
+#[test]
+fn hints_of_processes_that_start_from_the_same_high_water_mark_are_all_delivered() {
+    let process = |boot| {
+        let clock_floor = ShardConfig::floor(at(1000), boot);
+        Bench::new(Setup { clock_floor, down: vec![3], ..Setup::default() })
+    };
+    let mut bench = process(1);
+    for (name, next_boot) in [("a", 2), ("b", 3)] {
+        bench.ask(put(name, "v", Level::One));
+        bench.sync();
+        written(&bench.reply());
+        bench.wait(ms(100));
+        let Bench { store, now, .. } = core::mem::replace(&mut bench, process(next_boot));
+        (bench.store, bench.now) = (store, now);
+    }
+    bench.handle(Input::Started);
+    bench.down(&[]);
+    let mut keys = Vec::new();
+    for (node, message) in bench.sent() {
+        let Message::Write { op, key, record, .. } = message else { panic!("{message:?}") };
+        bench.peer(node, Message::WriteReply { op, newest: record.dot() });
+        keys.push((node, key));
+    }
+    assert_eq!(keys, [(3, key("a")), (3, key("b"))]);
+    assert_nothing_is_kept(&mut bench);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use kvorum_quorum::Level;
 
 use super::bench::*;
 use super::repair::streaming::{answer_all, progress};
-use crate::shard::{Effect, Input};
+use crate::shard::{Effect, Input, StoreError};
 use crate::{
     Failure, FailureKind, Layout, LayoutChange, LayoutMember, Message, NodeId, Op, PeerShard,
     Record, Response, RowVersion, ShardIndex, StoredKey,
@@ -151,6 +151,34 @@ fn a_pending_replica_streams_from_all_replicas_and_forwards_requests() {
     bench.peer_under_version(1, MOVING, their_write(1, key("k"), record(0, "v")));
     bench.sync();
     assert!(matches!(bench.sent()[..], [(1, Message::WriteReply { .. })]));
+}
+
+/// A pending replica that coordinates a read queries itself by message, which bypasses admission.
+#[test]
+fn a_pending_replica_rejects_its_own_read_of_a_write_that_its_failed_log_never_stored() {
+    let mut bench = Bench::new(Setup { me: 4, down: vec![2], ..Setup::default() });
+    bench.move_begins();
+    bench.peer(1, their_write(1, key("k"), record(0, "never durable")));
+    bench.ask(get("k", Level::Quorum));
+    let (first, op) = bench.asked();
+    bench.handle(Input::LogFailed(StoreError::Io("no space left".to_owned())));
+    let sent = bench.sent();
+    assert!(matches!(sent[..], [(1, Message::Refused { .. })]), "{sent:?}");
+    // Forwarding to nodes 1 and 3 fails, so node 4 coordinates the read.
+    bench.handle(Input::Unsent { to: NodeId(first[0]), op });
+    let (second, op) = bench.asked();
+    bench.handle(Input::Unsent { to: NodeId(second[0]), op });
+    // Node 4 rejects its own request, so the read tries fallback 5, and finally node 2.
+    for expected in [&[1, 3, 5][..], &[2]] {
+        let (mut nodes, op) = bench.asked();
+        nodes.sort_unstable();
+        assert_eq!(nodes, expected);
+        for node in nodes {
+            bench.peer(node, Message::ReadReply { op, record: None });
+        }
+    }
+    assert_eq!(value(&bench.reply()).0, None, "the write that is not durable stays invisible");
+    assert_eq!(bench.shard.operations(), 0);
 }
 
 #[test]

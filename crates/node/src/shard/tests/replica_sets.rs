@@ -145,6 +145,33 @@ fn a_record_that_is_sent_again_replaces_nothing_newer_here() {
     bench.sent();
 }
 
+/// Two writes wait for one load of their key. The first changes nothing, which completes its quorum
+/// and makes it mint again. It must not start another load while the second has yet to append.
+#[test]
+fn a_write_that_mints_again_after_a_shared_load_does_not_overtake_the_other_waiters() {
+    let mut bench = Bench::node(1);
+    bench.ask(put("k", "v", Level::Two));
+    bench.asked();
+    bench.sync();
+    bench.hold_reads = true;
+    bench.lost(&[]);
+    let (_, op) = bench.asked();
+    bench.acknowledge(2, op, &record(100, "newer"));
+    let theirs = record(200, "theirs");
+    bench.peer(3, their_write(1, key("k"), theirs.clone()));
+    assert_eq!((bench.held.len(), bench.log.len()), (1, 0), "both writes wait for one load");
+
+    bench.release();
+    assert_eq!(bench.held.len(), 0, "the overlay has the base of the second attempt");
+    let (_, op) = bench.asked();
+    bench.sync();
+    assert_eq!(bench.sent(), [(3, Message::WriteReply { op: their_op(1), newest: theirs.dot() })]);
+    let mine = bench.store[&key("k")].clone();
+    assert!(mine.dot() > theirs.dot());
+    bench.acknowledge(2, op, &mine);
+    assert_eq!(written(&bench.reply()).0, mine.dot());
+}
+
 #[test]
 fn a_write_that_cannot_be_sent_again_may_have_taken_effect() {
     let mut bench = Bench::node(1);
