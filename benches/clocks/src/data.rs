@@ -2,7 +2,7 @@
 
 use kvorum_vclock::Timestamp;
 
-/// The actors of three replicas: random, like incarnation IDs, and in ascending order.
+/// The actors of three replicas: random, like incarnation ids, and in ascending order.
 pub(crate) const ACTORS: [u64; 3] =
     [0x1D52_9A07_C4E8_3B61, 0x8F3C_0B7E_52D9_A146, 0xE4A1_6C38_07BF_95D2];
 

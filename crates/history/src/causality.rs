@@ -7,7 +7,7 @@
 //! The causal *past* of a write consists of the values returned by the read whose context it
 //! carried, and transitively their pasts. This is a lower bound: a context may also cover versions
 //! that clients never see, such as tombstones. Values of other keys, and puts that follow the write
-//! in (invocation, ID) order, are not in its past. A read must return the maximal writes (those in
+//! in (invocation, id) order, are not in its past. A read must return the maximal writes (those in
 //! no other write's past), except tombstones:
 //!
 //! 1. every value was put to that key before the read completed, was not rejected and had not
@@ -49,9 +49,9 @@ use crate::{History, Operation};
 /// The result of checking a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Findings<K> {
-    /// Unexcused anomalies, sorted by read ID.
+    /// Unexcused anomalies, sorted by read id.
     pub anomalies: Vec<Anomaly<K>>,
-    /// Resurrected values that are attributed to context pruning, sorted by read ID.
+    /// Resurrected values that are attributed to context pruning, sorted by read id.
     pub excused: Vec<Anomaly<K>>,
 }
 

@@ -18,7 +18,7 @@ pub struct Contradiction<K> {
     /// The read.
     pub read: Operation<K>,
     /// The put that the read returned, or the impossible one if it returned several. `None` if the
-    /// read found the key absent, or if no operation has the returned ID.
+    /// read found the key absent, or if no operation has the returned id.
     pub returned: Option<Operation<K>>,
     /// Why the result is invalid.
     pub reason: Reason<K>,
@@ -74,7 +74,7 @@ impl Impossible {
 pub(crate) struct Read<'a, K> {
     pub(crate) operation: &'a Operation<K>,
     pub(crate) completed: Moment,
-    /// IDs of the puts that the read returned. `None` if it returned a value that was never
+    /// The ids of the puts that the read returned. `None` if it returned a value that was never
     /// written.
     pub(crate) seen: Option<&'a [OpId]>,
 }
@@ -110,7 +110,7 @@ pub(crate) fn absent_from<K>(write: &Operation<K>) -> Option<Moment> {
     }
 }
 
-/// Groups the operations by key, in ID order.
+/// Groups the operations by key, in id order.
 pub(crate) fn by_key<K: Ord>(history: &History<K>) -> BTreeMap<&K, Vec<&Operation<K>>> {
     let mut keys: BTreeMap<&K, Vec<&Operation<K>>> = BTreeMap::new();
     for operation in history.operations() {
@@ -130,7 +130,7 @@ pub(crate) fn selected_reads<'a, K>(
     reads
 }
 
-/// Finds all contradictions in the selected reads, sorted by read ID. O(n log n).
+/// Finds all contradictions in the selected reads, sorted by read id. O(n log n).
 pub(crate) fn contradictions<K: Ord + Clone>(
     history: &History<K>,
     order: Order,

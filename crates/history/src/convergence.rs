@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_copies_in_any_order_are_no_divergence() {
+    fn equal_copies_in_any_order_do_not_diverge() {
         let copies = [
             ("b", 1, Some(5)),
             ("a", 1, Some(4)),

@@ -34,7 +34,7 @@ pub enum Order {
 }
 
 /// Finds lost writes, resurrected values and impossible values in the reads invoked at or after
-/// `since`, sorted by read ID. O(n log n).
+/// `since`, sorted by read id. O(n log n).
 ///
 /// ```
 /// use kvorum_history::durability::{Order, Reason, lost_writes};

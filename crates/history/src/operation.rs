@@ -8,7 +8,7 @@ use core::fmt;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Moment(pub u64);
 
-/// The ID of an operation: its index in its [`History`].
+/// The id of an operation: its index in its [`History`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OpId(pub usize);
 
@@ -66,7 +66,7 @@ pub enum Outcome {
 /// One operation of one process on one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation<K> {
-    /// The operation's ID.
+    /// The operation's id.
     pub id: OpId,
     /// The invoking process. A process runs one operation at a time.
     pub process: u64,
@@ -139,7 +139,7 @@ impl<K: fmt::Display> fmt::Display for Operation<K> {
     }
 }
 
-/// All operations of a run, indexed by ID.
+/// All operations of a run, indexed by id.
 #[derive(Clone, Debug)]
 pub struct History<K> {
     operations: Vec<Operation<K>>,
@@ -218,13 +218,13 @@ impl<K> History<K> {
         *expiry = narrowed;
     }
 
-    /// The operations, in ID order.
+    /// The operations, in id order.
     #[must_use]
     pub fn operations(&self) -> &[Operation<K>] {
         &self.operations
     }
 
-    /// Looks up an operation by ID.
+    /// Looks up an operation by id.
     #[must_use]
     pub fn get(&self, id: OpId) -> Option<&Operation<K>> {
         self.operations.get(id.0)

@@ -28,7 +28,7 @@ use crate::{History, Operation};
 
 /// Finds stale and impossible results in the reads selected by `judged`, which should be those
 /// whose quorum intersects every write quorum. Returns one finding per illegal value, sorted by
-/// read ID. O(n log n).
+/// read id. O(n log n).
 ///
 /// ```
 /// use kvorum_history::{Action, History, Moment, Outcome, quorum};

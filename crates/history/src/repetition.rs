@@ -44,7 +44,7 @@ pub struct Repetition<K> {
 }
 
 /// Finds the writes that took effect twice, according to the reads selected by `judged`. Each is
-/// reported once, sorted by the ID of the read that exposes it. O(n log n) for n operations and
+/// reported once, sorted by the id of the read that exposes it. O(n log n) for n operations and
 /// returned values.
 ///
 /// ```
@@ -128,7 +128,7 @@ fn find_in_registers<K: Clone>(
             reads.iter().map(|read| (read.operation.invoked.min(write.invoked), *value, *read)),
         );
     }
-    shown.sort_by_key(|(begun, value, read)| (*begun, *value, read.operation.id));
+    shown.sort_by_key(|(invoked_at, value, read)| (*invoked_at, *value, read.operation.id));
     let mut first_to_end = shown.clone();
     for at in (1..first_to_end.len()).rev() {
         if first_to_end[at].2.completed < first_to_end[at - 1].2.completed {
@@ -139,7 +139,7 @@ fn find_in_registers<K: Clone>(
         let (Some(write), Some(first)) = (history.get(*value), reads.first(*value)) else {
             continue;
         };
-        let after = shown.partition_point(|(begun, ..)| *begun <= first.completed);
+        let after = shown.partition_point(|(invoked_at, ..)| *invoked_at <= first.completed);
         let others = first_to_end.get(after).filter(|(_, other, _)| other != value);
         let Some((_, by, between)) = others else { continue };
         if let Some(again) = reads.invoked_after(*value, between.completed) {

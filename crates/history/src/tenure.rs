@@ -7,7 +7,7 @@
 //! on that key: the prefix rule. An actor that loses state breaks this rule. Suppose that a
 //! coordinator's last write reached other replicas but not its own disk. After a restart it issues
 //! a later dot on a state without the earlier one, and a context with the later dot then erases a
-//! write that no client saw. An actor must therefore be a single incarnation, with a new ID at
+//! write that no client saw. An actor must therefore be a single incarnation, with a new id at
 //! every process start and whenever state may have been lost.
 //!
 //! Sources: Preguiça, Baquero, Almeida, Fonte, Gonçalves, "Dotted Version Vectors: Logical Clocks

@@ -31,7 +31,7 @@ pub enum Runner {
 pub(crate) enum Job {
     /// Flush the oldest sealed memtable.
     Flush,
-    /// Run a compaction, then release the reservation with this ID.
+    /// Run a compaction, then release the reservation with this id.
     Compact(Box<Pick>, u64),
     /// Delete the files of obsolete tables.
     Clean,

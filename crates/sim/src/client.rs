@@ -52,9 +52,9 @@ pub(crate) struct Clients {
     /// For each key, the last read at level `all` and the context that it returned.
     last_reads: BTreeMap<KeyIndex, (OpId, Bytes)>,
     mix: Mix,
-    /// If set, writes carry a write ID and are retried when indeterminate.
+    /// If set, writes carry a write id and are retried when indeterminate.
     retries: Option<Retries>,
-    /// Whether puts are idempotent copies, which are retried without a write ID.
+    /// Whether puts are idempotent copies, which are retried without a write id.
     copies: bool,
     names: Random,
     /// The reads in the history that come from scan pages.

@@ -62,7 +62,7 @@ pub struct SimConfig {
     pub levels: Levels,
     /// Whether clients use strict or sloppy quorums.
     pub consistency: Consistency,
-    /// If set, clients retry indeterminate writes by write ID. A quarter of the seeds enable it,
+    /// If set, clients retry indeterminate writes by write id. A quarter of the seeds enable it,
     /// and `--scenario retried-writes` always does.
     pub retries: Option<Retries>,
     /// Per-shard resource limits. Some seeds use tight limits, so that they are reached.
@@ -87,7 +87,7 @@ pub struct SimConfig {
     pub rough_start: bool,
     /// Fault rates.
     pub faults: FaultRates,
-    /// If set, only the scheduled faults with these IDs are injected.
+    /// If set, only the scheduled faults with these ids are injected.
     pub only_faults: Option<Vec<u32>>,
     /// A scripted scenario to add to the run.
     pub scenario: Option<Scenario>,
@@ -243,7 +243,7 @@ impl SimConfig {
         let retries = Retries { most: 1 + random.below(4) as u8, storms: random.permille(333) };
         config.retries = random.permille(250).then_some(retries);
         if config.retries.is_some() {
-            // Tight limits must still fit a few records with the maximum number of write IDs.
+            // Tight limits must still fit a few records with the maximum number of write ids.
             config.limits.undurable_bytes += 16 << 10;
         }
         config.syncs_late = random.permille(250);

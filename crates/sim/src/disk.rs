@@ -37,7 +37,7 @@ pub(crate) struct Disk {
     pub(crate) directory: DirectoryId,
     /// The data loss that the node has not yet resynced.
     data_loss: Option<DataLoss>,
-    /// The store ID that the node expects, and (`marker`) the one found in the store, if any.
+    /// The store id that the node expects, and (`marker`) the one found in the store, if any.
     store_id: u64,
     marker: Option<u64>,
     pub(crate) store: Store,
@@ -205,11 +205,11 @@ impl Disk {
     /// Starts a group commit of all queued appends. Returns whether one was started.
     pub(crate) fn begin_flush(&mut self) -> bool {
         let log = &mut self.log;
-        let begins = log.flushing == 0 && !log.pending.is_empty() && !log.failed;
-        if begins {
+        let starts_flush = log.flushing == 0 && !log.pending.is_empty() && !log.failed;
+        if starts_flush {
             log.flushing = log.pending.len();
         }
-        begins
+        starts_flush
     }
 
     /// Completes the group commit, making it durable and visible to reads. Returns the durable
@@ -389,7 +389,7 @@ impl Disk {
         }
     }
 
-    /// Erases the whole data directory, including the cluster state. The new directory gets the ID
+    /// Erases the whole data directory, including the cluster state. The new directory gets the id
     /// `name`.
     pub(crate) fn lose_directory(&mut self, name: DirectoryId) {
         self.lose();

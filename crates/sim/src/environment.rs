@@ -127,7 +127,7 @@ impl Environment {
         self.generation(host) % 2 == 1
     }
 
-    /// The actor ID by which clients know the host's current or most recent process.
+    /// The actor id by which clients know the host's current or most recent process.
     pub(crate) fn process(&self, host: HostIndex) -> Option<ActorId> {
         self.hosts[host].process
     }

@@ -161,7 +161,7 @@ impl FaultRates {
     /// Draws random weights, disabling about half of the fault kinds.
     pub(crate) fn swarm(random: &mut Random) -> Self {
         let mut weight =
-            |most: u64| if random.permille(500) { 0 } else { 1 + random.below(most) as u16 };
+            |max: u64| if random.permille(500) { 0 } else { 1 + random.below(max) as u16 };
         Self {
             crash: weight(60),
             power_failure: weight(15),
@@ -282,8 +282,8 @@ fn draw(kind: Kind, config: &SimConfig, left: Duration, random: &mut Random) -> 
         }),
         Kind::Pause => Fault::Pause(HostSet::single(host)),
         Kind::ClockJump => {
-            let most = config.clocks.max_jump_ms;
-            Fault::ClockJump { host, by_ms: random.below(2 * most + 1) as i64 - most as i64 }
+            let max = config.clocks.max_jump_ms;
+            Fault::ClockJump { host, by_ms: random.below(2 * max + 1) as i64 - max as i64 }
         }
         Kind::SlowDisk => Fault::SlowDisk(host),
         Kind::FullDisk => Fault::FullDisk(host),

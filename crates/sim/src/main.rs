@@ -67,7 +67,7 @@ struct Options {
     /// Duration of the fault phase, in virtual milliseconds
     #[arg(long, value_name = "T", value_parser = clap::value_parser!(u64).range(..=3_600_000))]
     ticks: Option<u64>,
-    /// Inject only the scheduled faults with these IDs; an empty list injects none
+    /// Inject only the scheduled faults with these ids; an empty list injects none
     #[arg(
         long,
         value_name = "ID,...",
@@ -91,7 +91,7 @@ struct Options {
     digest: bool,
 }
 
-/// Fault IDs.
+/// Fault ids.
 #[derive(Clone, Debug)]
 struct Ids(Vec<u32>);
 
@@ -165,11 +165,11 @@ fn replay(config: SimConfig, options: &Options) -> bool {
         Box::new(move |line: &str| drop(writeln!(out, "{line}"))) as TraceSink
     });
     print_line(format_args!("{config:?}"));
-    let began = now();
+    let started = now();
     let Ok(report) = catch_unwind(AssertUnwindSafe(|| World::new(config, sink).run())) else {
         return false;
     };
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     print_line(format_args!("{}", report.stats));
     if report.trace_lines > 0 {
         print_line(format_args!(
@@ -194,14 +194,14 @@ fn replay(config: SimConfig, options: &Options) -> bool {
 }
 
 fn search(seeds: Range<u64>, options: &Options) -> bool {
-    let (count, began) = (seeds.end - seeds.start, now());
+    let (count, started) = (seeds.end - seeds.start, now());
     let (mut total, mut virtual_time, mut bad) = (Stats::default(), Duration::ZERO, Vec::new());
-    let (mut last_progress, mut done) = (began, 0);
-    let ends = |began: std::time::Duration| {
-        options.minutes.is_some_and(|minutes| began.as_secs() >= 60 * minutes)
+    let (mut last_progress, mut done) = (started, 0);
+    let ends = |started: std::time::Duration| {
+        options.minutes.is_some_and(|minutes| started.as_secs() >= 60 * minutes)
     };
     for seed in seeds {
-        if ends(began.elapsed()) {
+        if ends(started.elapsed()) {
             break;
         }
         done += 1;
@@ -226,7 +226,7 @@ fn search(seeds: Range<u64>, options: &Options) -> bool {
             );
         }
     }
-    let seconds = began.elapsed().as_secs_f64();
+    let seconds = started.elapsed().as_secs_f64();
     print_line(format_args!("{total}"));
     print_line(format_args!(
         "total     {done} seeds, {:.1} virtual minutes",

@@ -13,7 +13,7 @@ pub(crate) struct Random(u64);
 pub(crate) enum Purpose {
     /// The run's configuration: sizes, consistency levels and clock skews.
     Shape,
-    /// IDs and the seeds of the state machines.
+    /// Ids, and the seeds of the state machines.
     Identity,
     /// Message delays and losses.
     Network,
@@ -25,7 +25,7 @@ pub(crate) enum Purpose {
     Fault,
     /// The store contents that survive crashes and failures.
     Store,
-    /// Write IDs, and the nodes that retries go to.
+    /// Write ids, and the nodes that retries go to.
     Names,
 }
 
@@ -78,14 +78,14 @@ impl Random {
     }
 
     /// Returns a duration of `least..=most` microseconds.
-    pub(crate) fn micros(&mut self, least: u64, most: u64) -> Duration {
-        Duration::from_micros(least + self.below(most - least + 1))
+    pub(crate) fn micros(&mut self, min: u64, max: u64) -> Duration {
+        Duration::from_micros(min + self.below(max - min + 1))
     }
 
     /// Returns a duration of `least..=most` milliseconds, with microsecond resolution to keep ties
     /// rare.
-    pub(crate) fn millis(&mut self, least: u64, most: u64) -> Duration {
-        self.micros(least * 1000, most * 1000)
+    pub(crate) fn millis(&mut self, min: u64, max: u64) -> Duration {
+        self.micros(min * 1000, max * 1000)
     }
 }
 

@@ -56,7 +56,7 @@ pub struct Stats {
     pub failed_saves: u64,
     /// Rejected requests that were retried on another node.
     pub retried: u64,
-    /// Retries of indeterminate writes, by write ID.
+    /// Retries of indeterminate writes, by write id.
     pub asked_again: u64,
     /// Writes that were acknowledged after such a retry.
     pub confirmed: u64,

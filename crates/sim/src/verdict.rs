@@ -40,9 +40,9 @@ pub enum Violation {
     Stale(StaleRead<Arc<str>>),
     /// A read in a causal keyspace missed an acknowledged sibling or returned a superseded value.
     Causality(Anomaly<Arc<str>>),
-    /// A write that was retried by write ID took effect more than once.
+    /// A write that was retried by write id took effect more than once.
     Repetition(Box<Repetition<Arc<str>>>),
-    /// A write with a write ID was assigned more than one version.
+    /// A write with a write id was assigned more than one version.
     MintedAgain {
         /// The write.
         write: OpId,

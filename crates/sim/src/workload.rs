@@ -52,8 +52,8 @@ impl Mix {
 
     /// Draws a mix that always has reads and writes, and randomly disables the other types.
     pub(crate) fn swarm(random: &mut Random) -> Self {
-        let mut draw = |least: u16, most: u64| {
-            if least == 0 && random.permille(500) { 0 } else { least + random.below(most) as u16 }
+        let mut draw = |min: u16, max: u64| {
+            if min == 0 && random.permille(500) { 0 } else { min + random.below(max) as u16 }
         };
         let (add, remove, list) = (draw(0, 30), draw(0, 10), draw(0, 8));
         Self {

@@ -20,7 +20,7 @@ pub struct Anomaly<K> {
 pub enum Kind<K> {
     /// The read returned a value that no order of the writes explains.
     Impossible {
-        /// The operation with the returned ID, if there is one.
+        /// The operation with the returned id, if there is one.
         value: Option<Operation<K>>,
         /// Why the value is impossible.
         why: Impossible,

@@ -42,14 +42,14 @@ impl<I: Ord + Clone> CausalHistory<I> {
 /// A version of the register: a write and its full causal past.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExplicitVersion<I> {
-    /// The ID of the write.
+    /// The id of the write.
     pub id: I,
     /// The causal past of the write, excluding the write itself.
     pub past: CausalHistory<I>,
 }
 
 /// A multi-value register. It holds the maximal versions: those in no other version's past. A
-/// delete is an ordinary write, which the caller recognises by its ID.
+/// delete is an ordinary write, which the caller recognises by its id.
 ///
 /// Memory use and the cost of each call grow with the number of writes, so use it only in tests and
 /// models.
@@ -92,7 +92,7 @@ impl<I: Ord + Clone> ExplicitRegister<I> {
         version
     }
 
-    /// Returns the siblings in ID order, and a context that covers every write that the register
+    /// Returns the siblings in id order, and a context that covers every write that the register
     /// has seen.
     #[must_use]
     pub fn read(&self) -> (Vec<I>, CausalHistory<I>) {
@@ -104,7 +104,7 @@ impl<I: Ord + Clone> ExplicitRegister<I> {
         (self.versions.keys().cloned().collect(), context)
     }
 
-    /// Iterates over the siblings in ID order.
+    /// Iterates over the siblings in id order.
     pub fn versions(&self) -> impl Iterator<Item = ExplicitVersion<I>> {
         self.versions
             .iter()

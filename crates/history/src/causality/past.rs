@@ -20,7 +20,7 @@ pub(super) struct Write<'a, K> {
     parents: Vec<usize>,
 }
 
-/// The writes of a key. Each has a *position* in (invocation, ID) order. A write's past lies at
+/// The writes of a key. Each has a *position* in (invocation, id) order. A write's past lies at
 /// lower positions: a context can only claim a later write if a read returned a value from the
 /// future, which is reported against that read.
 pub(super) struct Pasts<'a, K> {

@@ -298,9 +298,9 @@ fn a_finding_prints_the_operations_that_show_it() {
 fn long_write_chains_are_checked_quickly() {
     for (outcome, length) in [(WRITTEN, 50_000), (Outcome::Indeterminate, 10_000)] {
         let mut script = Script::default();
-        let (lasting, mut last) = (script.put(0, 1), script.put(0, 1));
+        let (without_ttl, mut last) = (script.put(0, 1), script.put(0, 1));
         for at in 1..length {
-            let read = script.fresh_read(10 * at, 10 * at + 1, &[lasting, last]);
+            let read = script.fresh_read(10 * at, 10 * at + 1, &[without_ttl, last]);
             // The context comes from a weaker read, which omits the permanent sibling.
             let weak = script.fresh_read(10 * at + 2, 10 * at + 3, &[last]);
             last = script.after(weak, PUT, 10 * at + 4, 10 * at + 5, outcome.clone());
@@ -308,7 +308,7 @@ fn long_write_chains_are_checked_quickly() {
         }
         let judged = |read: &Operation<u8>| read.invoked.0.is_multiple_of(10);
         assert_eq!(anomalies(&script.0, judged, 0), []);
-        script.fresh_read(10 * length, 10 * length + 1, &[lasting, last, OpId(1)]);
+        script.fresh_read(10 * length, 10 * length + 1, &[without_ttl, last, OpId(1)]);
         assert_eq!(anomalies(&script.0, judged, 0).len(), 1);
     }
 }

@@ -249,7 +249,7 @@ impl KeyHistory {
     }
 }
 
-/// The interned ID of `null`, a register's initial value.
+/// The interned id of `null`, a register's initial value.
 const NULL: usize = 0;
 
 /// Builds a [`Recording`] from events.
@@ -304,21 +304,21 @@ impl Recorder {
         let last = last
             .ok_or_else(|| format!("process {process} has no operation in flight to complete"))?;
         let operation = &mut self.operations[last.key][last.number];
-        let begun = |what: &str| {
+        let invoked_with = |what: &str| {
             format!("the operation of process {process} began on line {} {what}", operation.invoked)
         };
         if operation.function != function {
-            return Err(begun(&format!(
+            return Err(invoked_with(&format!(
                 "as {}, not {}",
                 operation.function.name(),
                 function.name()
             )));
         }
         if key.is_some_and(|key| self.keys.get(&key) != Some(&last.key)) {
-            return Err(begun("with another key"));
+            return Err(invoked_with("with another key"));
         }
         if function != Function::Read && value != Stored::None && value != operation.argument {
-            return Err(begun("with another value"));
+            return Err(invoked_with("with another value"));
         }
         last.is_in_flight = false;
         match kind {
@@ -363,9 +363,10 @@ impl Recorder {
         let keys = names.into_iter().zip(self.operations).zip(self.failed);
         let keys = keys.map(|(((_, key), operations), mut failed)| {
             failed.sort_unstable();
-            let took_place =
+            let may_have_effect =
                 |(number, operation)| failed.binary_search(&number).is_err().then_some(operation);
-            let operations = operations.into_iter().enumerate().filter_map(took_place).collect();
+            let operations =
+                operations.into_iter().enumerate().filter_map(may_have_effect).collect();
             KeyHistory { object, key, operations, texts_by_id: texts_by_id.clone() }
         });
         Recording { keys: keys.collect(), operations, processes: self.last.len(), failed }

@@ -19,9 +19,9 @@ enum Cell {
 type CellCall = Call<Input<Cell>, Output<Cell>>;
 
 /// Checks every key, and reports the first non-linearizable one in key order. Calls are identified
-/// by operation ID. An undecided key is reported only if no key is known to be non-linearizable.
+/// by operation id. An undecided key is reported only if no key is known to be non-linearizable.
 ///
-/// Each key is a register that starts absent. A put writes its own ID, and a delete makes the key
+/// Each key is a register that starts absent. A put writes its own id, and a delete makes the key
 /// absent. Rejected writes and failed reads are ignored. A read of several siblings, or of a value
 /// that was never written, is always a violation.
 ///

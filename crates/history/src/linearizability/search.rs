@@ -242,16 +242,16 @@ impl<'a, A: Abstraction> Search<'a, A> {
             open_before[at] += open_before[at - 1];
         }
         let mut slots = vec![0; spans.len()];
-        let mut lent: usize = 0;
+        let mut slot_count: usize = 0;
         let mut free = Vec::new();
         for at in 0..returns {
             for call in &invoked[at] {
-                slots[*call] = free.pop().unwrap_or(lent);
-                lent = lent.max(slots[*call] + 1);
+                slots[*call] = free.pop().unwrap_or(slot_count);
+                slot_count = slot_count.max(slots[*call] + 1);
             }
             free.push(slots[returning[at]]);
         }
-        let pending_words = lent.div_ceil(64);
+        let pending_words = slot_count.div_ceil(64);
         let mut last_of_class = std::collections::BTreeMap::new();
         let mut predecessor = vec![None; spans.len()];
         for (number, call) in open.iter().enumerate() {
@@ -460,11 +460,11 @@ impl<'a, A: Abstraction> Search<'a, A> {
         let hash = self.hasher.hash_one((&configuration.state, pending));
         let layer =
             self.layers[at].as_mut().expect("a configuration arrives in a layer that is kept");
-        let alike = layer.by_hash.entry(hash).or_default();
+        let same_hash = layer.by_hash.entry(hash).or_default();
         let spends_no_more = |one: &[u64], other: &[u64]| {
             one.iter().zip(other).all(|(one, other)| one & !other == 0)
         };
-        for index in alike.iter() {
+        for index in same_hash.iter() {
             let Seen { configuration: other, is_dominated } = &mut layer.seen[*index];
             let (other_pending, other_open) = other.done.split_at(self.pending_words);
             if other.state != configuration.state || other_pending != pending {
@@ -475,8 +475,8 @@ impl<'a, A: Abstraction> Search<'a, A> {
             }
             *is_dominated |= spends_no_more(open, other_open);
         }
-        alike.retain(|index| !layer.seen[*index].is_dominated);
-        alike.push(layer.seen.len());
+        same_hash.retain(|index| !layer.seen[*index].is_dominated);
+        same_hash.push(layer.seen.len());
         layer.seen.push(Seen { configuration, is_dominated: false });
         self.kept += 1;
         self.latest = self.latest.max(at);

@@ -88,7 +88,7 @@ fn concurrent_writes_may_win_in_either_order() {
 }
 
 #[test]
-fn the_superseding_write_is_found_behind_one_that_ended_later_but_began_earlier() {
+fn the_superseding_write_is_found_behind_one_that_ended_later_but_started_earlier() {
     let mut script = Script::default();
     let old = script.put(0, 10);
     let new = script.put(20, 30);
@@ -221,7 +221,7 @@ fn a_finding_prints_the_operations_that_show_it() {
     );
 }
 
-/// Each of N replicas stores the ID of its last write. A write goes to W of them, and a read
+/// Each of N replicas stores the id of its last write. A write goes to W of them, and a read
 /// queries R.
 #[test]
 fn quorums_that_overlap_read_nothing_stale_and_others_do() {

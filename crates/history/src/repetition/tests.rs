@@ -45,7 +45,7 @@ fn concurrent_reads_show_no_repetition() {
 }
 
 #[test]
-fn a_write_that_began_before_the_first_read_had_ended_may_be_the_older_one() {
+fn a_write_that_started_before_the_first_read_ended_may_be_the_older_one() {
     let mut script = Script::default();
     let (v, w) = (script.put(0, 100), script.put(30, 100));
     script.read(20, 30, &[v]);

@@ -125,7 +125,7 @@ pub(crate) async fn open(
     };
     let mut opening = JoinSet::new();
     let mut opened = Vec::with_capacity(connections);
-    // The first connection pins the cluster ID, in case the endpoints belong to different clusters.
+    // The first connection pins the cluster id, in case the endpoints belong to different clusters.
     let first = Client::connect(settings(Config::new(endpoints).route(Route::InOrder))).await;
     let first = first.map_err(|error| failure(&error))?;
     opened.push(Ok((0, Ok(first.clone()))));

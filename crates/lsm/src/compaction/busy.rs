@@ -28,7 +28,7 @@ impl Busy {
         })
     }
 
-    /// Reserves the range of a compaction and returns the reservation ID.
+    /// Reserves the range of a compaction and returns the reservation id.
     pub(crate) fn reserve(&mut self, pick: &Pick) -> u64 {
         let (first, last) = pick.key_range();
         debug_assert!(

@@ -17,7 +17,7 @@ pub(crate) struct SplitLimits<'a> {
     /// them.
     pub(crate) below: &'a [Arc<File>],
     pub(crate) overlap: u64,
-    /// ID of the latest dropped range that has been applied to the output.
+    /// The id of the latest dropped range that has been applied to the output.
     pub(crate) cleaned: u64,
 }
 

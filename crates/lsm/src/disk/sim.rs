@@ -158,7 +158,7 @@ impl SimDisk {
                 content.sync();
             }
             // Each file has its own random stream, so its fate is independent of the others. Inode
-            // IDs start at 1.
+            // The ids start at 1.
             let survivor = content.survivor(&mut Random::new(seed, inode.id));
             Inode::new(inode.id, survivor, inode.body().path.clone(), &used)
         });

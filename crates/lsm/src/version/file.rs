@@ -24,7 +24,7 @@ pub(crate) struct FileMeta {
     pub(crate) oldest: Sequence,
     /// The highest sequence number in the table.
     pub(crate) newest: Sequence,
-    /// All dropped ranges up to this ID were applied when the table was written.
+    /// All dropped ranges up to this id were applied when the table was written.
     pub(crate) cleaned: u64,
     /// The first internal key.
     pub(crate) smallest: Box<[u8]>,

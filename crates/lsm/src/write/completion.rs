@@ -68,7 +68,7 @@ impl Completion {
         }
     }
 
-    /// Promotes the waiting thread to leader, if there is one, and returns its ID.
+    /// Promotes the waiting thread to leader, if there is one, and returns its id.
     pub(super) fn promote(&self) -> Option<ThreadId> {
         let mut stage = self.stage();
         let waiting = stage.waiter.filter(|_| !stage.leads)?;

@@ -1,4 +1,4 @@
-//! Retries of indeterminate writes by write ID, after a response was lost, late or indeterminate.
+//! Retries of indeterminate writes by write id, after a response was lost, late or indeterminate.
 //! The history records one operation, from the first attempt to the last response.
 
 use core::time::Duration;
@@ -24,7 +24,7 @@ pub(super) struct RetryState {
 }
 
 impl Clients {
-    /// Generates the write ID of a client's next write. One-shot clients use none.
+    /// Generates the write id of a client's next write. One-shot clients use none.
     pub(super) fn attempt(&mut self, session: usize) -> Option<Attempt> {
         let has_write_id = self.retries.is_some() && !self.copies && self.sessions[session].loops;
         has_write_id.then(|| Attempt {

@@ -1,4 +1,4 @@
-//! Settings for retrying indeterminate writes by write ID. `client` performs the retries.
+//! Settings for retrying indeterminate writes by write id. `client` performs the retries.
 
 /// The clients' retry policy for indeterminate writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,14 +10,14 @@ pub enum Sabotage {
     /// WAL appends are reported durable, and become readable, before they are synced. A power loss
     /// discards them.
     DurableTooEarly,
-    /// A restarted process reuses its predecessor's actor ID, so one actor spans several
+    /// A restarted process reuses its predecessor's actor id, so one actor spans several
     /// incarnations.
     SameActor,
     /// A replica sees no stored record when merging another coordinator's write, and overwrites it.
     Overwrite,
     /// Writes are downgraded to consistency level `one`.
     AckAfterOne,
-    /// Each write acknowledgement is delivered twice, once under another node's ID to defeat
+    /// Each write acknowledgement is delivered twice, once under another node's id to defeat
     /// deduplication.
     CountTwice,
     /// The network duplicates forwarded requests, which real streams never do. A request is then
@@ -52,7 +52,7 @@ pub enum Sabotage {
     PullSkipped,
     /// Strict requests are downgraded to sloppy quorums.
     StrictIgnored,
-    /// Write IDs are stripped, so each retry becomes a new write.
+    /// Write ids are stripped, so each retry becomes a new write.
     AttemptsForgotten,
     /// Every retry claims that the receiving process got the first attempt, so each node may start
     /// the write again.

@@ -59,7 +59,7 @@ pub enum Scenario {
     Growth,
     /// Like `Growth`, but nodes take turns missing all layout changes for several seconds.
     StaleRows,
-    /// Requests are often lost, and clients retry indeterminate writes by write ID.
+    /// Requests are often lost, and clients retry indeterminate writes by write id.
     RetriedWrites,
     /// Like `RetriedWrites`, but with idempotent copies: each attempt is an independent write
     /// through any node, and all produce the same version.
@@ -180,9 +180,9 @@ impl SimConfig {
         let config = match scenario {
             Scenario::ClocksAtTheBound => {
                 // Network delay counts towards the measured offset.
-                let most = BOUND_MS - 1_000;
-                let skew = |host| [-most, most].get(host).copied().unwrap_or(0);
-                let clocks = Clocks { max_skew_ms: most.unsigned_abs(), max_jump_ms: 0 };
+                let max = BOUND_MS - 1_000;
+                let skew = |host| [-max, max].get(host).copied().unwrap_or(0);
+                let clocks = Clocks { max_skew_ms: max.unsigned_abs(), max_jump_ms: 0 };
                 let config = self.with_overlapping_levels();
                 let skews = Some((0..config.nodes).map(skew).collect());
                 Self { clocks, skews, ..config }
@@ -320,7 +320,7 @@ impl SimConfig {
                     storms: self.seed.is_multiple_of(3),
                 };
                 let mix = Mix { get: 60, put: 40, ..self.mix };
-                // A record stores a few dozen write IDs. Limit concurrency so that none is evicted
+                // A record stores a few dozen write ids. Limit concurrency so that none is evicted
                 // too early.
                 let (retries, clients, limits) =
                     (Some(retries), self.clients.min(8), Limits::default());

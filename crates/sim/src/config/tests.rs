@@ -51,8 +51,8 @@ fn levels_by_data_centre_mean_a_majority_in_one_or_in_each() {
     for shares in [vec![1, 1], vec![2, 1], vec![3, 2]] {
         let centres: Vec<_> = (0..2).flat_map(|at| vec![at as u8; shares[at].into()]).collect();
         let wanted = |level, from| Requirement::resolve(level, &centres, from).unwrap().minimum();
-        let least = (0..2).map(|from| wanted(Level::LocalQuorum, from)).min().unwrap();
-        assert_eq!(Levels::count(Level::LocalQuorum, &shares), least as i32, "of {shares:?}");
+        let min = (0..2).map(|from| wanted(Level::LocalQuorum, from)).min().unwrap();
+        assert_eq!(Levels::count(Level::LocalQuorum, &shares), min as i32, "of {shares:?}");
         let each = wanted(Level::EachQuorum, 0);
         assert_eq!(Levels::count(Level::EachQuorum, &shares), each as i32, "of {shares:?}");
         assert!(Levels::BY_CENTRE.are_strict(&shares, Mode::Lww));

@@ -10,7 +10,7 @@ const UNIX_EPOCH_MS: u64 = 1_700_000_000_000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WallClock {
     skew_ms: i64,
-    /// Active jumps with their fault IDs. Only the last one applies.
+    /// Active jumps with their fault ids. Only the last one applies.
     jumps: Vec<(u32, i64)>,
 }
 

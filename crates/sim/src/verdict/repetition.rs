@@ -1,4 +1,4 @@
-//! Checks that writes retried by write ID take effect at most once.
+//! Checks that writes retried by write id take effect at most once.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ pub(crate) fn check_repetition(
     let keeps = if config.mode == Mode::Causal { Keeps::Siblings } else { Keeps::One };
     let judged = |read: &Operation<Arc<str>>| !clients.is_from_scan(read.id);
     let mut found = repetitions(clients.history(), keeps, judged);
-    // Writes without a write ID may legitimately get a second version.
+    // Writes without a write id may legitimately get a second version.
     found.retain(|repetition| clients.is_retryable(repetition.write.id));
     let excused = found.extract_if(.., |repetition| watch.was_pruned(&repetition.write));
     stats.shown_again += excused.count() as u64;

@@ -60,7 +60,7 @@ pub(crate) struct Watch {
     stored: BTreeSet<(StoredKey, Dot<ActorId>)>,
     /// For each key and actor, the latest context entry that any record has pruned.
     pruned: BTreeMap<(Bytes, ActorId), Timestamp>,
-    /// The versions observed for each write, by operation ID.
+    /// The versions observed for each write, by operation id.
     minted: Minted,
     /// Writes invoked before this time may be lost even if they were acknowledged.
     pub(crate) may_be_lost_before: Moment,
@@ -76,7 +76,7 @@ impl Watch {
     pub(crate) fn new(config: &SimConfig) -> Self {
         // A causal record is written with all of its siblings.
         let pairs = if config.mode == Mode::Causal { MAX_SIBLINGS } else { 1 };
-        // A record stores up to 32 write IDs of 24 bytes each, plus their count.
+        // A record stores up to 32 write ids of 24 bytes each, plus their count.
         let names = if config.retries.is_some() { 2 + 32 * 24 } else { 0 };
         // Hints for the replicas that miss a write are the same size again.
         let slack = 3 * config.clients * (config.max_entry_bytes() * pairs + names);

@@ -103,8 +103,8 @@ impl World {
     fn node_change(&mut self, willing: &[String]) -> Option<NodeChange> {
         let random = &mut self.env.disk_random;
         let names: Vec<String> = (0..self.hosts.len()).map(|host| format!("n{host}")).collect();
-        let (least, most) = (self.config.replication, self.config.max_replicas());
-        let stay = usize::from(most);
+        let (min, max) = (self.config.replication, self.config.max_replicas());
+        let stay = usize::from(max);
         let (inside, outside): (Vec<&String>, Vec<&String>) =
             names[stay..].iter().partition(|name| willing.contains(name));
         let mut one_of = |names: &[&String]| -> Option<std::sync::Arc<str>> {
@@ -121,7 +121,7 @@ impl World {
             }
             3 => Some(NodeChange::Remove { name: old?, is_forced: false }),
             4 => {
-                let replication = if random.permille(500) { least } else { most };
+                let replication = if random.permille(500) { min } else { max };
                 Some(NodeChange::Replicate(self.config.by_centre(replication)))
             }
             _ => Some(NodeChange::Add { name: new?, weight: None }),

@@ -43,7 +43,7 @@ impl World {
         self.hosts[host].settings.misconfiguration =
             misconfigurations[random.index(misconfigurations.len())];
         let lasts = random.millis(1, 4000);
-        // Avoid the IDs of scheduled faults, which start at 0.
+        // Avoid the ids of scheduled faults, which start at 0.
         let id = self.env.identities.next() as u32 | 1 << 31;
         let fault = Fault::Crash(HostSet::single(host));
         let trouble = Trouble { id, at: self.env.now, lasts, fault };

@@ -137,8 +137,8 @@ impl World {
             known += 1;
             unknown += u32::from(data_loss == DataLoss::Restored);
         }
-        let most = self.config.faults.losable_disks;
-        known <= most.known && unknown <= most.unknown
+        let max = self.config.faults.losable_disks;
+        known <= max.known && unknown <= max.unknown
     }
 
     /// Whether another running process remembers this node and knows the outcome of its votes.

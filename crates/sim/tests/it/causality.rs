@@ -69,7 +69,7 @@ mod long {
     use super::*;
 
     /// The prefix rule: a coordinator crashes after its write reached other replicas but not its
-    /// own WAL, restarts, and writes again. With the old actor ID, a context with the later dot
+    /// own WAL, restarts, and writes again. With the old actor id, a context with the later dot
     /// erases the earlier write, which a client that read only that node never saw.
     #[test]
     #[ignore = "cargo xtask ci runs it"]

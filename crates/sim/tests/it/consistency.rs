@@ -49,10 +49,12 @@ impl Minority {
             .expect("the scenario has a network partition");
         let lasts = cut.at..cut.at + cut.lasts;
         let is_served = |operation: &&Operation<Arc<str>>| {
-            let began = Duration::from_nanos(operation.invoked.0);
+            let started = Duration::from_nanos(operation.invoked.0);
             let ended = operation.completed.map(|completed| Duration::from_nanos(completed.0));
             let succeeded = matches!(operation.outcome, Outcome::Written { .. } | Outcome::Read(_));
-            succeeded && lasts.contains(&began) && ended.is_some_and(|ended| lasts.contains(&ended))
+            succeeded
+                && lasts.contains(&started)
+                && ended.is_some_and(|ended| lasts.contains(&ended))
         };
         for operation in report.history.operations().iter().filter(is_served) {
             if report.asked[operation.id.0] >= 3 {

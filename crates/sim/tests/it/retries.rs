@@ -1,4 +1,4 @@
-//! Indeterminate writes that are retried by write ID take effect at most once. Stripping the IDs is
+//! Indeterminate writes that are retried by write id take effect at most once. Stripping the ids is
 //! detected.
 
 use kvorum_node::Mode;

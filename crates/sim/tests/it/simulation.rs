@@ -196,15 +196,15 @@ fn a_bad_run_shrinks_to_a_short_one_with_few_faults() {
     });
     let (before, faults, kind) =
         (found.config.ticks, found.schedule.len(), found.violations[0].kind());
-    let least = shrink(found, 100);
-    assert!(least.violations.iter().any(|violation| violation.kind() == kind));
+    let shrunk = shrink(found, 100);
+    assert!(shrunk.violations.iter().any(|violation| violation.kind() == kind));
     assert!(
-        least.config.ticks < before / 2 && least.schedule.len() < faults,
+        shrunk.config.ticks < before / 2 && shrunk.schedule.len() < faults,
         "{}",
-        least.complaint()
+        shrunk.complaint()
     );
-    let again = run(least.config.clone());
-    assert_eq!(again.stats, least.stats, "the shrunk run must be reproducible");
+    let again = run(shrunk.config.clone());
+    assert_eq!(again.stats, shrunk.stats, "the shrunk run must be reproducible");
 }
 
 #[test]

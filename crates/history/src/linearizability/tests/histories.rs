@@ -22,7 +22,7 @@ fn read(ids: &[usize]) -> Outcome {
     Outcome::Read(ids.iter().map(|id| OpId(*id)).collect())
 }
 
-/// The key and ID of the operation that cannot be linearized.
+/// The key and id of the operation that cannot be linearized.
 fn stuck(operations: Vec<(&'static str, Action, Outcome)>) -> Option<(&'static str, usize)> {
     let stuck = check_history(&history(operations)).err()?;
     match stuck.reason {

@@ -139,9 +139,9 @@ fn a_full_disk_fails_writes_until_space_is_freed() {
 
 #[test]
 fn an_unsynced_log_loses_writes_or_is_corrupt() {
-    let lies = SimConfig { sabotage: Some(Sabotage::UnsyncedLog), ..config(0) };
+    let sabotaged = SimConfig { sabotage: Some(Sabotage::UnsyncedLog), ..config(0) };
     let is_bad = |seed| {
-        let mut store = Store::new(&SimConfig { seed, ..lies.clone() }, 0);
+        let mut store = Store::new(&SimConfig { seed, ..sabotaged.clone() }, 0);
         store.open().unwrap();
         (1..=5).for_each(|number| put(&mut store, number).unwrap());
         store.die(CrashKind::PowerLost, Vec::new());

@@ -20,8 +20,8 @@ impl Store {
     /// Schedules a machine crash during one of the next disk calls. Early calls are more likely,
     /// because a group commit takes two calls and a recovery takes many.
     pub(super) fn crash_soon(&mut self) {
-        let most = 2 << self.random.below(5);
-        self.medium.crash_at(self.medium.calls() + 1 + self.random.below(most));
+        let max = 2 << self.random.below(5);
+        self.medium.crash_at(self.medium.calls() + 1 + self.random.below(max));
     }
 
     pub(super) fn lose_power(&mut self) {
@@ -39,11 +39,11 @@ impl Store {
         if self.sabotage == Some(Sabotage::UnsyncedLog) {
             // Let a WAL's first sync, of its header, through. Without it the sabotage would be
             // detected immediately.
-            let begun = Mutex::new(BTreeSet::new());
+            let started = Mutex::new(BTreeSet::new());
             let is_log =
                 |call: &SyncCall<'_>| call.path.extension().is_some_and(|kind| kind == "log");
             let is_first = move |call: &SyncCall<'_>| {
-                begun.lock().is_ok_and(|mut begun| begun.insert(call.path.to_owned()))
+                started.lock().is_ok_and(|mut started| started.insert(call.path.to_owned()))
             };
             self.medium.ignore_syncs(move |call| {
                 call.operation == Operation::Sync && is_log(call) && !is_first(call)
@@ -81,8 +81,8 @@ impl Store {
     }
 
     fn fill(&mut self) {
-        let most = [1, 1 << 10, 16 << 10][self.random.index(3)];
-        self.medium.fill_after(self.random.below(most));
+        let max = [1, 1 << 10, 16 << 10][self.random.index(3)];
+        self.medium.fill_after(self.random.below(max));
     }
 
     /// Makes one of the next syncs fail.
