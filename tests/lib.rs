@@ -1,6 +1,6 @@
-//! Tests of Kvorum over real processes: `kvnode` and `kvctl` as a user runs them, killed, paused
-//! and started again. They are all in the one test binary `processes`; this library has only the
-//! example of `docs/clients.md`, which it compiles.
+//! End-to-end tests that run `kvnode`, `kvctl` and `kvbench` as real processes, and kill, pause and
+//! restart them. They are all in the test binary `processes`. This library only compiles the
+//! example in `docs/clients.md`.
 
 #[cfg(doctest)]
 #[doc = include_str!("../docs/clients.md")]

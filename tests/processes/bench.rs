@@ -1,4 +1,4 @@
-//! `kvbench run` against a cluster that is well, and against one that is not.
+//! `kvbench` against healthy and faulty clusters.
 
 mod chaos;
 mod check;
@@ -17,10 +17,10 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, Node, Process, assert_success, binary, finish, wait_for};
 
-/// What the runs are about, unless a test says otherwise.
+/// The default data set of a run.
 const RECORDS: [&str; 4] = ["--records", "100", "--value-size", "100"];
 
-/// A command of kvbench against some nodes, such as `n1,n2`.
+/// A `kvbench` command against a comma-separated list of nodes, such as `n1,n2`.
 fn kvbench(cluster: &Cluster, nodes: &str, command: &str, flags: &str) -> Command {
     let endpoints: Vec<&str> =
         nodes.split(',').map(|node| cluster.node(node).client.as_str()).collect();
@@ -32,7 +32,7 @@ fn kvbench(cluster: &Cluster, nodes: &str, command: &str, flags: &str) -> Comman
     kvbench
 }
 
-/// One node with the records. A scan asks each partition.
+/// A single node with the records loaded. It has few partitions, because a scan visits each one.
 fn loaded() -> Cluster {
     let cluster = Cluster::start(1, &["--engine", "memory", "--partitions", "8"]);
     assert_success(&finish(kvbench(&cluster, "n1", "load", "")), "load");
@@ -47,18 +47,18 @@ fn a_strict_load_is_stored_by_the_replicas_themselves() {
     assert_eq!((load("-w 2 --timeout 3s"), load("-w 2 --strict --timeout 1s")), (Some(0), Some(3)));
 }
 
-/// A report as it is on the disk now.
+/// Reads the current contents of a report file.
 fn report(path: &Path) -> Value {
     serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap()
 }
 
-/// Starts a run with a report.
+/// Starts a run that writes its report to `path`.
 fn begin(name: &str, mut command: Command, path: &Path) -> Process {
     command.arg("--report").arg(path);
     Process::start(name, command)
 }
 
-/// Waits until the report of a run that goes on has an interval.
+/// Waits until the report of a run in progress has its first interval.
 fn wait_for_measurements(path: &Path) {
     wait_for("the first interval is over", || {
         let text = std::fs::read(path).ok()?;
@@ -68,14 +68,14 @@ fn wait_for_measurements(path: &Path) {
     });
 }
 
-/// Starts a run, and waits until it has measured for a while.
+/// Starts a run, and waits for its first interval.
 fn begun(name: &str, command: Command, path: &Path) -> Process {
     let process = begin(name, command, path);
     wait_for_measurements(path);
     process
 }
 
-/// What was said on standard output. No line is wider than a terminal.
+/// Returns standard output, and asserts that every line fits in 80 columns.
 fn table(output: &Output) -> &str {
     let text = str::from_utf8(&output.stdout).unwrap();
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");

@@ -1,6 +1,6 @@
-//! Kvorum as a user runs it: real processes, really killed.
+//! End-to-end tests of Kvorum, with real processes and real faults.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+#![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod bench;
 mod cli;

@@ -1,4 +1,4 @@
-//! What operators can see: health, metrics, traces and the state of a key's replicas.
+//! Observability: health, metrics, traces and the state of a key's replicas.
 
 pub(crate) mod health;
 mod metrics;

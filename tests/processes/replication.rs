@@ -1,4 +1,4 @@
-//! Consistency between replicas: levels, ordering of writes, hinted handoff and repair.
+//! Consistency between replicas: consistency levels, ordering of writes, hinted handoff and repair.
 
 mod causality;
 mod clock;

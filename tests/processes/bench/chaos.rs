@@ -1,4 +1,4 @@
-//! `--chaos`: a local cluster is broken by plan.
+//! `--chaos`: scheduled fault injection in a local cluster.
 
 use super::complaint;
 use crate::harness::{Process, assert_success, binary, finish};

@@ -1,4 +1,4 @@
-//! `kvbench check` on recorded histories: its verdicts, its exit codes, and what it tells.
+//! `kvbench check` on recorded histories: verdicts, exit codes and output.
 
 use std::io::Write;
 use std::process::{Output, Stdio};
@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::harness::{binaries, binary, finish};
 
-/// `kvbench check FILE` of these lines.
+/// Runs `kvbench check` on a file with these lines.
 fn check(model: &str, lines: &(impl AsRef<[u8]> + ?Sized), flags: &[&str]) -> Output {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(lines.as_ref()).unwrap();
@@ -24,7 +24,7 @@ fn assert_says(output: &Output, exit: i32, words: &[&str]) {
     assert_eq!(output.status.code(), Some(exit), "{said}{}", text(&output.stderr));
     assert!(output.stderr.is_empty(), "{}", text(&output.stderr));
     for word in words {
-        assert!(said.contains(word), "nothing of {word:?} in:\n{said}");
+        assert!(said.contains(word), "{word:?} not found in:\n{said}");
     }
 }
 
@@ -34,11 +34,11 @@ fn assert_unreadable(output: &Output, words: &[&str]) {
     assert!(output.stdout.is_empty(), "{}", text(&output.stdout));
     assert!(said.starts_with("kvbench: ") && said.lines().count() == 1, "{said}");
     for word in words {
-        assert!(said.contains(word), "nothing of {word:?} in: {said}");
+        assert!(said.contains(word), "{word:?} not found in: {said}");
     }
 }
 
-/// A write of `1`, and a read after it that finds this.
+/// A write of `1`, followed by a read that returns `found`.
 fn write_then_read(found: &str) -> String {
     format!(
         r#"{{"process":0,"type":"invoke","f":"write","key":"k","value":1}}
@@ -214,7 +214,7 @@ fn a_hundred_thousand_operations_on_many_keys_take_seconds() {
     binaries();
     let start = Instant::now();
     assert_says(&check("register", &lines, &[]), 0, &["100 000 operations, 1 000 keys"]);
-    // Unoptimized; the release takes a fraction of a second.
+    // The bound is for debug builds; a release build takes a fraction of a second.
     assert!(start.elapsed() < Duration::from_secs(30), "{:?}", start.elapsed());
 }
 

@@ -1,4 +1,4 @@
-//! Runs that must be good enough, the search for the rate at which they are, and runs compared.
+//! `--assert`, `--find-rate`, `--repeat` and comparisons of runs.
 
 use super::{complaint, kvbench, loaded, report, table};
 use crate::harness::{assert_success, binary, finish};
@@ -31,7 +31,7 @@ fn the_highest_rate_at_which_a_condition_holds_is_found() {
     let text = table(&output);
     let last = text.lines().last().unwrap();
     assert!(last.starts_with("highest rate with p50<10s: "), "{text}");
-    // Its table is there, and it was tried.
+    // The reported rate is one of those that were tried.
     let rate = last.split(": ").nth(1).unwrap();
     assert!(text.contains(&format!(" {rate}: p50 was ")), "{text}");
     let output = find("p50<1us");
@@ -66,7 +66,7 @@ fn runs_are_repeated_and_compared() {
     compare.arg("compare").arg(path("before.json")).arg(path("after.json"));
     let output = finish(compare);
     assert_success(&output, "compare");
-    // They were made in the same way, and none failed.
+    // Both had the same options and no errors.
     let errors = table(&output).lines().find(|line| line.starts_with("errors")).unwrap();
     assert!(errors.ends_with("no difference shown"), "{errors}");
 }

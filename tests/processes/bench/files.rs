@@ -1,4 +1,4 @@
-//! Commands that only read files: their limits, and what they conclude and print.
+//! Commands that only read files: their limits, conclusions and output.
 
 use std::process::Output;
 

@@ -1,4 +1,4 @@
-//! Other stores, measured by the same loop.
+//! Benchmarks of other stores, with the same load driver.
 
 use std::net::TcpStream;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use super::{complaint, report, table};
 use crate::harness::{Process, assert_success, binary, finish, free_port, wait_for};
 
-/// Starts a server of somebody else's; none where it is not installed.
+/// Starts a third-party server. Returns `None` if it is not installed.
 fn start(name: &str, flags: &str, port: u16, directory: &Path) -> Option<Process> {
     let mut server = Command::new(name);
     server.args(flags.split_whitespace()).current_dir(directory).stderr(Stdio::null());
@@ -16,7 +16,7 @@ fn start(name: &str, flags: &str, port: u16, directory: &Path) -> Option<Process
         return None;
     }
     let server = Process::start(name, server);
-    wait_for("it listens", || TcpStream::connect(("127.0.0.1", port)).ok());
+    wait_for("the server listens", || TcpStream::connect(("127.0.0.1", port)).ok());
     Some(server)
 }
 

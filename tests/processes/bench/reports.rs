@@ -1,4 +1,4 @@
-//! What is left of a run, however it ends, and what is said when it measured little.
+//! Reports of runs, however they end, and warnings about runs that measured little.
 
 use std::time::Instant;
 
@@ -125,7 +125,7 @@ fn what_a_run_asked_and_was_answered_can_be_recorded_and_checked() {
     let output = finish(command);
     assert_success(&output, "check");
     let verdict: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
-    // At least 200 operations, and before them the values of 100 records.
+    // At least 200 operations, preceded by the initial values of 100 records.
     assert!(verdict["operations"].as_u64() >= Some(300), "{verdict:#}");
     assert_eq!(verdict["keys"], 100);
 }

@@ -1,4 +1,4 @@
-//! A server that stands still for a while, and a load tester that does.
+//! Stalls of the server and of the load generator.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use serde_json::Value;
 use super::{begin, begun, kvbench, loaded, report, wait_for_measurements};
 use crate::harness::{Cluster, Process};
 
-/// Lets a process stand still for so long.
+/// Pauses a process with SIGSTOP.
 fn stall(process: &Process, seconds: u64) {
     process.signal(Signal::STOP);
     std::thread::sleep(Duration::from_secs(seconds));
     process.signal(Signal::CONT);
 }
 
-/// Runs all of these at the same time; their reports. The server stalls meanwhile.
+/// Executes the runs concurrently while the server stalls, and returns their reports.
 fn with_stall(cluster: &mut Cluster, seconds: u64, runs: &[&str]) -> Vec<Value> {
     let directory = tempfile::tempdir().unwrap();
     let path = |number: usize| directory.path().join(format!("{number}.json"));
@@ -46,7 +46,8 @@ fn a_short_stall_is_in_the_latencies_of_an_open_loop_and_not_of_a_closed_one() {
         assert!(number(report, "/longest_without_success/seconds") > 0.9, "{report:#}");
     }
     assert_eq!(reports[0]["generator"]["limit"], "none", "{:#}", reports[0]);
-    // A quarter of the operations were due while it stood still, but only four were asked for.
+    // A quarter of the open loop's operations were due during the stall. The closed loop had only
+    // four in flight.
     assert!(number(&reports[0], "/latency_us/read/p95") > 500_000.0, "{:#}", reports[0]);
     assert!(number(&reports[1], "/latency_us/read/p95") < 500_000.0, "{:#}", reports[1]);
 }
@@ -58,7 +59,8 @@ fn a_long_stall_looks_no_better_to_clients_that_give_up_soon() {
     let (soon, late) = (format!("{run} 500ms"), format!("{run} 10s"));
     let [soon, late] = &with_stall(&mut cluster, 4, &[&soon, &late])[..] else { panic!() };
     assert_eq!(number(late, "/errors"), 0.0, "{late:#}");
-    // More than half of the six seconds' operations, and the time until they failed.
+    // More than half of the operations were due during the stall. Their time to failure is reported
+    // too.
     assert!(number(soon, "/error_share") > 0.4, "{soon:#}");
     assert!(number(soon, "/error_us/p50") >= 400_000.0, "{soon:#}");
     for percentile in ["p95", "p99", "max"] {

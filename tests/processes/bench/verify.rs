@@ -1,5 +1,5 @@
-//! `kvbench verify` while somebody breaks the cluster: clean where it keeps its promises, and not
-//! where it is asked for less.
+//! `kvbench verify` under faults: it passes at consistency levels that guarantee fresh reads, and
+//! finds violations at weaker ones.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -9,20 +9,20 @@ use serde_json::Value;
 
 use crate::harness::{Cluster, Network, Node, Process, binary, finish, wait_for};
 
-/// Starts a verification through all nodes, and waits until it has written something.
+/// Starts `verify` through all nodes, and waits until its history is not empty.
 fn begun(cluster: &Cluster, flags: &str, history: &Path) -> Process {
     let endpoints: Vec<&str> = cluster.nodes.iter().map(|node| node.client.as_str()).collect();
     let mut command = binary("kvbench");
     command.args(["verify", "-o", "json", "--timeout", "2s", "-e", &endpoints.join(",")]);
     command.args(flags.split(' ')).arg("--record").arg(history);
     let process = Process::start("kvbench", command);
-    wait_for("something is recorded", || {
+    wait_for("the history has an entry", || {
         std::fs::metadata(history).is_ok_and(|file| file.len() > 0).then_some(())
     });
     process
 }
 
-/// The exit code, and the verdict.
+/// Waits for the process, and returns its exit code and verdict.
 fn verdict(mut process: Process) -> (Option<i32>, Value) {
     let mut json = String::new();
     // The last line is the closing brace.
@@ -32,7 +32,7 @@ fn verdict(mut process: Process) -> (Option<i32>, Value) {
     (process.wait().code(), serde_json::from_str(&json).unwrap())
 }
 
-/// What the general checker says of the recorded history.
+/// Returns the exit code of `kvbench check` for the recorded history.
 fn check(history: &Path) -> Option<i32> {
     let mut command = binary("kvbench");
     command.arg("check").arg(history).args(["--model", "register"]);
@@ -68,14 +68,14 @@ fn a_cluster_that_cannot_be_asked_is_not_clean() {
     let history = directory.path().join("history.jsonl");
     let running = begun(&cluster, "--duration 1h", &history);
     cluster.node_mut("n1").kill();
-    // The second one does not wait for the node to come back.
+    // After a second signal, `verify` does not wait for the node to return.
     running.signal(Signal::TERM);
     running.signal(Signal::INT);
     let (code, verdict) = verdict(running);
     assert_eq!((code, &verdict["clean"]), (Some(3), &false.into()), "{verdict:#}");
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

@@ -1,4 +1,4 @@
-//! Every kind of operation, from the workloads of YCSB and from a file.
+//! Every kind of operation, from the YCSB workloads and from a workload file.
 
 use super::{complaint, kvbench, loaded, report, table};
 use crate::harness::{assert_success, finish};

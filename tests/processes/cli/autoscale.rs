@@ -1,4 +1,4 @@
-//! `kvctl autoscale` beside real nodes.
+//! `kvctl autoscale` against real nodes.
 
 use serde_json::Value;
 
@@ -71,7 +71,7 @@ fn line_with(process: &Process, text: &str) -> String {
     wait_for(text, || Some(process.line("")).filter(|line| line.contains(text)))
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::line_with;
     use crate::harness::{Process, assert_success, binaries, binary, kvctl};

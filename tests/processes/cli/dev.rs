@@ -39,7 +39,7 @@ fn a_dev_cluster_gets_ready_stops_all_its_nodes_and_finds_its_data_again() {
     let got = kvctl(&endpoints[2], &["get", "k"], b"");
     assert_success(&got, "get");
     assert_eq!(got.stdout, b"v\n");
-    // A parent that is killed takes its nodes with it too.
+    // Killing the parent stops its nodes too.
     process.kill();
     crate::harness::wait_for("the nodes have stopped", || {
         endpoints
@@ -81,7 +81,7 @@ fn what_it_prints_to_be_typed_works_where_it_was_started() {
     assert_eq!(node.interrupt(), Some(0));
 }
 
-/// The processes that a process has started and that run.
+/// The running children of a process.
 fn children(process: u32) -> Vec<i32> {
     let children =
         std::fs::read_to_string(format!("/proc/{process}/task/{process}/children")).unwrap();

@@ -1,5 +1,5 @@
-//! Files as people save them, imported: each gives the pairs that are meant, or one message that
-//! names the cause.
+//! Imports of files as people save them. Each yields the intended entries, or one message that
+//! names the cause of the failure.
 
 mod limits;
 mod misreads;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::harness::{Cluster, assert_success, kvctl};
 
-/// One node, a directory for files, and a new keyspace for each of them.
+/// One node, a directory for files, and a new keyspace for each import.
 struct Desk {
     cluster: Cluster,
     directory: TempDir,
@@ -45,14 +45,15 @@ impl Desk {
         lines.join("\n")
     }
 
-    /// Imports a file into a keyspace of its own; gives what then is there, and what was said.
+    /// Imports a file into a new keyspace. Returns an export of that keyspace, and the import's
+    /// output.
     fn import(&self, name: &str, saved: &[u8], flags: &[&str]) -> (String, Output) {
         let keyspace = self.keyspace(&[]);
         let output = self.import_into(&keyspace, name, saved, flags);
         (self.export(&keyspace), output)
     }
 
-    /// Holds that a file gives these pairs, without a word.
+    /// Asserts that importing a file stores `expected` and prints nothing to standard error.
     fn gives(&self, name: &str, saved: &[u8], flags: &[&str], expected: &str) {
         let (found, output) = self.import(name, saved, flags);
         assert_success(&output, name);
@@ -64,7 +65,7 @@ impl Desk {
         );
     }
 
-    /// Holds that a file gives nothing but one message with these words.
+    /// Asserts that importing a file stores nothing and prints one message that contains `words`.
     fn refuses(&self, name: &str, saved: &[u8], flags: &[&str], words: &[&str]) {
         let (found, output) = self.import(name, saved, flags);
         assert_eq!(
@@ -84,7 +85,7 @@ fn said(output: &Output) -> &str {
 
 fn assert_words(output: &Output, words: &[&str]) {
     for word in words {
-        assert!(said(output).contains(word), "nothing of {word:?} in: {}", said(output));
+        assert!(said(output).contains(word), "{word:?} not found in: {}", said(output));
     }
 }
 
@@ -196,7 +197,7 @@ fn a_format_that_is_asked_for_is_never_refused() {
     let desk = Desk::new();
     let empty = "{\"key\":\"user,1\",\"value\":\"\"}\n{\"key\":\"user,2\",\"value\":\"\"}";
     desk.gives("empty.tsv", b"user,1\t\nuser,2\t\n", &[], empty);
-    // The first lines are bad, and tell nothing of those behind them.
+    // The first lines are invalid, but that does not stop the import of later ones.
     let late = format!("{}a\tb\n", "x,y\n".repeat(30));
     let (found, output) = desk.import("late.tsv", late.as_bytes(), &["--format", "tsv"]);
     assert_eq!((output.status.code(), found.as_str()), (Some(4), ONE));
@@ -302,12 +303,12 @@ fn a_value_that_never_expires_outlives_the_lifetime_of_its_keyspace() {
     assert!(end(&keyspace, "a").is_null());
     let exported = desk.export(&keyspace);
     assert!(end(&import(&exported, &[]).0, "a").is_null(), "{exported}");
-    // A file that does not speak of it leaves it to the keyspace, or to who imports.
+    // Without `expires_at`, the keyspace's TTL or the import's flags decide.
     let (keyspace, output) = import(ONE, &[]);
     assert!(end(&keyspace, "a").is_u64());
     assert_words(&output, &["live for 1h", "--no-ttl"]);
     assert!(end(&import(ONE, &["--no-ttl"]).0, "a").is_null());
-    // An export of the first version left "never" away, and named the ends that there were.
+    // Exports of the first release omit `expires_at` for values that never expire.
     let earlier = format!("{ONE}\n{}", r#"{"key":"c","value":"d","expires_at":4102444800000}"#);
     let (keyspace, output) = import(&earlier, &[]);
     assert!(end(&keyspace, "a").is_null());

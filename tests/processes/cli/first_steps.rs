@@ -1,12 +1,12 @@
-//! What a newcomer does first: put, get, delete, look around, and move data in and out.
+//! A new user's first commands: put, get, delete, inspect, import and export.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use crate::harness::{Cluster, assert_success, kvctl};
 
-/// Pairs of many sizes, with what the tsv format escapes, as it writes it: a backslash that could
-/// not be mistaken stands alone.
+/// TSV entries of many sizes with escape sequences, in the form that an export writes: an
+/// unambiguous backslash is not escaped.
 fn pairs(count: usize) -> String {
     (0..count).fold(String::new(), |mut text, n| {
         writeln!(
@@ -42,7 +42,7 @@ fn a_value_put_through_one_node_is_read_and_deleted_through_the_others() {
 
 #[test]
 fn what_is_imported_through_one_node_is_exported_through_another_byte_for_byte() {
-    // Two shards a node: requests and frames for the other shard's partitions hop between threads.
+    // With two shards per node, requests and frames for the other shard's partitions cross threads.
     let cluster = Cluster::start(3, &["--shards", "2"]);
     let pairs = pairs(10_000);
     let imported = kvctl(&cluster.node("n1").client, &["import", "-"], pairs.as_bytes());

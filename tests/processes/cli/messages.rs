@@ -1,4 +1,4 @@
-//! What `kvctl` says and asks, to people on a terminal and to scripts.
+//! Messages and prompts of `kvctl`, on a terminal and in scripts.
 
 use std::net::TcpListener;
 
@@ -6,7 +6,7 @@ use rustix::process::Signal;
 
 use crate::harness::{Cluster, binary, kvctl, on_terminal, wait_for};
 
-/// Types this where kvctl runs on a terminal; what is seen there, and its exit code.
+/// Runs `kvctl` on a terminal with `typed` as input. Returns its output and exit code.
 fn at_terminal(cluster: &Cluster, arguments: &[&str], typed: &str) -> (String, Option<i32>) {
     let mut command = binary("kvctl");
     command.args(["-e", &cluster.node("n1").client]).args(arguments);
@@ -53,7 +53,7 @@ fn keys_are_deleted_by_prefix_after_a_question_on_a_terminal() {
     let (done, code) = at_terminal(&cluster, &delete, "yes\n");
     assert!(code == Some(0) && done.contains("deleted 2 keys"), "{done}");
     assert_eq!(cluster.run("n1", &["scan", "--keys-only"]), "b:1\n");
-    // A script is not asked, but must say it when it means everything.
+    // A script gets no prompt, but must explicitly confirm deleting all keys.
     assert_eq!(cluster.kvctl("n1", &["del", "--prefix", ""]).status.code(), Some(2));
     assert_eq!(cluster.run("n1", &["count", "--prefix", "b"]), "1\n");
     assert_eq!(cluster.run("n1", &["del", "--prefix", "b"]), "deleted 1 key\n");
@@ -79,10 +79,10 @@ fn several_keys_are_read_and_deleted_and_what_was_not_there_is_said() {
 #[test]
 fn a_silent_endpoint_leaves_a_put_time_for_the_next() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
-    // The system accepts connections for it; nobody answers.
+    // The kernel accepts connections on this socket, but no response ever comes.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoints = format!("{},{}", silent.local_addr().unwrap(), cluster.node("n1").client);
-    // Less than it takes to give a connection up.
+    // Shorter than the connection timeout.
     let put = kvctl(&endpoints, &["put", "k", "v", "--timeout", "1500ms"], b"");
     assert_eq!(put.status.code(), Some(0), "{}", String::from_utf8_lossy(&put.stderr));
 }
@@ -93,15 +93,15 @@ fn health_is_good_only_while_every_node_is_up_and_every_partition_has_its_replic
     let health = |cluster: &Cluster| cluster.kvctl("n1", &["health"]);
     assert_eq!(health(&cluster).status.code(), Some(0));
     cluster.node_mut("n3").process().signal(Signal::STOP);
-    let said = wait_for("n3 is missed", || {
+    let said = wait_for("health reports n3", || {
         let told = health(&cluster);
         (told.status.code() == Some(1)).then(|| String::from_utf8(told.stderr).unwrap())
     });
     assert!(said.contains("n3 is ") && said.lines().count() == 1, "{said}");
     cluster.node_mut("n3").process().signal(Signal::CONT);
     cluster.wait_until_up(3);
-    wait_for("all is well again", || health(&cluster).status.success().then_some(()));
-    // Founded by one node, with the three replicas that are the default.
+    wait_for("health passes again", || health(&cluster).status.success().then_some(()));
+    // A single node cannot meet the default replication factor of three.
     let thin = Cluster::found(1, &["--replication", "3"], &["--engine", "memory"]);
     let said = health(&thin);
     assert_eq!(said.status.code(), Some(1), "{}", String::from_utf8_lossy(&said.stderr));

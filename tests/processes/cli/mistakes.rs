@@ -1,5 +1,5 @@
-//! Mistakes that everybody makes once: each is answered with the exit code that the interface
-//! promises, and with one line that says what failed, on what, and what to do.
+//! Common mistakes. Each yields the documented exit code, and one line that says what failed, on
+//! what, and what to do.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ pub(crate) const USAGE: i32 = 2;
 const UNAVAILABLE: i32 = 3;
 pub(crate) const OTHER: i32 = 5;
 
-/// `kvnode run` on free ports; in memory, unless `flags` say otherwise.
+/// `kvnode run` on free ports, with the memory engine unless `flags` specify another.
 pub(crate) fn node(data_dir: &Path, flags: &[&str]) -> Command {
     let mut command = binary("kvnode");
     command.args(["run", "--name", "n1"]);
@@ -32,27 +32,27 @@ pub(crate) fn node(data_dir: &Path, flags: &[&str]) -> Command {
     command
 }
 
-/// Holds that a node ended with this exit code, and said why in one line, after its log, with all
-/// these words.
+/// Asserts that a node exits with this code, and that its log ends with one error line that
+/// contains all `words`.
 pub(crate) fn assert_node_refuses(command: Command, exit: i32, words: &[&str]) {
     let described = format!("{command:?}");
     let Output { status, stdout, stderr } = finish(command);
     let said = String::from_utf8(stderr).unwrap();
     assert_eq!(status.code(), Some(exit), "{described}: {said}");
-    assert!(stdout.is_empty(), "{described}: it said it was ready");
+    assert!(stdout.is_empty(), "{described}: the node printed its ready line");
     let last = said.lines().last().unwrap_or_default();
     let why = last
         .strip_prefix("kvnode: ")
-        .unwrap_or_else(|| panic!("{described}: the last line is no reason: {said}"));
+        .unwrap_or_else(|| panic!("{described}: the last line is not an error: {said}"));
     assert_eq!(said.lines().filter(|line| line.starts_with("kvnode: ")).count(), 1, "{said}");
     assert!(!said.contains("panicked"), "{said}");
     for word in words {
-        assert!(why.contains(word), "{described}: nothing of {word:?} in: {why}");
+        assert!(why.contains(word), "{described}: {word:?} not found in: {why}");
     }
     println!("{why}");
 }
 
-/// Checks that `kvctl`, which has no log, fails so.
+/// Asserts that `kvctl` exited with this code and printed one error line that contains all `words`.
 fn assert_kvctl_fails(output: &Output, exit: i32, words: &[&str]) {
     let said = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(exit), "{said}");
@@ -60,7 +60,7 @@ fn assert_kvctl_fails(output: &Output, exit: i32, words: &[&str]) {
     assert_eq!(said.trim_end().lines().count(), 1, "{said}");
     assert!(said.starts_with("kvctl: "), "{said}");
     for word in words {
-        assert!(said.contains(word), "nothing of {word:?} in: {said}");
+        assert!(said.contains(word), "{word:?} not found in: {said}");
     }
     println!("{}", said.trim_end());
 }
@@ -176,7 +176,7 @@ fn kvnode_refuses_what_it_cannot_be_configured_with() {
         std::fs::write(&file, text).unwrap();
         assert_node_refuses(node(&data, &["--config", config]), USAGE, words);
     }
-    assert!(!data.exists(), "a node that is configured wrongly touches nothing");
+    assert!(!data.exists(), "a misconfigured node must not create its data directory");
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn a_data_directory_that_cannot_be_used_is_refused() {
     std::fs::create_dir(&foreign).unwrap();
     std::fs::write(foreign.join("thesis.tex"), "x").unwrap();
     assert_node_refuses(node(&foreign, &[]), OTHER, &["thesis", "no Kvorum data", "--data-dir"]);
-    assert_eq!(std::fs::read_dir(&foreign).unwrap().count(), 1, "nothing was written into it");
+    assert_eq!(std::fs::read_dir(&foreign).unwrap().count(), 1, "the directory must be unchanged");
 
     let store = temp.path().join("another-store");
     std::fs::create_dir(&store).unwrap();
@@ -202,7 +202,7 @@ fn a_data_directory_that_cannot_be_used_is_refused() {
         OTHER,
         &["another-store", "no Kvorum data", "`CURRENT`", "--data-dir"],
     );
-    assert_eq!(std::fs::read_dir(&store).unwrap().count(), 2, "nothing was written into it");
+    assert_eq!(std::fs::read_dir(&store).unwrap().count(), 2, "the directory must be unchanged");
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn damaged_files_of_a_data_directory_are_named() {
         }
         std::fs::write(&path, &whole).unwrap();
     }
-    // As it was, it starts: nothing that was refused has changed anything.
+    // With the original files the node starts, so the failed starts changed nothing.
     let start = crate::harness::Process::start("n1", node(&directory, &[]));
     start.line("ready ");
 }
@@ -303,7 +303,7 @@ fn a_node_that_starts_on_a_full_disk_says_so() {
                 OTHER,
                 &[path, "No space left", "check"],
             );
-            // It has left nothing that takes up room.
+            // Free any space that the failed start used.
             let _ = std::fs::remove_dir_all(&directory);
         }
         drop(disk);

@@ -1,5 +1,5 @@
-//! The README and the pages for users, followed word by word by `.ci/readme`, with the programs
-//! that are built already.
+//! Runs the commands in the README and the user docs with `.ci/readme`, using the binaries that are
+//! already built.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -8,7 +8,7 @@ use crate::harness::binaries;
 
 const FOLLOWER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/readme");
 
-/// Follows these pages, or all, in a directory and an environment of a newcomer.
+/// Runs the commands of these pages (all pages if empty) in `directory`, with a clean environment.
 fn follow(directory: &Path, pages: &[&str]) -> Output {
     let mut follower = Command::new("bash");
     follower.arg(FOLLOWER).arg(binaries()).args(pages).current_dir(directory).env_clear();

@@ -1,5 +1,5 @@
-//! Exports that are imported again give the same pairs, byte for byte and to the millisecond; also
-//! when one of both was stopped, or a node died meanwhile.
+//! Importing an export restores the same entries, byte for byte and with expiry times to the
+//! millisecond. This holds even if either is interrupted or a node dies.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -13,7 +13,7 @@ use crate::harness::{
     wait_until_no_hints,
 };
 
-/// Each key with its values and their ends, in any order.
+/// Each key with its sorted values and their expiry times.
 type Pairs = BTreeMap<String, Vec<String>>;
 
 fn pairs(exported: &[u8]) -> Pairs {
@@ -55,7 +55,7 @@ impl Random {
         (mixed ^ (mixed >> 31)) % bound
     }
 
-    /// Text, or bytes of which those that matter to a format are many.
+    /// Random text, rich in characters that are special in some format.
     fn text(&mut self, least: u64) -> String {
         const LETTERS: [char; 12] =
             ['a', '\\', 't', 'n', '\t', '\n', '\r', '"', ',', '\0', '\u{feff}', '\u{1f600}'];
@@ -63,7 +63,7 @@ impl Random {
         (0..length).map(|_| LETTERS[self.below(LETTERS.len() as u64) as usize]).collect()
     }
 
-    /// A line of a dump, with several values where these are kept.
+    /// A line of a dump. It may have siblings if the keyspace is causal.
     fn line(&mut self, is_causal: bool) -> String {
         let count = if is_causal { 1 + self.below(3) } else { 1 };
         let value = |random: &mut Self| match random.below(4) {
@@ -95,7 +95,7 @@ fn keys_that_look_like_the_beginning_of_another_file_come_back_as_text() {
     }
 }
 
-/// `kvctl` that somebody may interrupt.
+/// Starts `kvctl` in the background, so that it can be interrupted.
 fn start(cluster: &Cluster, arguments: &[&str]) -> Child {
     let endpoints =
         cluster.nodes.iter().map(|node| node.client.as_str()).collect::<Vec<_>>().join(",");
@@ -104,10 +104,10 @@ fn start(cluster: &Cluster, arguments: &[&str]) -> Child {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// Presses Ctrl-C; gives what is said then.
+/// Sends SIGINT, and returns standard error.
 fn interrupt(mut child: Child) -> String {
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
-    let status = wait_for("kvctl ends", || child.try_wait().unwrap());
+    let status = wait_for("kvctl exits", || child.try_wait().unwrap());
     let mut said = String::new();
     child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
     assert_eq!(status.code(), Some(5), "{said}");
@@ -123,10 +123,10 @@ fn an_import_that_is_interrupted_tells_with_which_line_it_goes_on() {
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let file = numbered(4000);
     let mut child = start(&cluster, &["import", "-"]);
-    // The pipe stays open: it waits for more.
+    // The pipe stays open, so the import waits for more input.
     let mut pipe = child.stdin.take().unwrap();
     pipe.write_all(&file.as_bytes()[..file.len() / 2]).unwrap();
-    wait_for("something is stored", || {
+    wait_for("the first keys are stored", || {
         cluster.kvctl("n1", &["get", "key500"]).status.success().then_some(())
     });
     let said = interrupt(child);
@@ -137,7 +137,7 @@ fn an_import_that_is_interrupted_tells_with_which_line_it_goes_on() {
     let stored = String::from_utf8(export(&cluster, "default", "tsv")).unwrap();
     assert!(
         file.lines().take(done - 1).all(|line| stored.contains(line)),
-        "not all before line {done} is stored"
+        "a line before line {done} is not stored"
     );
     assert_success(
         &kvctl(&cluster.node("n1").client, &["import", "-", "--from-line", line], file.as_bytes()),
@@ -172,7 +172,7 @@ fn an_export_that_is_interrupted_is_resumed_and_whole() {
     let path = directory.path().join("dump.tsv");
     let name = path.to_str().unwrap();
     let partial = directory.path().join("dump.tsv.partial");
-    // The node stands still in the middle of it, so that it cannot end before it is interrupted.
+    // Pause the node midway, so that the export cannot finish before it is interrupted.
     let child = start(&cluster, &["export", name]);
     wait_for("the export is under way", || {
         partial.metadata().is_ok_and(|partial| partial.len() > 0).then_some(())
@@ -185,7 +185,7 @@ fn an_export_that_is_interrupted_is_resumed_and_whole() {
     assert!(!begun.is_empty() && !path.exists());
     cluster.run("n1", &["export", name, "--resume"]);
     let whole = std::fs::read(&path).unwrap();
-    assert!(whole.starts_with(&begun), "it began anew");
+    assert!(whole.starts_with(&begun), "the export restarted from scratch");
     assert!(pairs_of_text(&whole) == pairs_of_text(numbered(30_000).as_bytes()));
 }
 
@@ -215,12 +215,12 @@ fn an_export_to_a_full_disk_goes_on_when_there_is_room() {
     disk.make_room();
     cluster.run("n1", &["export", name, "--resume"]);
     let whole = std::fs::read(&path).unwrap();
-    assert!(!begun.is_empty() && whole.starts_with(&begun), "it began anew");
+    assert!(!begun.is_empty() && whole.starts_with(&begun), "the export restarted from scratch");
     assert!(pairs_of_text(&whole) == pairs_of_text(numbered(20_000).as_bytes()));
     drop(disk);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -243,7 +243,7 @@ mod long {
             let exported = export(&cluster, &name("from"), "jsonl");
             let expected = pairs(&exported);
             assert!(expected.len() > 100, "seed {seed}: {}", expected.len());
-            // Twice, for an end must not drift, nor a value stand there twice.
+            // Two round trips: expiry times must not drift, and values must not be duplicated.
             for _ in 0..2 {
                 import(&cluster, &name("back"), "jsonl", &export(&cluster, &name("from"), "jsonl"));
                 assert_eq!(
@@ -254,7 +254,7 @@ mod long {
                 import(&cluster, &name("from"), "jsonl", &export(&cluster, &name("back"), "jsonl"));
             }
             assert_eq!(pairs(&export(&cluster, &name("from"), "jsonl")), expected, "seed {seed}");
-            // Text carries the newest value of each key.
+            // TSV has only the newest value of each key.
             let text = export(&cluster, &name("from"), "tsv");
             import(&cluster, &name("text"), "tsv", &text);
             let lines = |text: &[u8]| {
@@ -279,7 +279,7 @@ mod long {
         wait_for("the import is under way", || {
             cluster.kvctl("n2", &["-k", "carts", "get", "key500"]).status.success().then_some(())
         });
-        // The first endpoint, through which it writes.
+        // n1 is the first endpoint, so the import writes through it.
         cluster.node_mut("n1").process().kill();
         writing.join().unwrap().unwrap();
         let output = child.wait_with_output().unwrap();
@@ -291,7 +291,7 @@ mod long {
             cluster.run("n2", &["-k", "carts", "export", "--format", "jsonl", "-r", "all"]);
         let doubled: Vec<&str> =
             exported.lines().filter(|line| line.contains("\"values\"")).collect();
-        assert!(doubled.is_empty(), "{} keys have several values: {}", doubled.len(), doubled[0]);
+        assert!(doubled.is_empty(), "{} keys have siblings: {}", doubled.len(), doubled[0]);
         assert_eq!(exported.lines().count(), KEYS);
     }
 }

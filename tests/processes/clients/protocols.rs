@@ -1,4 +1,4 @@
-//! What other programs speak to a node: gRPC health and reflection, unary calls, HTTP.
+//! Standard protocols: gRPC health and reflection, unary calls, HTTP.
 
 use kvorum_wire::v1;
 use prost::Message;
@@ -14,7 +14,7 @@ use v1::kv_client::KvClient;
 
 use crate::harness::{Cluster, Node, PATIENCE, block_on, wait_for};
 
-/// What gRPC clients take that nobody has told otherwise: a message, and the metadata of an answer.
+/// Default size limits of gRPC clients, for a message and for response metadata.
 const MESSAGE: usize = 4 << 20;
 const METADATA: usize = 8 << 10;
 
@@ -66,7 +66,7 @@ fn a_node_answers_health_checks_and_unary_calls() {
         kv.delete(v1::DeleteRequest { key: "b".into(), ..Default::default() }).await.unwrap();
         assert!(
             kv.get(get).await.unwrap().into_inner().versions.is_empty(),
-            "an absent key is an answer"
+            "an absent key is not an error"
         );
 
         let mut pages = kv
@@ -101,7 +101,7 @@ fn the_overall_health_is_that_of_the_data_and_follows_readiness() {
     let mut first =
         Node::unready(directory.path(), "n1", &["--engine", "memory", "--initial-nodes", "2"]);
     first.launch();
-    wait_for("it listens", || std::net::TcpStream::connect(&first.client).ok());
+    wait_for("the node listens", || std::net::TcpStream::connect(&first.client).ok());
     let seed = first.peer.clone();
     let mut second =
         Node::unready(directory.path(), "n2", &["--engine", "memory", "--seeds", &seed]);
@@ -112,7 +112,7 @@ fn the_overall_health_is_that_of_the_data_and_follows_readiness() {
         assert_eq!(
             overall.message().await.unwrap().unwrap().status(),
             ServingStatus::NotServing,
-            "it has no data yet"
+            "the cluster is not bootstrapped yet"
         );
         let data = health.check(ask("kvorum.v1.Kv")).await.unwrap().into_inner();
         assert_eq!(data.status(), ServingStatus::NotServing);
@@ -182,7 +182,7 @@ fn a_message_that_is_too_long_ends_its_session_with_a_status_once_what_came_befo
         assert!(status.message().contains(&MESSAGE.to_string()), "{status}");
         assert!(
             kv.get(get("0")).await.unwrap().into_inner().versions.is_empty(),
-            "nothing of it was done"
+            "no request of the oversized message may be applied"
         );
         let batch = kv.batch_put(v1::BatchPutRequest {
             puts: (0..500).map(|n| put(&n.to_string(), 9000)).collect(),
@@ -244,8 +244,8 @@ fn the_text_of_an_error_fits_into_the_metadata_that_clients_take() {
         ];
         for status in refused {
             assert_eq!(status.metadata().get("kvorum-outcome").unwrap(), "rejected", "{status}");
-            // In metadata, a byte that is not a letter takes three; each header counts 32 bytes
-            // more.
+            // In metadata, a non-alphanumeric byte takes up to three bytes, and each header adds
+            // 32.
             let text: usize = status
                 .message()
                 .bytes()

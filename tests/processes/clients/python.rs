@@ -1,4 +1,4 @@
-//! The Python example, as its README says: stubs are generated, and it runs against a node.
+//! The Python example: generates stubs and runs against a node, as its README describes.
 
 use std::path::Path;
 use std::process::Command;

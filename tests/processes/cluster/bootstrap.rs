@@ -1,11 +1,11 @@
-//! Founding a cluster, and coming back to it without a disk: there is never a second cluster, and
-//! nobody loses its place.
+//! Bootstrap, and restarts after disk loss: no second cluster ever forms, and no node loses its
+//! replicas.
 
 use serde_json::Value;
 
 use crate::harness::{Cluster, Node, kvctl, wait_for};
 
-/// What `kvctl cluster show` tells through a node.
+/// The JSON output of `kvctl cluster show` through a node.
 fn shown(cluster: &Cluster, node: &str) -> Value {
     serde_json::from_str(&cluster.run(node, &["-o", "json", "cluster", "show"])).unwrap()
 }
@@ -23,7 +23,7 @@ fn lose_disk(node: &mut Node) {
     std::fs::remove_dir_all(node.data()).unwrap();
 }
 
-/// Nodes that all have this configuration, not started.
+/// Nodes, not yet started, that all list each other as seeds.
 fn alike(directory: &std::path::Path, nodes: usize) -> Vec<Node> {
     let mut nodes: Vec<Node> =
         (1..=nodes).map(|n| Node::unready(directory, &format!("n{n}"), &[])).collect();
@@ -40,10 +40,10 @@ fn the_founder_comes_back_without_its_disk_and_founds_no_second_cluster() {
     cluster.run("n2", &["put", "before", "1"]);
     let before = ids(&cluster);
     lose_disk(cluster.node_mut("n1"));
-    // By the same command, which has no seeds.
+    // Restart with the original command, which has no seeds.
     cluster.node_mut("n1").restart();
     cluster.run("n1", &["put", "after", "2"]);
-    assert_eq!(cluster.run("n2", &["get", "after"]), "2\n", "it is written to the one cluster");
+    assert_eq!(cluster.run("n2", &["get", "after"]), "2\n", "the write must reach the original cluster");
     assert_eq!(cluster.run("n1", &["get", "before"]), "1\n");
     cluster.wait_until_up(3);
     assert_eq!(ids(&cluster), before);
@@ -59,10 +59,10 @@ fn a_disk_that_is_lost_while_all_are_stopped_costs_no_place() {
         cluster.nodes.iter_mut().for_each(Node::launch);
         cluster.nodes.iter_mut().for_each(Node::wait_until_ready);
         cluster.wait_until_up(3);
-        wait_for("all replicas take writes", || {
+        wait_for("all replicas accept writes", || {
             cluster.kvctl("n3", &["put", "-w", "all", "all", lost]).status.success().then_some(())
         });
-        wait_for("it has what it lost", || {
+        wait_for("the node has recovered", || {
             (cluster.node(lost).figure("kvorum_in_doubt") == 0.0).then_some(())
         });
         assert_eq!(cluster.run(lost, &["get", "k"]), format!("{lost}\n"));
@@ -79,7 +79,7 @@ fn a_founder_that_starts_before_the_others_without_its_disk_finds_out_where_it_b
     std::fs::remove_dir_all(cluster.node("n1").data()).unwrap();
     cluster.node_mut("n1").restart();
     let refused = cluster.kvctl("n1", &["put", "lost", "v", "--timeout", "300ms"]);
-    assert_eq!(refused.status.code(), Some(3), "it waits for two others");
+    assert_eq!(refused.status.code(), Some(3), "n1 must wait for the two other nodes");
     cluster.nodes[1..].iter_mut().for_each(Node::launch);
     cluster.nodes[1..].iter_mut().for_each(Node::wait_until_ready);
     cluster.wait_until_up(3);
@@ -90,7 +90,7 @@ fn a_founder_that_starts_before_the_others_without_its_disk_finds_out_where_it_b
         [put(&before[0]), put(&before[0][..4]), put("ffff0"), put("g")].map(Option::unwrap),
         [0, 0, 4, 2]
     );
-    // One that is named beside them belongs to another cluster: nothing is written anywhere.
+    // If one endpoint belongs to another cluster, the write is applied to neither.
     let other = Cluster::start(1, &["--engine", "memory"]);
     let elsewhere = &other.node("n1").client;
     for endpoints in [format!("{there},{elsewhere}"), format!("{elsewhere},{there}")] {
@@ -99,7 +99,7 @@ fn a_founder_that_starts_before_the_others_without_its_disk_finds_out_where_it_b
     }
     assert_eq!(other.kvctl("n1", &["get", "astray"]).status.code(), Some(1));
     assert_eq!(cluster.kvctl("n2", &["get", "astray"]).status.code(), Some(1));
-    wait_for("it answers reads again", || {
+    wait_for("n1 serves reads again", || {
         (cluster.kvctl("n1", &["get", "k"]).stdout == b"v\n").then_some(())
     });
 }
@@ -109,8 +109,8 @@ fn one_configuration_for_all_nodes_founds_one_cluster_and_lets_the_lost_one_back
     let directory = tempfile::tempdir().unwrap();
     let mut nodes = alike(directory.path(), 3);
     nodes[0].launch();
-    wait_for("its port is open", || nodes[0].answers("/livez").then_some(()));
-    wait_for("the first says whom it waits for", || {
+    wait_for("the HTTP port is open", || nodes[0].answers("/livez").then_some(()));
+    wait_for("the first node lists the seeds that it waits for", || {
         let waits = nodes[0].http("/readyz");
         (waits.contains(&nodes[1].peer) && waits.contains(&nodes[2].peer)).then_some(())
     });
@@ -152,12 +152,12 @@ fn all_seeds_come_back_without_their_disks_and_get_their_data_again() {
         cluster.node_mut(lost).launch();
     }
     for node in ["n1", "n2", "n3"] {
-        wait_for("it has its data again", || {
+        wait_for("the node has its data again", || {
             (cluster.kvctl(node, &["get", "k"]).stdout == b"v\n").then_some(())
         });
     }
     cluster.wait_until_up(4);
-    assert_eq!(ids(&cluster), before, "they found no second cluster");
+    assert_eq!(ids(&cluster), before, "the seeds must not bootstrap a second cluster");
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn when_most_voters_are_lost_a_survivor_goes_on_if_it_is_forced_to() {
     let mut cluster = Cluster::start(3, &[]);
     cluster.run("n1", &["keyspace", "create", "carts"]);
     let refused = cluster.kvctl("n3", &["cluster", "recover", "--force"]);
-    assert_eq!(refused.status.code(), Some(4), "nothing is lost yet");
+    assert_eq!(refused.status.code(), Some(4), "a majority of voters is still up");
     for lost in ["n1", "n2"] {
         lose_disk(cluster.node_mut(lost));
     }
@@ -176,7 +176,7 @@ fn when_most_voters_are_lost_a_survivor_goes_on_if_it_is_forced_to() {
     let asked = cluster.kvctl("n3", &["cluster", "recover"]);
     let says = String::from_utf8_lossy(&asked.stderr);
     assert_eq!(asked.status.code(), Some(4), "{says}");
-    assert!(says.contains("lost") && says.contains("--force"), "it says what it costs: {says}");
+    assert!(says.contains("lost") && says.contains("--force"), "the error must explain the risk: {says}");
     cluster.run("n3", &["cluster", "recover", "--force"]);
     cluster.run("n3", &["keyspace", "create", "users"]);
     for name in ["n1", "n2"] {
@@ -201,7 +201,7 @@ fn of_a_directory_and_its_copy_that_start_together_the_first_one_serves() {
         std::thread::sleep(std::time::Duration::from_millis(50 + 450 * round));
         let copy = cluster.node("n2").twin(data);
         cluster.node_mut("n2").wait_until_ready();
-        wait_for("the copy gives way", || {
+        wait_for("the copy is fenced", || {
             copy.log().contains("this one serves nothing more").then_some(())
         });
         cluster.run("n2", &["put", "k", "v"]);
@@ -210,11 +210,11 @@ fn of_a_directory_and_its_copy_that_start_together_the_first_one_serves() {
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
-    /// A version of the program that speaks one protocol more.
+    /// The peer protocol range of a future release.
     const NEXT: &str = "7-9";
 
     #[test]
@@ -240,19 +240,19 @@ mod long {
         };
         exchange(&mut cluster, "n1", Some(NEXT));
         exchange(&mut cluster, "n2", Some(NEXT));
-        assert_eq!(protocol(&cluster), 8, "n3 does not speak the next one");
+        assert_eq!(protocol(&cluster), 8, "n3 does not support the next protocol");
         exchange(&mut cluster, "n2", None);
         for name in ["n2", "n3"] {
             exchange(&mut cluster, name, Some(NEXT));
         }
-        wait_for("the next one is in use", || (protocol(&cluster) == 9).then_some(()));
+        wait_for("the next protocol is in use", || (protocol(&cluster) == 9).then_some(()));
         assert_eq!(cluster.run("n2", &["count"]).trim(), written.to_string());
-        // An older version is told why nobody listens to it.
+        // An older version logs why its peers reject it.
         let node = cluster.node_mut("n1");
         node.kill();
         node.variables.clear();
         node.launch();
-        wait_for("it says what to do", || {
+        wait_for("the old node logs that it needs an upgrade", || {
             cluster.node("n1").log().contains("start a newer kvnode").then_some(())
         });
     }

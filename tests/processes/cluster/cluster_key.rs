@@ -1,5 +1,5 @@
-//! A cluster with a key: who has it gets in, who has another or none is told why not, on both
-//! sides.
+//! Cluster keys: a node with the right key joins. With a wrong key or none, both sides log the
+//! reason for the rejection.
 
 use std::path::{Path, PathBuf};
 
@@ -17,7 +17,7 @@ fn with(file: &Path) -> [&str; 4] {
     ["--engine", "memory", "--cluster-key-file", file.to_str().unwrap()]
 }
 
-/// A node that wants to join and is not let in.
+/// Starts a node whose attempts to join will be rejected.
 fn stranger(cluster: &Cluster, name: &str, flags: &[&str]) -> Node {
     let seed = cluster.node("n1").peer.clone();
     let mut node =
@@ -35,7 +35,7 @@ fn only_nodes_with_the_same_key_get_in_and_the_others_are_told_why() {
     cluster.run("n1", &["put", "k", "v", "-w", "all"]);
     assert_eq!(cluster.run("n3", &["get", "k", "-r", "all"]), "v\n");
     assert_eq!(cluster.node("n1").figure("kvorum_peer_refusals_total"), 0.0);
-    assert!(!cluster.node("n1").log().contains(&"4f".repeat(8)), "the key is in no log");
+    assert!(!cluster.node("n1").log().contains(&"4f".repeat(8)), "the key must not be logged");
 
     let with_other = stranger(&cluster, "other", &with(&theirs));
     let with_none = stranger(&cluster, "none", &["--engine", "memory"]);
@@ -43,23 +43,23 @@ fn only_nodes_with_the_same_key_get_in_and_the_others_are_told_why() {
         (&with_other, "other_key", "another cluster key"),
         (&with_none, "unsealed", "this cluster has a key"),
     ] {
-        wait_for(&format!("{} says why it is not let in", node.name), || {
+        wait_for(&format!("{} logs why it is rejected", node.name), || {
             let log = node.log();
             (log.contains("the peer does not listen to this node") && log.contains(told))
                 .then_some(())
         });
         let counted = || cluster.node("n1").figure_of("kvorum_peer_refusals_total", reason);
-        wait_for(&format!("refusals for {reason} are counted"), || {
+        wait_for(&format!("rejections for {reason} are counted"), || {
             (counted()? > 0.0).then_some(())
         });
     }
-    let log = wait_for("a member says so, too", || {
+    let log = wait_for("a member logs the rejection too", || {
         Some(cluster.node("n1").log()).filter(|log| log.contains("is refused"))
     });
-    assert!(log.contains(&with_other.peer) || log.contains(&with_none.peer), "it says who: {log}");
+    assert!(log.contains(&with_other.peer) || log.contains(&with_none.peer), "the log must name the peer: {log}");
     assert!(
         log.matches("a control message is refused").count() < 20,
-        "now and then, not each time: {log}"
+        "the warning must be rate-limited: {log}"
     );
     let members = cluster.states("n1").unwrap();
     assert_eq!(members.len(), 3, "{members:?}");
@@ -71,7 +71,7 @@ fn a_node_with_a_key_is_told_that_a_cluster_has_none() {
     let key = key_file(directory.path(), "key", &"4f".repeat(32));
     let cluster = Cluster::start(1, &["--engine", "memory"]);
     let node = stranger(&cluster, "keyed", &with(&key));
-    wait_for("it says why it is not let in", || {
+    wait_for("the node logs why it is rejected", || {
         node.log().contains("the sender has a cluster key, and the receiver has none").then_some(())
     });
 }

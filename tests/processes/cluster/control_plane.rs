@@ -1,4 +1,4 @@
-//! Data traffic must not crowd out what the control thread has to learn.
+//! Data traffic must not crowd out reports to the control thread.
 
 use kvorum_wire::v1;
 use tonic::transport::Endpoint;
@@ -9,7 +9,7 @@ use crate::harness::{Cluster, PausedThreads, block_on, wait_for};
 fn no_shard_report_is_lost_while_the_control_thread_is_behind() {
     const BATCHES: usize = 10;
     const WRITES: usize = 500;
-    // Without room for hints, each write that misses a replica is reported.
+    // With no space for hints, each write that misses a replica causes a report.
     let mut cluster = Cluster::start(3, &["--engine", "memory", "--hint-bytes", "0"]);
     cluster.node_mut("n3").kill();
     wait_for("n3 is down", || {

@@ -21,7 +21,7 @@ fn a_copy_of_a_running_node_refuses_to_serve_and_the_original_goes_on() {
             cluster.run(node, &["put", &key, node]);
             assert_eq!(cluster.run(node, &["get", &key]), format!("{node}\n"));
         }
-        // The copy's port may not be open yet; once it is, it refuses.
+        // The copy's port may not be open yet. Once it is, the copy rejects requests.
         let served = kvctl(&copy.client, &["get", "k", "-r", "one", "--timeout", "1s"], b"");
         assert_eq!(served.status.code(), Some(3), "{}", String::from_utf8_lossy(&served.stderr));
         if gave_way.is_none() && copy.log().contains("this one serves nothing more") {

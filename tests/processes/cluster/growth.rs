@@ -1,5 +1,4 @@
-//! Nodes come and go while clients work: real processes, that are killed and paused in the middle
-//! of it.
+//! Nodes join and are decommissioned under load, and are killed and paused during rebalancing.
 
 use kvorum_wire::v1::admin_client::AdminClient;
 use kvorum_wire::{AFTER_EPOCH_HEADER, v1};
@@ -16,11 +15,11 @@ impl Cluster {
         output.status.success().then(|| serde_json::from_slice(&output.stdout).unwrap())
     }
 
-    /// Waits until every partition is where it is wanted, as a node sees it, and so many hold some.
+    /// Waits until `node` sees no pending partition moves, and `holders` nodes that hold data.
     fn wait_until_moved(&self, node: &str, holders: usize) {
         let (mut left, mut is_done) = (usize::MAX, false);
         while !is_done {
-            // However long all of it takes, something is done all the time.
+            // The timeout applies to each step of progress, not to the whole rebalancing.
             (left, is_done) = wait_for(&format!("{holders} nodes hold the data"), || {
                 let layout = self.layout(node)?;
                 let held = |it: &&Value| it["partitions"].as_u64().unwrap() > 0;
@@ -32,14 +31,14 @@ impl Cluster {
         }
     }
 
-    /// So many pairs.
+    /// Imports `pairs` entries.
     fn fill(&self, pairs: usize) {
         let text: String = (0..pairs).map(|n| format!("key-{n}\tvalue-{n}\n")).collect();
         let output = kvctl(&self.node("n1").client, &["import", "-"], text.as_bytes());
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// Of how many of these pairs a node is a replica.
+    /// Counts the entries written by `fill` of which `node` is a replica.
     fn pairs_of(&self, node: &str, pairs: usize) -> usize {
         block_on(async {
             let (client, mut held) = (client(self, &["n1"]), 0);
@@ -52,7 +51,7 @@ impl Cluster {
         })
     }
 
-    /// Starts `kvbench` with these words, through the first three nodes.
+    /// Starts `kvbench` with these arguments against the first three nodes.
     fn kvbench(&self, words: &str) -> Process {
         let endpoints: Vec<&str> = self.nodes[..3].iter().map(|node| &*node.client).collect();
         let mut command = binary("kvbench");
@@ -63,13 +62,13 @@ impl Cluster {
     fn assert_filled(&self, node: &str, pairs: usize) {
         let output = self.kvctl(node, &["export", "-r", "all"]);
         assert_success(&output, "export");
-        // What `kvbench` writes beside them is no text.
+        // The values that `kvbench` writes are not UTF-8.
         let text = String::from_utf8_lossy(&output.stdout);
         let mut found: Vec<&str> = text.lines().filter(|it| it.starts_with("key-")).collect();
         found.sort_unstable();
         let mut expected: Vec<String> = (0..pairs).map(|n| format!("key-{n}\tvalue-{n}")).collect();
         expected.sort_unstable();
-        assert!(found == expected, "{} of {pairs} pairs", found.len());
+        assert!(found == expected, "{} of {pairs} entries", found.len());
     }
 }
 
@@ -85,7 +84,7 @@ fn a_new_node_takes_its_share_and_one_that_leaves_hands_it_on() {
     let shares = layout["nodes"].as_array().unwrap().iter().map(|node| &node["partitions"]);
     assert!(shares.clone().all(|share| *share == 192), "{layout}");
     cluster.assert_filled("n4", 500);
-    // Each pair has come once, though three nodes had it.
+    // Each entry was streamed once, although three nodes had it.
     let fetched = cluster.node("n4").figure("kvorum_repair_keys_total");
     assert_eq!(fetched, cluster.pairs_of("n4", 500) as f64);
 
@@ -103,7 +102,7 @@ fn a_new_node_takes_its_share_and_one_that_leaves_hands_it_on() {
     cluster.wait_until_moved("n1", 3);
     let states = || cluster.states("n1").unwrap();
     assert!(states().contains(&("n2".to_owned(), "left".to_owned())), "{:?}", states());
-    // It still answers, by handing requests on.
+    // The decommissioned node still serves requests, by forwarding them.
     assert_eq!(cluster.run("n2", &["get", "key-7"]), "value-7\n");
     cluster.node_mut("n2").kill();
     cluster.assert_filled("n1", 500);
@@ -141,7 +140,7 @@ fn who_asks_for_the_next_topology_is_answered_when_there_is_one_or_the_node_stop
     assert_eq!((first.nodes.len(), last.nodes.len()), (1, 2));
     while last.rows.iter().any(|row| row.nodes.len() < 2) {
         let next = ask(&last.epoch.to_string()).join().unwrap().unwrap();
-        assert!(next.epoch > last.epoch, "each change of the holders has an epoch");
+        assert!(next.epoch > last.epoch, "each change of the replica sets must raise the epoch");
         last = next;
     }
     assert!(!never.is_finished());
@@ -168,7 +167,7 @@ fn a_dead_node_is_replaced_by_an_empty_one() {
     assert_eq!(names.collect::<Vec<_>>(), ["n1", "n2", "n4"]);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -183,8 +182,8 @@ mod long {
         assert_eq!(verify.wait().code(), Some(0), "{json}");
     }
 
-    /// Three nodes become six and three again, under half the load that three can take. Whoever
-    /// comes is killed twice on its way; others are killed, paused and cut off.
+    /// Scales from three nodes to six and back, at half the throughput of three. One joining node
+    /// is killed twice; other nodes are killed, paused and partitioned.
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn nodes_come_and_go_under_load_and_no_write_is_lost_whoever_is_killed() {
@@ -220,14 +219,15 @@ mod long {
         cluster.node_mut("n3").kill();
         cluster.node_mut("n3").restart();
         cluster.wait_until_moved("n1", 3);
-        assert!(load.ended().is_none(), "the load has lasted");
+        assert!(load.ended().is_none(), "the load must still be running");
         drop(load);
         assert_nothing_is_lost_or_stale(verify);
         cluster.assert_filled("n1", 5000);
     }
 
-    /// The newcomer is killed half-way, twice, and given up. The node that is asked for that is
-    /// killed, too. Another one takes the places, and the first one erases what it had fetched.
+    /// The joining node is killed twice while it streams, and is then replaced. The node that
+    /// handles the replacement is killed too. Another node takes over the replicas, and the first
+    /// deletes its partial data.
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn a_newcomer_that_dies_half_way_is_given_up_and_another_one_takes_its_places() {
@@ -240,7 +240,7 @@ mod long {
         });
         for is_last in [false, true] {
             let fetched = || cluster.node("n4").figure("kvorum_repair_keys_total");
-            wait_for("n4 has fetched something", || (fetched() > 0.0).then_some(()));
+            wait_for("n4 has received keys", || (fetched() > 0.0).then_some(()));
             cluster.node_mut("n4").kill();
             if !is_last {
                 cluster.node_mut("n4").restart();
@@ -260,10 +260,10 @@ mod long {
         assert_nothing_is_lost_or_stale(verify);
         cluster.assert_filled("n5", 5000);
 
-        // Each removal is an operation of its engine, and it is given nothing else to store.
+        // Each deletion is an engine operation, and n4 receives no other writes.
         cluster.node_mut("n4").restart();
         let erased = || cluster.node("n4").figure("kvorum_lsm_operations_total");
-        wait_for("n4 erases what it had fetched", || (erased() > 0.0).then_some(()));
+        wait_for("n4 deletes its partial data", || (erased() > 0.0).then_some(()));
         cluster.assert_filled("n4", 5000);
     }
 
@@ -280,7 +280,7 @@ mod long {
             cluster.node_mut(name).restart();
         }
         cluster.wait_until_up(5);
-        wait_for("nobody is in doubt", || {
+        wait_for("no node is recovering", || {
             let status = cluster.run("n1", &["-o", "json", "status"]);
             let status: Value = serde_json::from_str(&status).unwrap();
             let members = status["members"].as_array().unwrap().clone();

@@ -1,4 +1,4 @@
-//! Which cluster and which member a node or a client belongs to is never guessed.
+//! Nodes and clients never guess their cluster or their member identity.
 
 mod clients;
 mod duplicates;

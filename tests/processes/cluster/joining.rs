@@ -1,4 +1,4 @@
-//! Nodes that come later, and nodes that should not.
+//! Nodes that join an existing cluster, and requests before bootstrap.
 
 use crate::harness::{Cluster, wait_for};
 
@@ -6,7 +6,7 @@ use crate::harness::{Cluster, wait_for};
 fn a_node_without_a_share_answers_by_forwarding() {
     let mut cluster = Cluster::start(3, &["--engine", "memory"]);
     cluster.join(&["--engine", "memory"]);
-    // It is ready as soon as it says so.
+    // The node serves requests as soon as it prints its ready line.
     cluster.run("n4", &["put", "k", "v"]);
     assert_eq!(cluster.run("n1", &["get", "k"]), "v\n");
     assert_eq!(cluster.run("n4", &["get", "k"]), "v\n");
@@ -15,11 +15,11 @@ fn a_node_without_a_share_answers_by_forwarding() {
     assert_eq!(cluster.kvctl("n4", &["get", "k"]).status.code(), Some(1));
 
     cluster.wait_until_up(4);
-    // With a replica gone it forwards to another.
+    // If a replica is down, the node forwards to another.
     cluster.node_mut("n1").kill();
     for n in 0..20 {
         let key = format!("k{n}");
-        wait_for("the forwarding node asks a replica that lives", || {
+        wait_for("the node forwards to a live replica", || {
             cluster.kvctl("n4", &["put", &key, "v"]).status.success().then_some(())
         });
         assert_eq!(cluster.run("n4", &["get", &key]), "v\n");
@@ -28,7 +28,7 @@ fn a_node_without_a_share_answers_by_forwarding() {
 
 #[test]
 fn before_the_founding_nodes_are_present_requests_are_refused_with_the_reason() {
-    // Alone, the founder of a cluster of two serves, but no data.
+    // The first of two initial members listens, but serves no data yet.
     let directory = tempfile::tempdir().unwrap();
     let mut command = crate::harness::binary("kvnode");
     command.args([
@@ -54,7 +54,7 @@ fn before_the_founding_nodes_are_present_requests_are_refused_with_the_reason() 
 
 #[test]
 fn a_healthy_join_leaves_nothing_to_complain_of_in_any_log() {
-    // One after the other, all at the same time, and one more that comes later.
+    // Start the nodes sequentially or concurrently, and then add a fourth.
     for start in [Cluster::start, Cluster::at_once] {
         let mut cluster = start(3, &[]);
         cluster.wait_until_up(3);
@@ -62,7 +62,7 @@ fn a_healthy_join_leaves_nothing_to_complain_of_in_any_log() {
         cluster.wait_until_up(4);
         for node in &cluster.nodes {
             let log = node.log();
-            // What is said of the machine is no fault of the join.
+            // Warnings about the host are unrelated to the join.
             let complains = |line: &&str| {
                 (line.contains("WARN") || line.contains("ERROR")) && !line.contains("this machine")
             };

@@ -1,5 +1,5 @@
-//! Keyspaces through every node: made, used, altered, dropped; known to all, kept over kill -9,
-//! decided by most of the voters.
+//! Creating, altering and dropping keyspaces through any node. Changes need a majority of voters,
+//! reach all nodes and survive SIGKILL.
 
 use std::process::Output;
 
@@ -11,7 +11,7 @@ fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap()
 }
 
-/// What `kvctl keyspace` prints as JSON.
+/// The JSON output of `kvctl keyspace`.
 fn keyspace(cluster: &Cluster, node: &str, arguments: &[&str]) -> Value {
     json(&cluster.run(node, &[&["-o", "json", "keyspace"], arguments].concat()))
 }
@@ -45,7 +45,7 @@ fn keyspaces_are_changed_while_most_voters_are_up_whoever_founded_the_cluster() 
     assert_eq!(cluster.run("n2", &["-k", "carts", "get", "ada"]), "milk\n");
 
     cluster.node_mut("n2").kill();
-    wait_for("n3 sees that n2 is away", || {
+    wait_for("n3 sees that n2 is down", || {
         let states = cluster.states("n3")?;
         states.iter().all(|(name, state)| name == "n3" || state != "up").then_some(())
     });
@@ -89,7 +89,7 @@ fn two_creations_at_the_same_time_end_in_one_keyspace_or_in_a_clear_error() {
         let other = format!("other-{round}");
         let outputs = both(&[&other, "--mode", "causal"], &[&other, "--mode", "lww"]);
         let won =
-            outputs.iter().position(|output| output.status.success()).expect("one of them is made");
+            outputs.iter().position(|output| output.status.success()).expect("one creation should succeed");
         refused(
             &outputs[1 - won],
             4,
@@ -100,7 +100,7 @@ fn two_creations_at_the_same_time_end_in_one_keyspace_or_in_a_clear_error() {
     }
     let list = listed(&cluster, "n1");
     assert_eq!(list["keyspaces"].as_array().unwrap().len(), 11);
-    assert!(list["version"].as_u64().unwrap() > 10, "it rises with every change");
+    assert!(list["version"].as_u64().unwrap() > 10, "each change must raise the version");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn what_makes_no_sense_is_refused_and_says_why() {
     refused(&cluster.kvctl("n1", &["-k", "b", "put", "k", "v"]), 4, "kvctl keyspace list");
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -149,7 +149,7 @@ mod long {
                 );
                 assert_success(&imported, name);
             }
-            // It is read once more, so that it is in whatever caches there are.
+            // Read the data once, to fill the caches.
             assert_eq!(cluster.run("n1", &["-k", "dropped", "export"]).lines().count(), 300);
             assert_eq!(
                 keyspace(&cluster, "n3", &["drop", "dropped"]),
@@ -183,7 +183,7 @@ mod long {
                 cluster.wait_until_up(3);
             }
             let made_again = keyspace(&cluster, "n2", &["create", "dropped"]);
-            assert_eq!(made_again["id"], 5, "a number is never used again");
+            assert_eq!(made_again["id"], 5, "ids must not be reused");
             assert_eq!(cluster.run("n1", &["-k", "dropped", "export", "-r", "all"]), "");
             for name in ["before", "after"] {
                 let exported = cluster.run("n3", &["-k", name, "export", "-r", "all"]);
@@ -241,12 +241,12 @@ mod long {
         }
         cluster.wait_until_up(3);
         for node in ["n1", "n2", "n3"] {
-            assert_eq!(listed(&cluster, node), list, "{node} has forgotten");
+            assert_eq!(listed(&cluster, node), list, "{node} lost keyspace changes");
             assert_eq!(cluster.run(node, &["-k", "sessions", "get", "user:1"]), "token\n");
             assert_eq!(cluster.run(node, &["-k", "carts", "get", "ada"]), "milk\n");
         }
         cluster.join(&[]);
-        wait_for("a newcomer knows the keyspaces", || {
+        wait_for("the new node knows the keyspaces", || {
             (listed(&cluster, "n4") == list).then_some(())
         });
         assert_eq!(keyspace(&cluster, "n4", &["create", "more"])["id"], 4);

@@ -1,6 +1,5 @@
-//! Who is there, as real processes see each other: failures noticed in time, returns noticed at
-//! once, and `kvctl status --watch`. Measured in debug builds, which are slower than what is
-//! promised of release builds, hence the two sets of bars.
+//! Membership: timely failure detection, prompt detection of returning nodes, and `kvctl status
+//! --watch`. The published bounds are for release builds, so debug builds get looser ones.
 
 use std::time::{Duration, Instant};
 
@@ -8,17 +7,17 @@ use rustix::process::Signal;
 
 use crate::harness::{Cluster, Process, binary, wait_for};
 
-/// A failure is noticed within this.
+/// The maximum time to detect a failure.
 const NOTICED: Duration = Duration::from_secs(5);
-/// How many nodes make a large cluster here, and what holds of it: within what time they form one
-/// view, and what share of a core each takes when nobody asks for anything.
+/// The size of a large cluster. Its bounds follow: the time for membership to converge, and the
+/// share of a core that each idle node may use.
 const MANY: usize = 30;
 #[cfg(debug_assertions)]
 const MANY_BARS: (Duration, f64) = (Duration::from_secs(60), 0.25);
 #[cfg(not(debug_assertions))]
 const MANY_BARS: (Duration, f64) = (Duration::from_secs(15), 0.05);
 
-/// How long it takes until all of `witnesses` see a node in this state.
+/// Waits until all `witnesses` see `node` in `state`, and returns the elapsed time.
 fn until(cluster: &Cluster, witnesses: &[&str], node: &str, state: &str) -> Duration {
     let start = Instant::now();
     let wanted = (node.to_owned(), state.to_owned());
@@ -105,9 +104,9 @@ fn who_watches_sees_a_member_die_and_return_and_goes_on_when_its_own_node_dies()
         );
         assert_eq!(event["seen_by"], "n1");
     }
-    // One event after the other, until the one that is waited for.
+    // Skips events until the expected one.
     let next = |name: &str, to: &str| {
-        wait_for(&format!("{name} {to} is told"), || {
+        wait_for(&format!("{name} {to} is reported"), || {
             let event: serde_json::Value = serde_json::from_str(&json.line("{")).unwrap();
             (event["name"] == name && event["to"] == to).then_some(event)
         })
@@ -117,15 +116,15 @@ fn who_watches_sees_a_member_die_and_return_and_goes_on_when_its_own_node_dies()
     assert_eq!((&down["event"], &down["seen_by"]), (&"changed".into(), &"n1".into()));
     cluster.node_mut("n3").restart();
     assert_eq!(next("n3", "up")["from"], "down");
-    // Its own node dies; another tells so.
+    // The watched node dies, and another node reports that.
     cluster.node_mut("n1").kill();
     assert_eq!(next("n1", "down")["seen_by"], "n2");
     cluster.node_mut("n1").restart();
     next("n1", "up");
-    assert_eq!(json.interrupt(), Some(0), "Ctrl-C is how it ends");
+    assert_eq!(json.interrupt(), Some(0), "Ctrl-C is the normal way to exit");
 
     let told = |part: &str| {
-        wait_for(&format!("{part} is told"), || {
+        wait_for(&format!("{part} is reported"), || {
             let line = lines.line("");
             assert!(
                 line.is_char_boundary(8)
@@ -138,12 +137,12 @@ fn who_watches_sees_a_member_die_and_return_and_goes_on_when_its_own_node_dies()
     told(" n3 is up (seen by n1)");
     told("-> down (seen by n1)");
     told(" n3 down -> up (seen by n1)");
-    // Only one endpoint was named, and its node died: the members that it knew of were asked.
+    // The only endpoint died, so `kvctl` switched to another member that it knew.
     told(" n1 ");
     assert_eq!(lines.interrupt(), Some(0));
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -161,7 +160,7 @@ mod long {
         let formed = start.elapsed();
         cluster.wait_until_up(MANY);
         let ready = start.elapsed();
-        // What it costs is measured over a time, after a time of rest.
+        // Let the cluster settle, then measure its idle cost.
         std::thread::sleep(Duration::from_secs(10));
         let used = |cluster: &mut Cluster| -> Vec<Duration> {
             cluster.nodes.iter_mut().map(|node| node.process().cpu_time()).collect()
@@ -185,8 +184,7 @@ mod long {
             (shares.iter().copied().fold(0.0, f64::max), shares.iter().sum::<f64>() / MANY as f64);
         let bytes = (sent - sent_before) / span.as_secs_f64() / MANY as f64;
         eprintln!(
-            "{MANY} nodes: one view after {formed:.1?}, all ready after {ready:.1?}; at rest {:.2} \
-             % of a core each, the most {:.2} %; {bytes:.0} bytes of gossip a second each",
+            "{MANY} nodes: converged after {formed:.1?}, all ready after {ready:.1?}; idle CPU per node: mean {:.2}%, max {:.2}% of a core; gossip per node: {bytes:.0} B/s",
             100.0 * mean,
             100.0 * most
         );

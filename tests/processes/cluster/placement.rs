@@ -7,7 +7,7 @@ use crate::harness::{Cluster, assert_success, kvctl, wait_for};
 
 const SMALL: [&str; 2] = ["--partitions", "16"];
 
-/// The replicas that a node holds and is to hold; `None` if the layout does not list it.
+/// A node's current and target replica counts; `None` if the layout does not list it.
 fn replicas(cluster: &Cluster, name: &str) -> Option<(u64, u64)> {
     let layout: Value =
         serde_json::from_str(&cluster.run("n1", &["-o", "json", "layout", "show"])).unwrap();
@@ -32,7 +32,7 @@ fn shown(cluster: &Cluster, command: &[&str]) -> String {
     cluster.run("n1", command).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// The change and its plan are refused for the same reason.
+/// Asserts that a change and its plan are rejected for the same reason.
 fn assert_refused(cluster: &Cluster, command: &str, reason: &str) {
     let (_, planned) = command.split_once(' ').unwrap();
     for command in [command.to_owned(), format!("layout plan {planned}")] {
@@ -121,7 +121,7 @@ fn the_transfer_rate_reaches_nodes_that_are_down_or_start_later() {
     wait_for_rates([0; 4]);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use std::time::Duration;
 
@@ -148,7 +148,7 @@ mod long {
         for _ in 0..2 {
             cluster.node_mut("n3").restart();
             wait_for_log(&cluster, "n3", "run `kvctl node add n3`");
-            // Longer than a node waits before it erases partitions of which it is no replica.
+            // Longer than a node waits before it deletes partitions that it no longer replicates.
             std::thread::sleep(Duration::from_secs(7));
             assert_eq!(replicas(&cluster, "n3"), None);
             cluster.run("n1", &["health"]);

@@ -1,5 +1,5 @@
-//! Seeds that are no help: each is told once, with its reason and what to do, and what cannot be
-//! one is refused at start.
+//! Unusable seeds. Each is logged once, with the reason and a remedy. Malformed seeds are rejected
+//! at startup.
 
 use std::net::TcpListener;
 
@@ -31,7 +31,7 @@ fn each_seed_that_is_no_help_is_told_once_with_its_reason_and_what_to_do() {
         let word = format!("the seed {seed} ");
         lost.log().lines().filter(|line| line.contains(&word)).map(ToOwned::to_owned).collect()
     };
-    wait_for("something is said of each seed", || {
+    wait_for("each seed is logged", || {
         seeds.iter().all(|seed| !told(seed).is_empty()).then_some(())
     });
     for (seed, words) in expected {

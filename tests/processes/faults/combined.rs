@@ -1,6 +1,6 @@
-//! A bad day of three nodes under load: the disk of one fills up and has room again, another runs
-//! out of descriptors, the third stands still. Errors come only from the node concerned, and what
-//! was acknowledged stays.
+//! A sequence of faults on three nodes under load: one node's disk fills up, another runs out of
+//! file descriptors, and the third is paused. Only the affected node returns errors, and no
+//! acknowledged write is lost.
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;
@@ -19,27 +19,27 @@ use crate::harness::{
 };
 use crate::resources::descriptors::limited;
 
-/// What goes wrong, and whose clients may notice.
+/// Each fault, and the node whose clients may see errors.
 const TROUBLES: [(&str, Option<&str>); 5] = [
-    ("nothing", None),
+    ("there is no fault", None),
     ("the disk of n1 is full", Some("n1")),
     ("n2 has no descriptors left", Some("n2")),
-    ("n3 stands still", Some("n3")),
-    ("nothing again", None),
+    ("n3 is paused", Some("n3")),
+    ("all faults are over", None),
 ];
 const LASTS: Duration = Duration::from_secs(3);
 const WRITERS: usize = 4;
-/// Longer than any trouble: what takes so long is not the machine that runs the tests.
+/// Longer than any fault, so that a slow test machine causes no timeouts.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Of one client: what was acknowledged, and the errors of each trouble.
+/// One client's acknowledged keys, and its errors during each fault.
 #[derive(Default)]
 struct Book {
     acknowledged: Vec<String>,
     errors: BTreeMap<usize, Vec<String>>,
 }
 
-/// Writes one key after the other through one node, until all troubles are over.
+/// Writes keys sequentially through one node, until all faults are over.
 async fn write(client: Client, name: String, trouble: Arc<AtomicUsize>) -> Book {
     let mut book = Book::default();
     for n in 0.. {
@@ -50,7 +50,7 @@ async fn write(client: Client, name: String, trouble: Arc<AtomicUsize>) -> Book 
         let key = format!("{name}-{n}");
         match client.put(key.clone(), key.clone()).await {
             Ok(_) => book.acknowledged.push(key),
-            // It may have begun under one and ended under the next.
+            // A write may span two faults. Attribute it to the one during which it started.
             Err(error) => book.errors.entry(before).or_default().push(error.to_string()),
         }
         sleep(Duration::from_millis(10)).await;
@@ -58,7 +58,7 @@ async fn write(client: Client, name: String, trouble: Arc<AtomicUsize>) -> Book 
     book
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -125,10 +125,10 @@ mod long {
                     3 => cluster.node_mut("n3").process().signal(Signal::CONT),
                     _ => {}
                 }
-                // Until it is well again, its clients may still notice.
+                // The node's clients may see errors until it has recovered.
                 let is_well =
                     |name: &str| cluster.kvctl(name, &["put", "well", "again"]).status.success();
-                wait_for("all is well again", || {
+                wait_for("all nodes accept writes again", || {
                     ["n1", "n2", "n3"].into_iter().all(is_well).then_some(())
                 });
             }
@@ -150,7 +150,7 @@ mod long {
                 assert_eq!(
                     whose,
                     Some(name),
-                    "while {what} a client of {name} was told: {}",
+                    "while {what}, a client of {name} got an error: {}",
                     errors[0]
                 );
             }

@@ -32,11 +32,11 @@ fn wait_for_state(cluster: &Cluster, witness: &str, node: &str, state: &str) {
 fn with_one_of_three_nodes_killed_every_operation_goes_on_and_its_data_is_there_when_it_returns() {
     let mut cluster = Cluster::start(3, &[]);
     put_many(&cluster, "n1", "before-", 300);
-    // At level all every replica, n2 too, holds it.
+    // With W = all, n2 stores this key too.
     cluster.run("n1", &["put", "everywhere", "yes", "-w", "all"]);
     cluster.node_mut("n2").kill();
 
-    // At once, before anybody has noticed, and through both that are left.
+    // Use both surviving nodes immediately, before the failure is detected.
     for node in ["n1", "n3"] {
         let key = format!("during-{node}");
         cluster.run(node, &["put", &key, "v1"]);
@@ -52,7 +52,7 @@ fn with_one_of_three_nodes_killed_every_operation_goes_on_and_its_data_is_there_
 
     cluster.node_mut("n2").restart();
     cluster.wait_until_up(3);
-    // Level one asks the node itself first: this is its own data.
+    // With R = 1 a node reads its own replica first, so this is n2's local data.
     assert_eq!(cluster.run("n2", &["get", "everywhere", "-r", "one"]), "yes\n");
     assert_all(&cluster, "n2", "during-", 300, "quorum");
 }
@@ -80,10 +80,10 @@ fn without_a_quorum_requests_fail_in_time_and_say_how_many_they_need_and_who_is_
     }
     cluster.node_mut("n2").kill();
     cluster.node_mut("n3").kill();
-    // Before anybody has noticed, and after.
+    // Before and after the failures are detected.
     for noticed in [false, true] {
         if noticed {
-            // Alone it cannot know that they are down: that takes two witnesses.
+            // n1 alone cannot declare them down, which takes two witnesses.
             wait_for("n1 is alone", || {
                 let states = cluster.states("n1")?;
                 (states
@@ -109,16 +109,16 @@ fn without_a_quorum_requests_fail_in_time_and_say_how_many_they_need_and_who_is_
             assert!(message.contains("n2") && message.contains("n3"), "{request:?}: {message}");
             assert!(
                 message.contains("needs 2 of 3 replicas; "),
-                "{request:?} does not say how many: {message}"
+                "{request:?} does not report the required replicas: {message}"
             );
             assert_eq!(message.trim_end().lines().count(), 1, "{message}");
         }
         // A key that no failed write has touched.
         assert_eq!(cluster.run("n1", &["get", "k0", "-r", "one"]), "v\n");
-        // What the failed put and delete were meant to do may or may not show.
+        // The failed put and delete may or may not have been applied.
         for key in ["k2", "k3"] {
             let read = cluster.kvctl("n1", &["get", key, "-r", "one"]);
-            assert!(matches!(read.status.code(), Some(0 | 1)), "level one still reads");
+            assert!(matches!(read.status.code(), Some(0 | 1)), "reads with R = 1 must still work");
         }
         assert_eq!(
             cluster
@@ -147,7 +147,7 @@ fn kill_all_nodes_at_once(engine: &str) {
     assert_eq!(
         cluster.kvctl("n3", &["get", "a-0"]).status.code(),
         Some(1),
-        "what was deleted stays deleted"
+        "a deleted key must stay deleted"
     );
     assert_eq!(cluster.run("n3", &["get", "a-1"]), "value of a-1\n");
     let exported = cluster.run("n1", &["export"]);
@@ -164,7 +164,7 @@ fn an_engine_that_keeps_nothing_says_so_at_start() {
     );
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

@@ -1,9 +1,8 @@
-//! A node that is killed again and again while it writes: what it has acknowledged is there, and
-//! what it has not is old or new.
+//! A node is killed repeatedly while it writes. Acknowledged writes survive. After an
+//! unacknowledged write, a key has either its old or its new value.
 //!
-//! The memory it may use is the least there is, so that memtables fill, and are flushed and
-//! compacted, all the time; it dies in the middle of all that. `KVORUM_TEST_KILLS` sets the number
-//! of rounds.
+//! The node has the minimum memory budget, so that it is killed during flushes and compactions.
+//! `KVORUM_TEST_KILLS` sets the number of rounds.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,16 +14,16 @@ use tokio::task::JoinSet;
 use crate::harness::Cluster;
 
 const ROUNDS: u32 = 200;
-/// After so many rounds everything is scanned.
+/// Number of rounds between full scans.
 const ROUNDS_BETWEEN_SCANS: u32 = 20;
-/// Connections, tasks that write on each, keys of each task.
+/// Number of connections, of writer tasks per connection, and of keys per task.
 const CONNECTIONS: usize = 4;
 const WRITERS: usize = 8;
 const KEYS: usize = 16;
-/// When the node is killed, after it was ready and what it holds was looked at.
+/// How long the node takes writes in each round before it is killed.
 const LIFE_MS: std::ops::RangeInclusive<u64> = 10..=150;
 
-/// Numbers without much of a pattern (Steele, Lea, Flood: splitmix64).
+/// The SplitMix64 mixing function (Steele, Lea and Flood).
 fn mix(number: u64) -> u64 {
     let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -32,8 +31,8 @@ fn mix(number: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// What a key holds in its nth version: nothing in every ninth, which is a deletion, else up to 9
-/// KB that do not compress.
+/// The value of a key at a version: up to 9 KB of incompressible bytes. Every ninth version is a
+/// delete.
 fn value(key: usize, version: u64) -> Option<Vec<u8>> {
     if version.is_multiple_of(9) {
         return None;
@@ -47,12 +46,12 @@ fn value(key: usize, version: u64) -> Option<Vec<u8>> {
     )
 }
 
-/// What is known of a key.
+/// The versions that a key may hold.
 #[derive(Clone, Copy, Default)]
 struct Known {
-    /// Acknowledged, or seen.
+    /// The latest version that was acknowledged or read.
     surely: u64,
-    /// Written, whether or not that was acknowledged.
+    /// The latest version that was sent, whether or not it was acknowledged.
     perhaps: u64,
     /// Versions are never used twice.
     next: u64,
@@ -60,15 +59,14 @@ struct Known {
 }
 
 impl Known {
-    /// Takes what was read into account. Gives the versions it should have been if it was none of
-    /// them.
+    /// Records the result of a read. Fails if it matches none of the possible versions.
     fn observe(&mut self, key: usize, found: Option<&[u8]>) -> Result<(), String> {
         let fits = |version: &u64| value(key, *version).as_deref() == found;
         let Some(version) = (self.surely..=self.perhaps).rev().find(fits) else {
             let found =
                 found.map_or("nothing".to_owned(), |found| format!("{} other bytes", found.len()));
             return Err(format!(
-                "key {key} holds {found}, and not one of {}..={}",
+                "key {key} holds {found}, expected one of versions {}..={}",
                 self.surely, self.perhaps
             ));
         };
@@ -83,7 +81,7 @@ fn name(key: usize) -> String {
     format!("key-{key:05}")
 }
 
-/// Overwrites its keys, one after the other, until the node is no more.
+/// Overwrites `KEYS` keys in turn, until the node dies.
 async fn write(client: Client, book: Book, first: usize) {
     for key in (first..first + KEYS).cycle() {
         let version = {
@@ -109,7 +107,7 @@ async fn connect(endpoint: &str) -> Client {
     Client::connect(config).await.unwrap()
 }
 
-/// Looks at all keys that were written since they were last looked at.
+/// Checks the keys that were written since their last check, and returns their number.
 async fn check_touched(client: &Client, book: &Book) -> usize {
     let touched: Vec<usize> = (0..)
         .zip(&*book.lock().unwrap())
@@ -129,7 +127,7 @@ async fn check_touched(client: &Client, book: &Book) -> usize {
     touched.len()
 }
 
-/// Looks at everything there is.
+/// Checks all keys with a scan.
 async fn check_all(client: &Client, book: &Book) {
     let mut found = vec![None; book.lock().unwrap().len()];
     let mut scan = client.scan(ScanOptions::new());
@@ -164,14 +162,14 @@ fn a_lost_or_wrong_value_is_noticed() {
     let mut flipped = value(1, 5).unwrap();
     flipped[100] ^= 1;
     assert!({ known }.observe(1, Some(&flipped)).is_err());
-    // A key that was never acknowledged may be absent; a deletion that was must be seen.
+    // A key without an acknowledged write may be absent. An acknowledged delete must be visible.
     assert_eq!(Known { surely: 0, perhaps: 2, next: 2, touched: true }.observe(1, None), Ok(()));
     let deleted = Known { surely: 9, perhaps: 9, next: 9, touched: true };
     assert_eq!({ deleted }.observe(1, None), Ok(()));
     assert!({ deleted }.observe(1, value(1, 8).as_deref()).is_err());
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -214,7 +212,7 @@ mod long {
         println!(
             "{rounds} rounds, {written} writes, {looked_at} reads of keys that had been written"
         );
-        assert!(looked_at > rounds as usize * 10, "hardly anything was written");
+        assert!(looked_at > rounds as usize * 10, "too few keys were written");
         let tables = cluster.node("n1").http("/metrics");
         let below = tables
             .lines()

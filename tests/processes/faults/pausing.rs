@@ -1,5 +1,5 @@
-//! A replica that hangs (SIGSTOP) under a steady load: the others go on, hold bounded memory, and
-//! give it all it missed when it goes on.
+//! A replica is paused (SIGSTOP) under steady load. The other nodes keep serving with bounded
+//! memory, and deliver the missed writes when it resumes.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,17 +14,17 @@ use crate::harness::{
 };
 
 const TASKS: u64 = 16;
-/// Each task does an operation that often, whatever the others took: the load is the same with a
-/// node that hangs.
+/// The interval between a task's operations. The load is open-loop, so a paused node does not
+/// reduce it.
 const PACE: Duration = Duration::from_millis(20);
 const BEFORE: Duration = Duration::from_secs(3);
 const PAUSED: Duration = Duration::from_secs(6);
 const KEYS: u64 = 1000;
 
-/// When each operation began, and what it took from then.
+/// The scheduled start and the latency of each operation.
 type Book = Arc<Mutex<Vec<(Instant, Duration)>>>;
 
-/// Writes a key and reads one, in turn, at quorum, until the time is over.
+/// Alternates quorum writes and reads until `until`.
 async fn work(client: Client, task: u64, until: Instant, book: Book) {
     let mut pace = interval(PACE);
     pace.set_missed_tick_behavior(MissedTickBehavior::Burst);
@@ -40,13 +40,12 @@ async fn work(client: Client, task: u64, until: Instant, book: Book) {
         } else {
             client.get(key).await.unwrap();
         }
-        // From when it was due: what waited because another was slow has been slow itself.
+        // Measure from the scheduled start, to avoid coordinated omission.
         book.lock().unwrap().push((due, due.elapsed()));
     }
 }
 
-/// The operations due in a stretch of time: how many, and the latency that 99 of 100 did not
-/// exceed.
+/// The number and the p99 latency of the operations scheduled in `from..until`.
 fn p99(book: &Book, from: Instant, until: Instant) -> (usize, Duration) {
     let book = book.lock().unwrap();
     let mut taken: Vec<Duration> =
@@ -55,7 +54,7 @@ fn p99(book: &Book, from: Instant, until: Instant) -> (usize, Duration) {
     (taken.len(), taken[taken.len() * 99 / 100])
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -97,16 +96,16 @@ mod long {
              (operations, latency)"
         );
         eprintln!("n1 and n2 have grown by {growth:?} bytes");
-        assert!(after.0 > 1000, "the load went on");
-        // On a busy machine everything is slow before, too.
+        assert!(after.0 > 1000, "the load must continue");
+        // On a busy machine the baseline is slow too.
         let bound = Duration::from_millis(500).max(4 * before.1);
-        assert!(after.1 < bound, "it delays everybody: {after:?} after {before:?}");
+        assert!(after.1 < bound, "the paused node delays requests: {after:?} after {before:?}");
         assert!(
             growth.iter().max() < Some(&(200 << 20)),
-            "what the hung node should have got is in memory: {growth:?} bytes"
+            "writes for the paused node pile up in memory: {growth:?} bytes"
         );
         let kept = block_on(async { hints(&client(&cluster, &["n1"])).await }).unwrap();
-        eprintln!("kept for it: {:?}", kept.queues);
+        eprintln!("hint queues: {:?}", kept.queues);
         assert!(
             kept.queues.iter().any(|queue| queue.target == "n3" && queue.count > 0),
             "{kept:?}"

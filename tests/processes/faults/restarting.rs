@@ -1,5 +1,5 @@
-//! Restarts, again and again: when a node says that it is ready its writes succeed, and their times
-//! are those of the wall clock. `KVORUM_TEST_RESTARTS` sets how often a node is restarted.
+//! Repeated restarts: once a node reports ready, its writes succeed and their timestamps match the
+//! wall clock. `KVORUM_TEST_RESTARTS` sets the number of restarts.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -9,14 +9,14 @@ use tokio::time::sleep;
 use crate::harness::{Cluster, block_on, client, wait_for};
 
 const RESTARTS: u32 = 6;
-/// How far the time of a write may lie from the wall clock when it is asked for and answered.
+/// How far a write's timestamp may lie outside the wall-clock interval of its request.
 const NEAR_MS: u64 = 100;
 
 fn unix_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as u64
 }
 
-/// Writes once, without a second try.
+/// Writes a key, without retrying, and checks its timestamp.
 async fn write(client: &Client, key: &str) -> Written {
     let before = unix_ms();
     let written =
@@ -25,7 +25,7 @@ async fn write(client: &Client, key: &str) -> Written {
     let is_near = (before.saturating_sub(NEAR_MS)..=after + NEAR_MS).contains(&minted);
     assert!(
         is_near,
-        "{key} was written between {before} and {after}, and carries the time {minted}"
+        "{key} was written between {before} and {after}, but has timestamp {minted}"
     );
     written
 }
@@ -49,7 +49,7 @@ fn restart_again_and_again(nodes: usize) {
         let through = client(&cluster, &[&name]);
         block_on(async {
             write(&through, &format!("first-{round}")).await;
-            // The others follow no clock that has run ahead, either.
+            // The other nodes' clocks must not have been pushed ahead either.
             if round + 3 >= restarts {
                 sleep(Duration::from_secs(1)).await;
                 for node in &cluster.nodes {
@@ -70,7 +70,7 @@ fn a_node_that_is_restarted_writes_as_soon_as_it_is_ready() {
     restart_again_and_again(1);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

@@ -1,4 +1,4 @@
-//! Nodes that are asked to stop.
+//! Graceful shutdown.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ fn a_node_whose_log_cannot_be_written_serves_and_stops_in_good_order() {
     let directory = tempfile::tempdir().unwrap();
     let node = Node::unready(directory.path(), "n1", &["--engine", "memory"]);
     let mut command = node.command();
-    // Every write to it fails, as on a full disk.
+    // Every write to `/dev/full` fails, as on a full disk.
     command.stderr(std::fs::File::create("/dev/full").unwrap());
     let process = Process::start("n1", command);
     process.line("ready name=n1");
@@ -25,7 +25,7 @@ fn a_node_with_several_shards_answers_all_that_it_has_begun_when_it_stops() {
     let signal = |node: &str, signal| cluster.node(node).process.as_ref().unwrap().signal(signal);
     let others = |it| ["n1", "n3"].iter().for_each(|node| signal(node, it));
     block_on(async {
-        // One connection, so one of the two threads has no client of its own.
+        // There is one connection, so one of the two shard threads has no client.
         let client = Client::connect(config(&cluster, &["n2"])).await.unwrap();
         client.put("k", "v").await.unwrap();
         others(Signal::STOP);
@@ -34,7 +34,7 @@ fn a_node_with_several_shards_answers_all_that_it_has_begun_when_it_stops() {
             let client = client.clone();
             writes.spawn(async move { client.put(key.to_string(), "v").await });
         }
-        // They are on their way, and wait for the others.
+        // The writes are in flight, waiting for the paused replicas.
         tokio::time::sleep(Duration::from_millis(300)).await;
         signal("n2", Signal::TERM);
         tokio::time::sleep(Duration::from_millis(300)).await;
@@ -48,7 +48,7 @@ fn a_node_with_several_shards_answers_all_that_it_has_begun_when_it_stops() {
     assert!(!log.contains("did not end their connections"), "{log}");
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

@@ -1,4 +1,4 @@
-//! The client library against nodes under test, and what is asked through it again and again.
+//! Helpers for using the client library against nodes under test.
 
 use std::time::Duration;
 
@@ -14,18 +14,18 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
-/// What a client is given that sends its requests to these nodes alone, in turn.
+/// A client configuration that sends requests only to these nodes, in turn.
 pub(crate) fn config(cluster: &Cluster, nodes: &[&str]) -> Config {
     let addresses = nodes.iter().map(|node| cluster.node(node).client.clone());
     Config::new(addresses).route(Route::Endpoints).timeout(Duration::from_secs(20))
 }
 
-/// Such a client.
+/// A lazily connected client with [`config`].
 pub(crate) fn client(cluster: &Cluster, nodes: &[&str]) -> Client {
     Client::lazy(config(cluster, nodes)).unwrap()
 }
 
-/// Does something with every number of a range, so many at a time.
+/// Runs `act` for each number, with at most `at_once` calls in flight.
 pub(crate) async fn for_each<T>(
     numbers: std::ops::Range<usize>,
     at_once: usize,
@@ -46,7 +46,7 @@ pub(crate) async fn for_each<T>(
     }
 }
 
-/// The hints that all members keep; none when one of them did not say, though it should.
+/// The hints stored on all members. Returns `None` if a live member did not respond.
 pub(crate) async fn hints(client: &Client) -> Option<Hints> {
     let hints = client.hints().await.ok()?;
     hints
@@ -56,7 +56,7 @@ pub(crate) async fn hints(client: &Client) -> Option<Hints> {
         .then_some(hints)
 }
 
-/// Waits until every member says that it keeps no hints.
+/// Waits until every member reports that it stores no hints.
 pub(crate) async fn wait_until_no_hints(client: &Client) {
     let began = Instant::now();
     loop {
@@ -65,12 +65,12 @@ pub(crate) async fn wait_until_no_hints(client: &Client) {
         {
             return;
         }
-        assert!(began.elapsed() < PATIENCE, "hints are still kept: {hints:?}");
+        assert!(began.elapsed() < PATIENCE, "hints remain: {hints:?}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Asserts that all replicas of a key hold the same, and something.
+/// Asserts that a key has `replicas` replicas, and that all store the same record.
 pub(crate) fn assert_equal_replicas(key: &str, why: &Why, replicas: usize) {
     assert!(are_equal(why, replicas), "the replicas of {key} differ: {why:#?}");
 }
@@ -84,7 +84,7 @@ fn are_equal(why: &Why, replicas: usize) -> bool {
     why.replicas.len() == replicas && why.replicas.iter().all(holds_the_first)
 }
 
-/// Every pair that a node holds itself, if all others are gone; else what it and others hold.
+/// Scans all entries with R = 1. If all other nodes are down, this is the node's local data.
 pub(crate) async fn scan_one(client: &Client) -> Vec<(String, String)> {
     let mut scan = client.scan(ScanOptions::new().level(kvorum_client::Level::One));
     let mut pairs = Vec::new();
@@ -124,7 +124,7 @@ fn replicas_that_differ_are_noticed() {
         agreements: Vec::new(),
     };
     assert!(are_equal(&equal(), 3));
-    assert!(!are_equal(&equal(), 6), "some are missing");
+    assert!(!are_equal(&equal(), 6), "replicas are missing");
     let changes: [fn(&mut WhyReplica); 5] = [
         |replica| replica.error = Some("it is down".into()),
         |replica| replica.found = false,

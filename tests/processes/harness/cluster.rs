@@ -1,5 +1,5 @@
-//! A cluster of real processes: how it is founded and joined, what its members say of each other,
-//! and `kvctl` against one of them.
+//! A cluster of real processes: bootstrap, joins, member states, and running `kvctl` against a
+//! node.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -19,12 +19,12 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// One node whose data lies in a place of the caller's.
+    /// Starts a single node with its data under `place`.
     pub(crate) fn alone_in(place: &Path, flags: &[&str]) -> Self {
         Self::first_in(place, 1, flags)
     }
 
-    /// So many nodes; the data of the first lies in a place of the caller's.
+    /// Starts a cluster whose first node has its data under `place`.
     pub(crate) fn first_in(place: &Path, nodes: usize, flags: &[&str]) -> Self {
         let (directory, count) = (tempfile::tempdir().unwrap(), nodes.to_string());
         let founding = [&["--initial-nodes", &count][..], flags].concat();
@@ -35,23 +35,22 @@ impl Cluster {
         cluster
     }
 
-    /// Starts nodes that found a cluster together, and waits until it is complete and every node
-    /// serves.
+    /// Bootstraps a cluster, and waits until every node is up and ready.
     pub(crate) fn start(nodes: usize, flags: &[&str]) -> Self {
         Self::found(nodes, &[], flags)
     }
 
-    /// Starts a cluster; only the founder is given the first flags.
+    /// Like [`Self::start`], with additional flags for the first node only.
     pub(crate) fn found(nodes: usize, founder: &[&str], flags: &[&str]) -> Self {
         Self::of(&vec![flags; nodes], founder, None)
     }
 
-    /// Starts a cluster on a network that can be cut.
+    /// Starts a cluster on a network that can be partitioned.
     pub(crate) fn behind(network: &Arc<Network>, nodes: usize, flags: &[&str]) -> Self {
         Self::of(&vec![flags; nodes], &[], Some(Arc::clone(network)))
     }
 
-    /// Starts a cluster, each node with flags of its own.
+    /// Starts a cluster with separate flags for each node.
     pub(crate) fn of(flags: &[&[&str]], founder: &[&str], network: Option<Arc<Network>>) -> Self {
         let (nodes, count) = (flags.len(), flags.len().to_string());
         let founding = [&["--initial-nodes", &count][..], founder, flags[0]].concat();
@@ -65,8 +64,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts nodes that found a cluster together, all at the same time, and does not wait for it
-    /// to be complete.
+    /// Starts all initial members concurrently, without waiting for bootstrap to finish.
     pub(crate) fn at_once(nodes: usize, flags: &[&str]) -> Self {
         let count = nodes.to_string();
         let mut cluster =
@@ -88,7 +86,7 @@ impl Cluster {
         cluster
     }
 
-    /// Nodes that run already, with their data in this directory.
+    /// Wraps existing nodes whose data is in `directory`.
     pub(crate) fn of_nodes(nodes: Vec<Node>, directory: TempDir) -> Self {
         Self { nodes, directory, network: None }
     }
@@ -105,7 +103,7 @@ impl Cluster {
         self.nodes.push(Node::start(self.directory.path(), &name, flags, self.network.as_ref()));
     }
 
-    /// Waits until every running node says that it is ready and that so many nodes are up.
+    /// Waits until every running node is ready and sees `nodes` members up.
     pub(crate) fn wait_until_up(&self, nodes: usize) {
         for node in self.nodes.iter().filter(|node| node.process.is_some()) {
             let start = Instant::now();
@@ -127,13 +125,13 @@ impl Cluster {
         }
     }
 
-    /// What all nodes have said.
+    /// The logs of all nodes.
     fn logs(&self) -> String {
         let ended = |node: &Node| match &node.process {
             Some(process) => {
-                process.ended().map_or_else(String::new, |how| format!(", which has ended: {how}"))
+                process.ended().map_or_else(String::new, |how| format!(", which has exited: {how}"))
             }
-            None => ", which does not run".to_owned(),
+            None => ", which is not running".to_owned(),
         };
         self.nodes
             .iter()
@@ -176,7 +174,7 @@ impl Cluster {
         kvctl(&self.node(node).client, arguments, b"")
     }
 
-    /// Runs `kvctl`, and takes for granted that it succeeds; gives its output.
+    /// Runs `kvctl`, asserts that it succeeds, and returns its standard output.
     pub(crate) fn run(
         &self,
         node: &str,

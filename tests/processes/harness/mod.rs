@@ -1,6 +1,6 @@
-//! Real processes under test: builds the binaries once, starts nodes on free ports, kills and
-//! restarts them, and runs `kvctl`. Whatever a test leaves running is killed when it is dropped.
-//! Nothing here sleeps to synchronise: it waits for a condition, with a deadline.
+//! The test harness: builds the binaries once, starts nodes on free ports, kills and restarts them,
+//! and runs `kvctl`. Processes are killed when they are dropped. The harness never sleeps to
+//! synchronise: it waits for a condition, with a deadline.
 
 mod client;
 mod cluster;
@@ -31,11 +31,11 @@ pub(crate) use small_disk::SmallDisk;
 pub(crate) use terminal::on_terminal;
 pub(crate) use threads::PausedThreads;
 
-/// How long anything that should happen may take on a slow machine.
+/// The timeout for any expected event, generous enough for a slow machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The directory of the binaries, built once: `cargo test` alone does not build the binaries of
-/// other packages.
+/// Builds the binaries once, and returns their directory. `cargo test` alone does not build the
+/// binaries of other packages.
 pub(crate) fn binaries() -> &'static Path {
     static BINARIES: OnceLock<PathBuf> = OnceLock::new();
     BINARIES.get_or_init(|| {
@@ -44,8 +44,9 @@ pub(crate) fn binaries() -> &'static Path {
         let directory = this.parent().and_then(Path::parent).unwrap().to_owned();
         let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let mut build = Command::new(cargo);
-        // It may take minutes, and says what it does meanwhile. With these packages and their
-        // tests, the libraries have the features of `cargo test --workspace`, and are there.
+        // The build may take minutes, so it prints its progress. With these packages and their
+        // tests, the libraries get the same features as in `cargo test --workspace`, and are not
+        // rebuilt.
         build.args(["build", "--locked", "--bins", "--tests"]);
         for package in ["kvnode", "kvctl", "kvbench", "kvorum-sim", "kvorum-tests"] {
             build.args(["--package", package]);
@@ -62,7 +63,7 @@ pub(crate) fn binaries() -> &'static Path {
     })
 }
 
-/// A binary, in an environment without settings of its own.
+/// A command for one of the binaries, with all `KVORUM_*` environment variables removed.
 pub(crate) fn binary(name: &str) -> Command {
     let mut command = Command::new(binaries().join(name));
     for (variable, _) in std::env::vars_os()
@@ -81,19 +82,19 @@ pub(crate) fn missing(what: &str) {
     println!("skipped: this test needs {what}");
 }
 
-/// Waits until `condition` gives a value.
+/// Polls `condition` until it returns a value. Panics after [`WAIT_TIMEOUT`].
 pub(crate) fn wait_for<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
     let start = Instant::now();
     loop {
         if let Some(value) = condition() {
             return value;
         }
-        assert!(start.elapsed() < PATIENCE, "waited {PATIENCE:?} in vain until {what}");
+        assert!(start.elapsed() < PATIENCE, "timed out after {PATIENCE:?} waiting until {what}");
         std::thread::sleep(Duration::from_millis(20));
     }
 }
 
-/// Runs a command that should end by itself, and soon; it is killed when it does not.
+/// Runs a command to completion. Kills it and panics if it takes longer than [`WAIT_TIMEOUT`].
 pub(crate) fn finish(mut command: Command) -> Output {
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let pid = Pid::from_child(&child);
@@ -102,7 +103,7 @@ pub(crate) fn finish(mut command: Command) -> Output {
     output.recv_timeout(PATIENCE).map_or_else(
         |_| {
             kill_process(pid, Signal::KILL).unwrap();
-            panic!("{command:?} did not end within {PATIENCE:?}")
+            panic!("{command:?} did not exit within {PATIENCE:?}")
         },
         Result::unwrap,
     )
@@ -117,7 +118,7 @@ pub(crate) fn kvctl(endpoint: &str, arguments: &[impl AsRef<OsStr>], input: &[u8
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
     let mut child = command.spawn().unwrap();
-    // It need not read its input.
+    // `kvctl` may exit without reading its input.
     let _ = child.stdin.take().unwrap().write_all(input);
     child.wait_with_output().unwrap()
 }

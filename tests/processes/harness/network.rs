@@ -1,9 +1,9 @@
-//! A network between nodes that can be cut without privileges: every node's peer port stands behind
-//! a proxy, whose address the node advertises. Who has opened a connection is found by the owner of
-//! its socket, so that the way between any two nodes can be cut by itself.
+//! Network partitions without privileges. Each node's peer port is behind a proxy, whose address
+//! the node advertises. The proxy identifies the connecting node by the owner of its socket, so
+//! each link between two nodes can be cut separately.
 //!
-//! A cut is silence, as when packets are lost: connections stay open, new ones are taken, and not a
-//! byte of either passes before it is healed. Then what was under way arrives.
+//! A partition behaves like packet loss: connections stay open and new ones are accepted, but no
+//! data passes. Data in flight arrives when the partition heals.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 use super::free_port;
 
-/// Two nodes, the lesser name first: a cut has no direction.
+/// An undirected link between two nodes, with the names in order.
 type Pair = (String, String);
 
 fn pair(one: &str, other: &str) -> Pair {
@@ -26,13 +26,13 @@ fn pair(one: &str, other: &str) -> Pair {
     (first.to_owned(), second.to_owned())
 }
 
-/// All proxies of a cluster. They end when it is dropped.
+/// The proxies of a cluster. They stop when this is dropped.
 pub(crate) struct Network {
     runtime: tokio::runtime::Handle,
     cuts: watch::Sender<BTreeSet<Pair>>,
-    /// The processes of the nodes, those that have ended included.
+    /// The process id and name of each node, including processes that have exited.
     processes: Mutex<Vec<(u32, String)>>,
-    /// Its end ends the thread of the proxies.
+    /// Dropping this stops the proxy thread.
     _running: tokio::sync::oneshot::Sender<()>,
 }
 
@@ -46,27 +46,28 @@ impl Network {
         Arc::new(Self { runtime: handle, cuts, processes: Mutex::default(), _running: running })
     }
 
-    /// A node runs in this process.
+    /// Registers the process id of a node.
     pub(super) fn runs(&self, node: &str, process: u32) {
         self.processes.lock().unwrap().push((process, node.to_owned()));
     }
 
-    /// Puts a proxy before a node's peer port; gives its address.
+    /// Starts a proxy for a node's peer port, and returns its address.
     pub(super) fn stand_before(self: &Arc<Self>, node: &str, peer: &str) -> String {
         let address: SocketAddr = ([127, 0, 0, 1], free_port()).into();
         let listener = std::net::TcpListener::bind(address).unwrap();
         listener.set_nonblocking(true).unwrap();
-        // It must not keep the network alive, whose end ends it.
+        // A weak reference, because this task stops only when the network is dropped.
         let (network, node, peer) = (Arc::downgrade(self), node.to_owned(), peer.parse().unwrap());
         self.runtime.spawn(async move {
             let listener = TcpListener::from_std(listener).unwrap();
             while let Ok((stream, from)) = listener.accept().await {
                 let Some(network) = network.upgrade() else { return };
                 let (cuts, node) = (network.cuts.subscribe(), node.clone());
-                // It takes long, and the other connections must go on meanwhile.
+                // The lookup is slow, and must not block the other connections.
                 let owner = tokio::task::spawn_blocking(move || network.owner(from, address));
                 tokio::spawn(async move {
-                    // A connection whose owner has closed it already is nobody's, and is closed.
+                    // If the connecting node has already closed its socket, there is no owner. Drop
+                    // the connection.
                     if let Ok(Some(owner)) = owner.await {
                         carry(stream, peer, pair(&owner, &node), cuts).await;
                     }
@@ -84,7 +85,7 @@ impl Network {
         owner.map(|(_, node)| node.clone())
     }
 
-    /// Cuts every way between the two sides.
+    /// Cuts every link between the two sides.
     pub(crate) fn cut(&self, one_side: &[&str], other_side: &[&str]) {
         let ways = one_side.iter().flat_map(|one| other_side.iter().map(|other| pair(one, other)));
         self.cuts.send_modify(|cuts| cuts.extend(ways));
@@ -95,8 +96,7 @@ impl Network {
     }
 }
 
-/// The number of the socket that has opened a connection, as the system lists it (proc(5),
-/// `/proc/net/tcp`).
+/// The inode of the socket that opened a connection, from `/proc/net/tcp` (see proc(5)).
 fn inode(from: SocketAddr, to: SocketAddr) -> Option<String> {
     let hexadecimal = |address: SocketAddr| match address {
         SocketAddr::V4(v4) => {
@@ -124,7 +124,7 @@ fn owns(process: u32, inode: &str) -> bool {
     links.into_iter().any(|link| link == Path::new(&socket))
 }
 
-/// Carries a connection to the node and back, except while its way is cut.
+/// Relays a connection in both directions, except while its link is cut.
 async fn carry(
     stream: TcpStream,
     to: SocketAddr,
@@ -135,14 +135,14 @@ async fn carry(
         return;
     }
     let Ok(onward) = TcpStream::connect(to).await else { return };
-    // What delays small packets here would look like a slow network.
+    // Nagle's algorithm would make this look like a slow network.
     let _ = (stream.set_nodelay(true), onward.set_nodelay(true));
     let (from_one, to_one) = stream.into_split();
     let (from_other, to_other) = onward.into_split();
     let mut both = JoinSet::new();
     both.spawn(pump(from_one, to_other, way.clone(), cuts.clone()));
     both.spawn(pump(from_other, to_one, way, cuts));
-    // When one direction has ended, the connection has; the other pump ends with the set.
+    // The connection ends when either direction does. Dropping the set aborts the other pump.
     both.join_next().await;
 }
 
@@ -155,7 +155,7 @@ async fn pump(
     let mut buffer = vec![0; 64 << 10];
     loop {
         let read = from.read(&mut buffer).await.unwrap_or(0);
-        // The end of a connection does not pass a cut either.
+        // A partition also holds back the end of the stream.
         if open(&mut cuts, &way).await.is_err()
             || read == 0
             || to.write_all(&buffer[..read]).await.is_err()
@@ -165,7 +165,7 @@ async fn pump(
     }
 }
 
-/// Waits until the way is open; an error if there is no network any more.
+/// Waits until the link is not cut. Fails if the network was dropped.
 async fn open(
     cuts: &mut watch::Receiver<BTreeSet<Pair>>,
     way: &Pair,

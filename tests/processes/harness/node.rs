@@ -1,4 +1,4 @@
-//! One node under test: its ports, its data, its log, and the process that runs it or does not.
+//! One node under test: its ports, data, log and process.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -15,8 +15,8 @@ use super::{Network, Process, binary, wait_for};
 /// The clusters in `tests/released` have their addresses stored in their data.
 const RELEASED_PORTS: std::ops::Range<u16> = 19_700..19_900;
 
-/// A free port below those that the system hands out by itself: a node that is killed must find its
-/// port free again, and not taken by somebody's outgoing connection.
+/// A free port below the ephemeral range, so that no outgoing connection takes it while a node
+/// restarts.
 pub(crate) fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 12_000 + (std::process::id() % 160) as u16 * 100;
@@ -30,24 +30,24 @@ pub(crate) fn free_port() -> u16 {
 /// One node of a cluster under test, running or not.
 pub(crate) struct Node {
     pub(crate) name: String,
-    /// Where clients reach it; it keeps its ports over restarts.
+    /// The client address. A node keeps its ports across restarts.
     pub(crate) client: String,
     pub(crate) http: String,
     pub(crate) peer: String,
-    /// Where other nodes reach it: its peer port, or what stands before that.
+    /// The address that other nodes connect to: the peer port, or its proxy.
     pub(super) reached: String,
     network: Option<Arc<Network>>,
-    /// Its log, and its data unless they have a place of their own.
+    /// Holds the log, and by default the data directory.
     directory: PathBuf,
     data: PathBuf,
     flags: Vec<String>,
-    /// Its environment, besides what every test has.
+    /// Additional environment variables.
     pub(crate) variables: Vec<(&'static str, String)>,
     pub(crate) process: Option<Process>,
 }
 
 impl Node {
-    /// Starts it with its data in its place of the directory, and waits until it is ready.
+    /// Starts a node with its data in `directory/name`, and waits until it is ready.
     pub(super) fn start(
         directory: &Path,
         name: &str,
@@ -64,20 +64,20 @@ impl Node {
         node
     }
 
-    /// Starts a node that keeps its data in that directory.
+    /// Starts a node with the data directory `data`.
     pub(super) fn start_in(directory: &Path, data: PathBuf, name: &str, flags: &[&str]) -> Self {
         let mut node = Self::unready_in(directory, data, name, flags);
         node.restart();
         node
     }
 
-    /// One that is not started, and may never get ready.
+    /// Configures a node without starting it.
     pub(crate) fn unready(directory: &Path, name: &str, flags: &[&str]) -> Self {
         std::fs::create_dir_all(directory).unwrap();
         Self::new(directory, directory.join(name), name, flags)
     }
 
-    /// One that is not started, and keeps its data in that directory.
+    /// Like [`Self::unready`], with the data directory `data`.
     pub(crate) fn unready_in(directory: &Path, data: PathBuf, name: &str, flags: &[&str]) -> Self {
         Self::new(directory, data, name, flags)
     }
@@ -131,17 +131,17 @@ impl Node {
         command
     }
 
-    /// Starts it, on the ports it had before, and waits until it is ready.
+    /// Starts the node on its previous ports, and waits until it is ready.
     pub(crate) fn restart(&mut self) {
         self.launch();
         self.wait_until_ready();
     }
 
-    /// Waits for the line that says where it serves.
+    /// Waits for the ready line, and takes the node's addresses from it.
     pub(crate) fn wait_until_ready(&mut self) {
         let ready = self.process.as_ref().unwrap().try_line("ready ");
         let ready = ready
-            .unwrap_or_else(|| panic!("{} did not get ready; its log:\n{}", self.name, self.log()));
+            .unwrap_or_else(|| panic!("{} did not become ready; its log:\n{}", self.name, self.log()));
         let field = |key: &str| {
             let found =
                 ready.split_whitespace().find_map(|word| word.strip_prefix(key)?.strip_prefix('='));
@@ -151,12 +151,13 @@ impl Node {
         (self.client, self.peer, self.http) = (field("client"), field("peer"), field("http"));
     }
 
-    /// Where its data is.
+    /// The data directory.
     pub(crate) fn data(&self) -> &Path {
         &self.data
     }
 
-    /// Another process with its name and flags, on other ports and data; it need not get ready.
+    /// Launches a duplicate with the same name and flags, but other ports and data. Does not wait
+    /// for it to be ready.
     pub(crate) fn twin(&self, data: PathBuf) -> Self {
         let flags: Vec<&str> = self.flags.iter().map(String::as_str).collect();
         let mut twin = Self::new(data.parent().unwrap(), data.clone(), &self.name, &flags);
@@ -165,7 +166,7 @@ impl Node {
         twin
     }
 
-    /// A copy of its data as it is at one moment.
+    /// Copies the data directory. The process is paused meanwhile, so that the copy is consistent.
     pub(crate) fn copy_data(&self, to: &Path) {
         let process = self.process.as_ref().unwrap();
         process.signal(Signal::STOP);
@@ -174,13 +175,13 @@ impl Node {
         assert!(copied.unwrap().success());
     }
 
-    /// Starts it without waiting.
+    /// Starts the node without waiting for it.
     pub(crate) fn launch(&mut self) {
         let command = self.command();
         self.launch_with(command);
     }
 
-    /// Starts it by another command, made of the usual one, without waiting.
+    /// Like [`Self::launch`], with the command transformed by `wrap`.
     pub(crate) fn launch_as(&mut self, wrap: impl FnOnce(&Command) -> Command) {
         let command = wrap(&self.command());
         self.launch_with(command);
@@ -196,17 +197,17 @@ impl Node {
         self.process = Some(process);
     }
 
-    /// Whether its HTTP port says yes; it may not be there yet.
+    /// Whether the HTTP port is open and returns 200 for `path`.
     pub(crate) fn answers(&self, path: &str) -> bool {
         TcpStream::connect(&self.http).is_ok() && self.http(path).starts_with("HTTP/1.1 200")
     }
 
-    /// What its HTTP port answers, head and body.
+    /// The HTTP response for `path`, with headers and body.
     pub(crate) fn http(&self, path: &str) -> String {
         self.http_with(path, "Accept: */*")
     }
 
-    /// What its HTTP port answers to a request with one header more.
+    /// Like [`Self::http`], with the given request header.
     pub(crate) fn http_with(&self, path: &str, header: &str) -> String {
         let mut stream = TcpStream::connect(&self.http).unwrap();
         write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\n{header}\r\nConnection: close\r\n\r\n")
@@ -216,7 +217,7 @@ impl Node {
         answer
     }
 
-    /// One of its figures; the sum of all parts, if it has some.
+    /// The value of a metric, summed over all its series.
     pub(crate) fn figure(&self, name: &str) -> f64 {
         let text = self.http("/metrics");
         let of_name = |line: &&str| line.split(['{', ' ']).next() == Some(name);
@@ -229,7 +230,8 @@ impl Node {
         numbers.iter().sum()
     }
 
-    /// The part of one of its figures whose labels hold this; none if it cannot be asked now.
+    /// The first series of a metric whose labels contain `label`. Returns `None` if there is none
+    /// or the node is unreachable.
     pub(crate) fn figure_of(&self, name: &str, label: &str) -> Option<f64> {
         TcpStream::connect(&self.http).ok()?;
         let text = self.http("/metrics");
@@ -240,10 +242,10 @@ impl Node {
     }
 
     pub(crate) fn process(&mut self) -> &mut Process {
-        self.process.as_mut().expect("the node runs")
+        self.process.as_mut().expect("the node should be running")
     }
 
-    /// kill -9.
+    /// Kills the node with SIGKILL.
     pub(crate) fn kill(&mut self) {
         self.process().kill();
         self.process = None;

@@ -1,4 +1,4 @@
-//! A process under test: what it prints, what it costs, and how it is signalled and ended.
+//! A process under test: its output, resource use, signals and exit.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -27,10 +27,10 @@ impl Process {
         Self { child, lines, name: name.to_owned() }
     }
 
-    /// Waits for a line of output that begins so.
+    /// Waits for a line of output that starts with `prefix`.
     pub(crate) fn line(&self, prefix: &str) -> String {
         self.try_line(prefix).unwrap_or_else(|| {
-            panic!("{} never printed a line that begins with {prefix:?}", self.name)
+            panic!("{} never printed a line that starts with {prefix:?}", self.name)
         })
     }
 
@@ -49,8 +49,7 @@ impl Process {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
     }
 
-    /// What the system counts for it, in bytes: `VmRSS` is what it holds now, `VmHWM` the most it
-    /// ever held.
+    /// A memory counter in bytes: `VmRSS` is the current resident size, and `VmHWM` its peak.
     pub(crate) fn memory(&self, counter: &str) -> u64 {
         memory(self.child.id(), counter)
     }
@@ -59,19 +58,19 @@ impl Process {
         self.child.id()
     }
 
-    /// The processor time it has used.
+    /// The CPU time used so far.
     pub(crate) fn cpu_time(&self) -> Duration {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.child.id())).unwrap();
-        // Behind the name, which may hold anything: user and system time, in hundredths of a second
-        // (proc(5)).
+        // User and system time, in hundredths of a second. They follow the process name, which may
+        // contain any character (see proc(5)).
         let fields: Vec<&str> = stat.rsplit_once(')').unwrap().1.split_whitespace().collect();
         Duration::from_millis(10)
             * fields[11..=12].iter().map(|ticks| ticks.parse::<u32>().unwrap()).sum::<u32>()
     }
 
-    /// How it has ended; none while it runs.
+    /// The wait status of the process, or `None` while it runs.
     pub(crate) fn ended(&self) -> Option<String> {
-        // A zombie, whose end nobody has waited for yet.
+        // An exited process is a zombie until it is reaped.
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.id())).ok()?;
         let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
         (fields[0] == "Z").then(|| format!("its wait status is {}", fields[49]))
@@ -79,10 +78,10 @@ impl Process {
 
     pub(crate) fn wait(&mut self) -> ExitStatus {
         let name = self.name.clone();
-        wait_for(&format!("{name} ends"), || self.child.try_wait().unwrap())
+        wait_for(&format!("{name} exits"), || self.child.try_wait().unwrap())
     }
 
-    /// Ctrl-C; its exit code, if it ends by itself.
+    /// Sends SIGINT and returns the exit code, or `None` if a signal terminated the process.
     pub(crate) fn interrupt(mut self) -> Option<i32> {
         self.signal(Signal::INT);
         self.wait().code()
@@ -96,7 +95,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -107,6 +106,6 @@ pub(crate) fn memory(process: u32, counter: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix(counter)?.strip_prefix(':'));
     let kibibytes =
-        line.unwrap_or_else(|| panic!("process {process} has no {counter}: has it ended?"));
+        line.unwrap_or_else(|| panic!("process {process} has no {counter}: has it exited?"));
     kibibytes.trim().trim_end_matches(" kB").parse::<u64>().unwrap() * 1024
 }

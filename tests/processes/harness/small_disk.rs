@@ -1,13 +1,13 @@
-//! A file system that is small enough to be full.
+//! A small file system for disk-full tests.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A small file system of its own.
+/// A tmpfs mount, unmounted on drop.
 pub(crate) struct SmallDisk(PathBuf);
 
 impl SmallDisk {
-    /// None where this process may not mount.
+    /// Returns `None` if this process may not mount file systems.
     pub(crate) fn mount(at: &Path, kibibytes: usize) -> Option<Self> {
         let size = format!("size={kibibytes}k");
         let mut mount = Command::new("mount");
@@ -15,16 +15,16 @@ impl SmallDisk {
         mount.output().is_ok_and(|output| output.status.success()).then(|| Self(at.to_owned()))
     }
 
-    /// Fills it but for so many KiB, with what belongs to somebody else.
+    /// Fills the file system with a ballast file, leaving `but` KiB free.
     pub(crate) fn fill(&self, but: usize) {
         let mut ballast = std::fs::File::create(self.ballast()).unwrap();
-        // Written until nothing fits any more: what is free may be counted more or less exactly.
+        // Write until the disk is full, because the reported free space may be inexact.
         while std::io::Write::write_all(&mut ballast, &[1; 4096]).is_ok() {}
         let written = ballast.metadata().unwrap().len();
         ballast.set_len(written - (but * 1024) as u64).unwrap();
     }
 
-    /// Gives back what it was filled with.
+    /// Removes the ballast file.
     pub(crate) fn make_room(&self) {
         std::fs::remove_file(self.ballast()).unwrap();
     }

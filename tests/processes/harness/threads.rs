@@ -3,8 +3,8 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
-/// Signals stop whole processes, so this takes `ptrace`, which Rust offers only as unsafe code.
-/// The threads resume when their tracer exits.
+/// Signals stop whole processes, so this needs `ptrace`, which Rust offers only as unsafe code. The
+/// threads resume when their tracer exits.
 const TRACER: &str = "
 import ctypes, os, sys
 SEIZE, INTERRUPT, WALL = 0x4206, 0x4207, 0x40000000
@@ -21,7 +21,7 @@ sys.stdin.read()
 pub(crate) struct PausedThreads(Child);
 
 impl PausedThreads {
-    /// Pauses the threads whose names start with `prefix`. None where that is not possible.
+    /// Pauses the threads whose names start with `prefix`. Returns `None` if that is not possible.
     pub(crate) fn named(process: u32, prefix: &str) -> Option<Self> {
         let threads = std::fs::read_dir(format!("/proc/{process}/task")).ok()?.flatten();
         let named = threads.filter(|thread| {
@@ -33,7 +33,8 @@ impl PausedThreads {
         Self::pause(&ids)
     }
 
-    /// Pauses the main thread, which is a node's control thread. None where that is not possible.
+    /// Pauses the main thread, which is a node's control thread. Returns `None` if that is not
+    /// possible.
     pub(crate) fn main(process: u32) -> Option<Self> {
         Self::pause(&[process.to_string()])
     }

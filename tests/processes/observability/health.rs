@@ -112,14 +112,14 @@ fn a_configured_data_centre_without_nodes_is_a_problem() {
     assert!(problem["message"].as_str().unwrap().contains("0 of 2 replicas in rome"), "{problem}");
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use std::time::{Duration, Instant};
 
     use super::*;
     use crate::harness::Network;
 
-    /// Gossip goes around the broken link, so no node is down.
+    /// Gossip routes around the broken link, so no node is down.
     #[test]
     #[ignore = "cargo xtask ci runs it"]
     fn a_move_over_a_broken_link_is_reported_as_stuck() {

@@ -1,4 +1,4 @@
-//! `/metrics`: what Prometheus reads of a node.
+//! The `/metrics` endpoint.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
@@ -6,18 +6,18 @@ use std::process::{Command, Stdio};
 
 use crate::harness::{Cluster, assert_success, kvctl, wait_for};
 
-/// Families by name: type, help, and samples with their labels.
+/// A metric family: type, help, and samples with their labels.
 struct Family {
     kind: String,
     help: String,
     samples: Vec<(String, f64)>,
 }
 
-/// What stands behind the name of a histogram.
+/// The suffixes of a histogram's series.
 const HISTOGRAM: [&str; 3] = ["_bucket", "_sum", "_count"];
 
-/// Reads the text as strictly as the format is (OpenMetrics 1.0): each family is described before
-/// its samples, once, and the text has an end.
+/// Parses OpenMetrics 1.0 strictly: each family is described once, before its samples, and the text
+/// ends with `# EOF`.
 fn parse(text: &str) -> BTreeMap<String, Family> {
     let mut families: BTreeMap<String, Family> = BTreeMap::new();
     let mut current = String::new();
@@ -111,7 +111,7 @@ fn the_figures_of_the_store_are_told_in_prometheus_text_and_follow_what_happens(
     assert!(sum(&loaded, "kvorum_lsm_level_written_bytes") > 0.0);
     assert!(sum(&loaded, "kvorum_store_bytes") > 0.0);
 
-    // A new process reads from its disk, once.
+    // After a restart, the first read of a key goes to disk.
     let node = cluster.node_mut("n1");
     node.kill();
     node.restart();
@@ -120,8 +120,8 @@ fn the_figures_of_the_store_are_told_in_prometheus_text_and_follow_what_happens(
     }
     let read = scrape(&cluster);
     assert!(sum(&read, "kvorum_lsm_block_reads") >= 1.0);
-    assert!(sum(&read, "kvorum_hot_records_misses") <= 2.0, "what was read once is in memory");
-    // What was recovered is compacted meanwhile, and the blocks of tables that are gone leave the
+    assert!(sum(&read, "kvorum_hot_records_misses") <= 2.0, "repeated reads must hit the cache");
+    // The recovered data is compacted meanwhile, which evicts the blocks of deleted tables from the
     // cache.
     let mut others = (8..2000).map(|n| format!("k{n}"));
     wait_for("a block stays in the cache", || {
@@ -140,7 +140,7 @@ fn an_engine_without_figures_tells_the_common_ones() {
     assert!(!families.contains_key("kvorum_lsm_batches"));
 }
 
-/// What promtool says of names that a version has been released with, and that stay therefore.
+/// Metric names that promtool objects to, but that are released and cannot change.
 const RELEASED: [&str; 1] = ["kvorum_clock_offset_ms"];
 
 #[test]
@@ -166,11 +166,11 @@ fn prometheus_own_checker_finds_nothing_to_mend() {
     let is_released = |line: &&str| RELEASED.iter().any(|name| line.starts_with(name));
     let to_mend: Vec<&str> = said.lines().filter(|line| !is_released(line)).collect();
     assert!(to_mend.is_empty(), "{to_mend:#?}");
-    // It exits with 3 when it has something to say of a format that it understands.
+    // promtool exits with 3 if the input is valid but has lint findings.
     assert!(matches!(output.status.code(), Some(0 | 3)), "{}: {said}", output.status);
 }
 
-/// A histogram is told in several series.
+/// The name of a series without its histogram suffix.
 fn family_of(series: &str) -> String {
     let of = |suffix: &&str| series.strip_suffix(suffix).filter(|it| it.ends_with("_seconds"));
     HISTOGRAM.iter().find_map(of).unwrap_or(series).to_owned()
@@ -184,7 +184,7 @@ fn the_page_for_operators_names_every_metric_and_no_other() {
     let (_, section) = page.split_once("\n## Metrics\n").unwrap();
     let section = section.split("\n## ").next().unwrap();
     let words = section.split('`').skip(1).step_by(2).filter_map(|piece| piece.split('{').next());
-    // Those of the storage engine stand there without their common beginning.
+    // The page lists the storage engine's metrics without their common prefix.
     let is_name = |word: &&str| word.contains('_') && !word.contains("...") && !word.ends_with('_');
     let full = |word: &str| {
         if word.starts_with("kvorum_") { word.to_owned() } else { format!("kvorum_lsm_{word}") }
@@ -196,9 +196,9 @@ fn the_page_for_operators_names_every_metric_and_no_other() {
     let lines = text.lines().filter(|line| line.starts_with("kvorum_"));
     let told: BTreeSet<String> =
         lines.filter_map(|line| line.split(['{', ' ']).next()).map(family_of).collect();
-    // This node has nobody to compare its clock and its data with.
+    // A single node has no peers to compare its clock and data with.
     let alone = ["kvorum_clock_offset_ms", "kvorum_partition_in_step_seconds"];
     let differing = told.symmetric_difference(&named);
     let absent: Vec<&String> = differing.filter(|name| !alone.contains(&name.as_str())).collect();
-    assert!(absent.is_empty(), "only on one side: {absent:?}");
+    assert!(absent.is_empty(), "either undocumented or not exported: {absent:?}");
 }

@@ -1,4 +1,4 @@
-//! `kvctl trace` over real processes, and the figures that say the same of all requests.
+//! `kvctl trace` against real processes.
 
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ fn trace(cluster: &Cluster, args: &[&str]) -> Value {
     serde_json::from_str(&cluster.run("n1", &args)).unwrap()
 }
 
-/// The nodes where that happened.
+/// The nodes of the steps with this event.
 fn nodes<'a>(trace: &'a Value, event: &str) -> Vec<&'a str> {
     let steps = trace["steps"].as_array().unwrap().iter().filter(|step| step["event"] == event);
     steps.map(|step| step["node"].as_str().unwrap()).collect()
@@ -19,7 +19,7 @@ fn nodes<'a>(trace: &'a Value, event: &str) -> Vec<&'a str> {
 fn the_way_of_a_write_and_of_a_read_is_told_step_by_step() {
     let cluster = Cluster::start(3, &[]);
     let written = trace(&cluster, &["k", "v"]);
-    assert_eq!(cluster.run("n2", &["get", "k"]), "v\n", "it was a write like any other");
+    assert_eq!(cluster.run("n2", &["get", "k"]), "v\n", "a traced write must be applied");
     let read = trace(&cluster, &["k"]);
     for told in [&written, &read] {
         let times = told["steps"].as_array().unwrap().iter().map(|step| step["us"].as_u64());
@@ -29,9 +29,9 @@ fn the_way_of_a_write_and_of_a_read_is_told_step_by_step() {
         assert_eq!((&told["node"], &told["error"]), (&Value::from("n1"), &Value::Null), "{told}");
     }
     assert_eq!(nodes(&written, "sent"), ["n1"], "{written}");
-    assert!(nodes(&written, "answered").len() >= 2, "two disks have it: {written}");
+    assert!(nodes(&written, "answered").len() >= 2, "two replicas must store the write: {written}");
     assert_eq!(nodes(&read, "read"), ["n1"], "{read}");
-    assert_eq!(nodes(&read, "answered").len(), 1, "one other was asked: {read}");
+    assert_eq!(nodes(&read, "answered").len(), 1, "one other replica must be read: {read}");
 
     let shown = cluster.run("n1", &["trace", "k", "w"]);
     assert!(shown.contains("has stored it") && shown.contains("enough replicas"), "{shown}");
@@ -43,11 +43,11 @@ fn a_request_that_fails_tells_how_far_it_came() {
     for name in ["n2", "n3"] {
         cluster.node_mut(name).kill();
     }
-    let output = wait_for("nobody answers n1", || {
+    let output = wait_for("n1 fails to reach a quorum", || {
         let output = cluster.kvctl("n1", &["-o", "json", "trace", "k"]);
         (!output.status.success()).then_some(output)
     });
-    assert_eq!(output.status.code(), Some(3), "as of a get: {output:?}");
+    assert_eq!(output.status.code(), Some(3), "the exit code must be that of a get: {output:?}");
     let told: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert!(told["error"].as_str().is_some_and(|error| !error.is_empty()), "{told}");
     assert_eq!(nodes(&told, "begun"), ["n1"], "{told}");

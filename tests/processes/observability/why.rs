@@ -1,16 +1,16 @@
-//! `kvctl why` over real processes: what waits for a replica that was killed is told with who keeps
-//! it, until that one is back and holds the version itself.
+//! `kvctl why` against real processes: a hint for a killed replica is shown with the node that
+//! stores it, until it is delivered.
 
 use serde_json::{Value, json};
 
 use crate::harness::{Cluster, wait_for};
 
-/// What `why -o json` tells through a node.
+/// The output of `why -o json` through a node.
 fn why(cluster: &Cluster, node: &str, key: &str) -> Value {
     serde_json::from_str(&cluster.run(node, &["-o", "json", "why", key])).unwrap()
 }
 
-/// What it tells of one replica.
+/// The entry for one replica.
 fn replica<'a>(why: &'a Value, name: &str) -> &'a Value {
     why["replicas"].as_array().unwrap().iter().find(|replica| replica["name"] == name).unwrap()
 }
@@ -30,22 +30,22 @@ fn a_hint_for_a_killed_replica_is_shown_at_its_holder_until_the_replica_is_back(
 
     cluster.node_mut("n3").kill();
     cluster.run("n1", &["put", "k", "after", "-w", "two"]);
-    let told = wait_for("the hint is kept", || {
+    let told = wait_for("the hint is stored", || {
         Some(why(&cluster, "n2", "k")).filter(|told| !hints(told).is_empty())
     });
     let holders = hints(&told);
     let [("n3", kept)] = holders[..] else { panic!("{told}") };
-    let [hint] = &kept.as_array().unwrap()[..] else { panic!("one coordinated the write: {told}") };
+    let [hint] = &kept.as_array().unwrap()[..] else { panic!("expected exactly one hint: {told}") };
     let holder = hint["holder"].as_str().unwrap();
     assert!(["n1", "n2"].contains(&holder), "{told}");
-    assert_eq!(hint["owed"], false, "enough replicas hold the write");
+    assert_eq!(hint["owed"], false, "the write met W without the hint");
     assert_eq!(
         hint["versions"],
         replica(&told, holder)["versions"],
-        "it is the version that the others hold"
+        "the hint must have the version of the live replicas"
     );
     assert_eq!(hint["versions"][0]["bytes"], 5);
-    assert_eq!(told["silent"], json!(["n3"]), "what it keeps itself nobody knows");
+    assert_eq!(told["silent"], json!(["n3"]), "the hints stored on n3 are unknown");
     for node in ["n1", "n2"] {
         let output = cluster.kvctl(node, &["why", "k"]);
         let (shown, note) =

@@ -1,5 +1,5 @@
-//! Keyspaces that keep concurrent versions, end to end: siblings, contexts, deletions around a node
-//! that was away, and values that expire.
+//! Causal keyspaces, end to end: siblings, causal contexts, deletes while a node is down, and
+//! expiry.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn carts<'a>(arguments: &[&'a str]) -> Vec<&'a str> {
     [&CARTS, arguments].concat()
 }
 
-/// What `get -o json` tells of a key through a node.
+/// The output of `get -o json` through a node.
 fn read(cluster: &Cluster, node: &str, key: &str, flags: &[&str]) -> Value {
     let output = cluster.kvctl(node, &carts(&[&["-o", "json", "get", key][..], flags].concat()));
     serde_json::from_slice(&output.stdout).unwrap()
@@ -39,7 +39,7 @@ fn context(read: &Value) -> &str {
     read["context"].as_str().unwrap()
 }
 
-/// What `why -o json` tells of each replica.
+/// The replicas in the output of `why -o json`.
 fn why(cluster: &Cluster, key: &str) -> Vec<Value> {
     let why: Value =
         serde_json::from_str(&cluster.run("n1", &carts(&["-o", "json", "why", key]))).unwrap();
@@ -47,7 +47,7 @@ fn why(cluster: &Cluster, key: &str) -> Vec<Value> {
     why["replicas"].as_array().unwrap().clone()
 }
 
-/// Whose tenures wrote the versions of a replica, or stand in its causal past.
+/// The sorted node names of the actors in a replica's `versions` or `context`.
 fn nodes(replica: &Value, part: &str) -> Vec<String> {
     let entries = replica[part].as_array().unwrap().iter();
     let mut nodes: Vec<String> =
@@ -131,8 +131,8 @@ fn in_runtime<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
-/// A replica that has missed a deletion and what was written after it must bring the one back as
-/// little as it may lose the other (the "doomstone" of Riak's issue lists).
+/// A replica that missed a delete and a later write must neither resurrect the deleted value nor
+/// lose the new one (Riak's "doomstone" problem).
 #[test]
 fn deletions_and_new_writes_around_a_node_that_was_away_lose_nothing() {
     let mut cluster = cluster();
@@ -145,7 +145,8 @@ fn deletions_and_new_writes_around_a_node_that_was_away_lose_nothing() {
     cluster.run("n2", &carts(&["put", "cart", "new", "--context", context(&gone)]));
     cluster.node_mut("n3").restart();
     cluster.wait_until_up(3);
-    // Its own copy is the old one; what it coordinates now, it has not seen the others' versions.
+    // n3 still has the old value, so it coordinates this write without having seen the newer
+    // versions.
     wait_for("n3 writes to all", || {
         cluster
             .kvctl("n3", &carts(&["put", "cart", "late", "-w", "all"]))
@@ -157,7 +158,7 @@ fn deletions_and_new_writes_around_a_node_that_was_away_lose_nothing() {
     let mut siblings = values(&all);
     siblings.sort_unstable();
     siblings.dedup();
-    assert_eq!(siblings, ["late", "new"], "nothing is lost, and what was deleted stays so");
+    assert_eq!(siblings, ["late", "new"], "no write may be lost, and the deleted value must stay deleted");
     for node in ["n1", "n2"] {
         assert_eq!(read(&cluster, node, "cart", &["-r", "one"])["found"], true);
     }
@@ -231,7 +232,7 @@ fn expired_values_are_gone_on_every_replica_and_later_ones_inherit_nothing() {
     assert_eq!(
         again["values"][0]["expires_at"],
         Value::Null,
-        "it does not inherit what came before"
+        "a new value must not inherit the previous TTL"
     );
 }
 
@@ -247,16 +248,16 @@ fn what_was_read_is_deleted_and_what_was_not_stays() {
         assert_eq!(
             client.get("cart").await.unwrap().versions.len(),
             1,
-            "who saw nothing deletes nothing"
+            "a delete with an empty context must remove nothing"
         );
         client.delete("cart").await.unwrap();
         let level = "all".parse::<kvorum_client::Level>().unwrap();
         let gone = client.get_with("cart", &GetOptions::new().level(level)).await.unwrap();
-        assert_eq!(gone.versions.len(), 0, "it reads first");
+        assert_eq!(gone.versions.len(), 0, "a delete without a context must read first");
     });
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -315,7 +316,8 @@ mod long {
                         .await
                         .unwrap();
                 }
-                // Each has now written over what it had read before the other wrote.
+                // Each client has now replaced the versions that it read before the other one
+                // wrote.
                 for (who, client) in clients.iter().enumerate() {
                     let got = client.get("cart").await.unwrap();
                     assert!((1..=2).contains(&got.versions.len()), "{got:?}");

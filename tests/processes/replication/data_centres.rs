@@ -1,5 +1,5 @@
-//! Two data centres of three nodes: one of them goes on alone when the other is gone, and gives it
-//! all that it missed.
+//! Two data centres of three nodes each. One keeps serving while the other is down, and later
+//! delivers all missed writes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -16,14 +16,14 @@ use crate::harness::{
 const HERE: [&str; 3] = ["n1", "n2", "n3"];
 const THERE: [&str; 3] = ["n4", "n5", "n6"];
 const TASKS: usize = 8;
-/// Each task writes its own.
+/// Each task writes its own keys.
 const KEYS_OF_TASK: usize = 60;
 
 fn key(task: usize, n: usize) -> String {
     format!("key-{task}-{}", n % KEYS_OF_TASK)
 }
 
-/// Refused as unavailable, by whom, and whose absence is told.
+/// Asserts that a request fails as unavailable, with one line that names all `missing` nodes.
 fn assert_refused_for_lack_of(cluster: &Cluster, request: &[&str], missing: &[&str]) {
     let output = cluster.kvctl("n1", request);
     let message = String::from_utf8(output.stderr).unwrap();
@@ -32,7 +32,7 @@ fn assert_refused_for_lack_of(cluster: &Cluster, request: &[&str], missing: &[&s
     assert!(account && message.trim_end().lines().count() == 1, "{request:?}: {message}");
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -45,10 +45,10 @@ mod long {
             &["--replication", "dc1=3,dc2=3"],
             None,
         );
-        // What a client who asks for no level gets: a quorum of its own centre.
+        // The default consistency level is a quorum in the local data centre.
         let told: serde_json::Value =
             serde_json::from_str(&cluster.run("n5", &["-o", "json", "put", "k", "v"]))
-                .expect("it is JSON");
+                .expect("the output should be JSON");
         assert_eq!(told["replicas"]["wanted"], 2, "{told}");
         for (r, wanted) in [("local_quorum", 2), ("each_quorum", 4), ("all", 6)] {
             let told = cluster.run("n2", &["-o", "json", "get", "k", "-r", r]);
@@ -97,8 +97,8 @@ mod long {
             }
             lost_at
         });
-        eprintln!("{lost_at} writes with both centres, {} in all", written.load(Ordering::Relaxed));
-        wait_for("n1 gives up the other centre", || {
+        eprintln!("{lost_at} writes with both data centres up, {} in total", written.load(Ordering::Relaxed));
+        wait_for("n1 sees the other data centre down", || {
             let states = cluster.states("n1")?;
             THERE
                 .iter()

@@ -1,6 +1,5 @@
-//! Hints over real processes: what a killed node has missed is on its own disk again without
-//! anybody having read it, also when the node that keeps the hints is killed in the middle of the
-//! delivery.
+//! Hinted handoff: a killed node receives its missed writes without any reads, even if the node
+//! that stores the hints is killed during delivery.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,7 +13,7 @@ use crate::harness::{
 };
 
 const PAIRS: usize = 50_000;
-/// As many as are delivered while a holder can be killed.
+/// Enough hints that their node can be killed during delivery.
 const FEWER_PAIRS: usize = 20_000;
 
 fn key(n: usize) -> String {
@@ -34,7 +33,7 @@ fn import(cluster: &Cluster, node: &str, pairs: usize) {
     );
 }
 
-/// How many hints are kept, and their bytes; none while a node that is up does not say.
+/// The number and total size of the stored hints. Returns `None` if a live node does not respond.
 async fn kept(client: &Client) -> Option<(u64, u64)> {
     let queues = hints(client).await?.queues;
     Some((
@@ -43,17 +42,17 @@ async fn kept(client: &Client) -> Option<(u64, u64)> {
     ))
 }
 
-/// Waits until so many hints are kept: a write is acknowledged before those that missed it are
-/// given up. Gives their bytes.
+/// Waits until `count` hints are stored, and returns their size in bytes. A write is acknowledged
+/// before its hints are stored.
 fn wait_until_kept(cluster: &Cluster, node: &str, count: usize) -> u64 {
-    wait_for(&format!("{count} hints are kept"), || {
+    wait_for(&format!("{count} hints are stored"), || {
         let (kept, bytes) = block_on(kept(&client(cluster, &[node])))?;
-        assert!(kept <= count as u64, "{kept} hints are kept of {count}");
+        assert!(kept <= count as u64, "{kept} hints are stored, expected {count}");
         (kept == count as u64).then_some(bytes)
     })
 }
 
-/// Restarts nodes and waits until nobody keeps hints.
+/// Restarts nodes and waits until all hints are delivered.
 fn restart_and_deliver(cluster: &mut Cluster, names: &[&str]) -> Duration {
     for name in names {
         cluster.node_mut(name).restart();
@@ -63,8 +62,8 @@ fn restart_and_deliver(cluster: &mut Cluster, names: &[&str]) -> Duration {
     began.elapsed()
 }
 
-/// Asserts that a node holds exactly these pairs: with all others gone, at level one it has nobody
-/// to ask but itself.
+/// Asserts that a node stores exactly these entries. Kills all other nodes, so that a scan with R =
+/// 1 is local.
 fn assert_holds_all_itself(cluster: &mut Cluster, name: &str, pairs: usize) {
     for other in cluster.nodes.iter_mut().filter(|node| node.name != name) {
         other.kill();
@@ -72,10 +71,10 @@ fn assert_holds_all_itself(cluster: &mut Cluster, name: &str, pairs: usize) {
     let expected: BTreeMap<_, _> = (0..pairs).map(|n| (key(n), value(n))).collect();
     let found = block_on(async { scan_one(&client(cluster, &[name])).await });
     assert_eq!(found.len(), pairs);
-    assert!(BTreeMap::from_iter(found) == expected, "every value is the one that was written");
+    assert!(BTreeMap::from_iter(found) == expected, "a value differs from the one written");
 }
 
-/// The replicas of every key; one key of each partition is asked for.
+/// The replica set of every key, with one lookup per partition.
 async fn replicas_of_all(client: &Client) -> Vec<Vec<String>> {
     let partition = |n: usize| (Token::of(key(n).as_bytes()).0 >> 56) as usize;
     let mut replicas: Vec<Option<Vec<String>>> = vec![None; 256];
@@ -86,7 +85,7 @@ async fn replicas_of_all(client: &Client) -> Vec<Vec<String>> {
             assert_eq!(
                 place.partition as usize,
                 partition(n),
-                "a cluster has 256 partitions unless it is told otherwise"
+                "the cluster should have the default 256 partitions"
             );
             replicas[partition(n)] = Some(place.replicas);
         }
@@ -95,7 +94,7 @@ async fn replicas_of_all(client: &Client) -> Vec<Vec<String>> {
     of_all
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -122,7 +121,7 @@ mod long {
         for name in ["n1", "n2", "n3"] {
             cluster.node_mut(name).kill();
         }
-        // Each alone: at level one it has nobody to ask but itself.
+        // Pause the other node, so that reads with R = 1 are local.
         for ([name, other], share) in [["n4", "n5"], ["n5", "n4"]].iter().zip(shares) {
             cluster.node_mut(other).process().signal(Signal::STOP);
             block_on(async {
@@ -136,7 +135,7 @@ mod long {
                             .unwrap();
                         assert!(
                             got.value().is_some_and(|found| *found == value(n).as_bytes()),
-                            "{name} lacks {}",
+                            "{name} is missing {}",
                             key(n)
                         );
                     }
@@ -158,8 +157,7 @@ mod long {
         let bytes = wait_until_kept(&cluster, "n1", PAIRS);
         let delivered = restart_and_deliver(&mut cluster, &["n3"]);
         eprintln!(
-            "{PAIRS} pairs written in {written:?}; {bytes} bytes of hints delivered {delivered:?} \
-             after n3 was ready"
+            "{PAIRS} entries written in {written:?}; {bytes} bytes of hints delivered {delivered:?} after n3 was ready"
         );
         assert_holds_all_itself(&mut cluster, "n3", PAIRS);
     }
@@ -172,13 +170,13 @@ mod long {
         import(&cluster, "n1", FEWER_PAIRS);
         wait_until_kept(&cluster, "n1", FEWER_PAIRS);
         cluster.node_mut("n3").restart();
-        let left = wait_for("the delivery has begun", || {
+        let left = wait_for("the delivery has started", || {
             let (left, _) = block_on(kept(&client(&cluster, &["n2"])))?;
             (left < FEWER_PAIRS as u64).then_some(left)
         });
         cluster.node_mut("n1").kill();
-        eprintln!("the holder was killed when {left} of {FEWER_PAIRS} hints were left");
-        assert!(left > 0, "the delivery was over before the holder was killed");
+        eprintln!("n1 was killed with {left} of {FEWER_PAIRS} hints left");
+        assert!(left > 0, "the delivery finished before n1 was killed");
         cluster.node_mut("n1").restart();
         block_on(wait_until_no_hints(&client(&cluster, &["n2"])));
         assert_holds_all_itself(&mut cluster, "n3", FEWER_PAIRS);

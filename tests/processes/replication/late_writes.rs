@@ -1,6 +1,5 @@
-//! Writes that are held up until their clients have given up: in a socket, behind a cut, in a
-//! process that stands still. Whoever gets hold of them then must not begin them, for others have
-//! written since.
+//! Writes that are delayed past their client's timeout: in a socket, by a network partition, or in
+//! a paused process. No node may start them afterwards, because they would overwrite newer writes.
 
 use std::time::Duration;
 
@@ -16,23 +15,23 @@ use crate::harness::{
     Cluster, Network, Process, binary, block_on, client, config, wait_for, wait_until_no_hints,
 };
 
-/// Takes the first requests and holds no replica of their keys.
+/// Receives the delayed writes, and is not a replica of their keys.
 const FORWARDER: &str = "n1";
-/// Holds a replica of each key; many requests are forwarded to it.
+/// A replica of every key, so many requests are forwarded to it.
 const COORDINATOR: &str = "n2";
 const ANOTHER: &str = "n3";
 const KEYS: usize = 24;
-/// How long the clients wait whose writes are held up.
+/// The client timeout of the delayed writes.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// How a client asks.
+/// The way in which a client sends its writes.
 enum Asker {
     Session(Client),
     Unary(KvClient<Channel>),
 }
 
 impl Asker {
-    /// By a session, by one that asks again, and by single calls; all connected.
+    /// Connected clients of each kind: a session, a session with retries, and unary calls.
     async fn all(cluster: &Cluster) -> [(&'static str, Self); 3] {
         let asks = |again| {
             let config =
@@ -76,7 +75,7 @@ impl Asker {
     }
 }
 
-/// Keys that the coordinator holds and the forwarder does not.
+/// Keys of which the coordinator is a replica and the forwarder is not.
 async fn keys(through: &Client, way: &str) -> Vec<String> {
     let mut keys = Vec::new();
     for key in (0..).map(|n| format!("{way}-{n}")) {
@@ -92,8 +91,8 @@ async fn keys(through: &Client, way: &str) -> Vec<String> {
     keys
 }
 
-/// Has clients write while something is held up, and others once they have given up, so many times.
-/// Whatever is let go then, the newer writes must stand.
+/// In each round, delays writes with `hold_up` until they time out, overwrites their keys through
+/// another node, and then releases them. Asserts that the newer values survive.
 fn newer_writes_stand(
     cluster: &Cluster,
     value_bytes: usize,
@@ -113,10 +112,10 @@ fn newer_writes_stand(
             }
             let acknowledged =
                 old.join_all().await.into_iter().filter(|acknowledged| *acknowledged).count();
-            assert!(acknowledged < KEYS, "{way}: nothing was held up");
+            assert!(acknowledged < KEYS, "{way}: no write was delayed");
             let strict = PutOptions::new().consistency(Consistency::Strict);
             for key in &keys {
-                // This client may be sent the same way, and asks until it knows.
+                // This write may take the blocked path too, so retry until it is acknowledged.
                 while another.put_with(key.clone(), "new", &strict).await.is_err() {}
             }
             hold_up(false);
@@ -130,7 +129,7 @@ fn newer_writes_stand(
                 );
             }
             eprintln!("{way}: {acknowledged} of {KEYS} acknowledged in time");
-            assert_eq!(undone, 0, "{way}: newer writes of so many keys were undone");
+            assert_eq!(undone, 0, "{way}: delayed writes overwrote newer ones");
         }
     });
 }
@@ -153,7 +152,7 @@ fn a_client_that_stood_still_does_not_send_what_it_has_given_up() {
     let mut round = 0;
     wait_for("some clients are stopped at the right moment", || {
         round += 1;
-        // Each is stopped a little later in its short life.
+        // Each client is paused a little later after its start.
         let mut stopped: Vec<Process> = Vec::new();
         for step in 0..40 {
             let mut command = binary("kvctl");
@@ -175,17 +174,18 @@ fn a_client_that_stood_still_does_not_send_what_it_has_given_up() {
             process.wait().code().unwrap()
         };
         let codes: Vec<i32> = stopped.iter_mut().map(end).collect();
-        // Some had done all before, others had not begun. The rest has given up, and says so.
+        // Some clients had finished before the pause, and others had not started. The rest time
+        // out.
         let given_up: Vec<usize> = (0..codes.len()).filter(|step| codes[*step] == 3).collect();
         for step in &given_up {
             let found = cluster.run("n2", &["get", &format!("k{round}-{step}")]);
-            assert_eq!(found, "new\n", "of the client stopped after {step} steps: {codes:?}");
+            assert_eq!(found, "new\n", "client paused after {step} steps: {codes:?}");
         }
         (!given_up.is_empty()).then_some(())
     });
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

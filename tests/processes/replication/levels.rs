@@ -1,5 +1,5 @@
-//! The levels of reads and writes: each of the nine pairs of R and W that three replicas allow,
-//! through every node, with all of them there and with one of them killed.
+//! Consistency levels: all nine combinations of R and W for N = 3, through every node, with all
+//! nodes up and with one killed.
 
 use kvorum_client::{Consistency, GetOptions, Got, Level, PutOptions};
 use serde_json::Value;
@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::harness::{Cluster, block_on, client, wait_for};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
-/// So many writes of each key.
+/// Number of writes per key.
 const VERSIONS: usize = 4;
 
 fn pairs() -> impl Iterator<Item = (u32, u32)> {
@@ -26,7 +26,7 @@ fn strict_get(r: u32) -> GetOptions {
     GetOptions::new().level(level(r)).consistency(Consistency::Strict)
 }
 
-/// The version that was found; none if nothing was.
+/// The version that a read returned, or `None` if the key was absent.
 fn version(got: &Got) -> Option<usize> {
     got.value().map(|value| str::from_utf8(value).unwrap().parse().unwrap())
 }
@@ -72,14 +72,14 @@ fn every_pair_of_levels_is_answered_as_asked_and_those_that_overlap_find_what_wa
                             if r + w > 3 { found == Some(written) } else { found <= Some(written) };
                         assert!(
                             is_right,
-                            "{key} through {asked}: {written} was acknowledged, {found:?} is found"
+                            "{key} through {asked}: {written} was acknowledged, but the read returned {found:?}"
                         );
                     }
                 }
             }
         }
     });
-    // The command line tells the same.
+    // `kvctl` reports the same counts.
     for (r, w) in pairs() {
         let (r, w, key) = (r.to_string(), w.to_string(), format!("shell-{r}-{w}"));
         let told = |node: &str, arguments: &[&str]| {
@@ -99,8 +99,8 @@ fn every_pair_of_levels_is_answered_as_asked_and_those_that_overlap_find_what_wa
     }
 }
 
-/// Every pair through both nodes that are left: what needs three replicas is refused and says who
-/// is missing, the rest goes on.
+/// Tries every R and W through both surviving nodes. Requests that need three replicas fail and
+/// name the missing node. All others succeed.
 fn assert_two_suffice_where_two_are_asked(cluster: &Cluster, when: &str) {
     let refused = |node: &str, arguments: &[&str]| {
         let output = cluster.kvctl(node, &[&["--timeout", "1s"], arguments].concat());
@@ -130,7 +130,7 @@ fn assert_two_suffice_where_two_are_asked(cluster: &Cluster, when: &str) {
                 } else if r + w > 3 && w < 3 {
                     assert_eq!(cluster.run(reader, &get), "v\n");
                 } else {
-                    // It may be found or not, but it is answered.
+                    // The read may miss the key, but must not fail.
                     let code = cluster.kvctl(reader, &get).status.code();
                     assert!(matches!(code, Some(0 | 1)), "{when}, {key}: {code:?}");
                 }
@@ -139,7 +139,7 @@ fn assert_two_suffice_where_two_are_asked(cluster: &Cluster, when: &str) {
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -164,7 +164,7 @@ mod long {
         };
         count_on(&cluster, &mut latest, &NODES);
         cluster.node_mut("n2").kill();
-        // At once, before anybody has noticed.
+        // Continue immediately, before the failure is detected.
         count_on(&cluster, &mut latest, &["n1", "n3"]);
         assert_two_suffice_where_two_are_asked(&cluster, "unnoticed");
         for witness in ["n1", "n3"] {
@@ -174,7 +174,7 @@ mod long {
         count_on(&cluster, &mut latest, &["n3", "n1"]);
         assert_two_suffice_where_two_are_asked(&cluster, "noticed");
         cluster.node_mut("n2").restart();
-        // It is asked at once, though it has missed the latest writes.
+        // Use n2 immediately, although it has missed the latest writes.
         count_on(&cluster, &mut latest, &["n2", "n1", "n3"]);
         cluster.wait_until_up(3);
         cluster.run("n2", &["put", "everywhere", "v", "-w", "3"]);

@@ -1,6 +1,6 @@
-//! A cluster of five that is cut in two: those who insist on replicas are refused on one side of
-//! each key and never told two things; those who do not are served on both sides, and when the
-//! sides meet again, every replica is the same.
+//! A network partition in a cluster of five. Strict requests for a key succeed on only one side,
+//! and never disagree. Sloppy requests succeed on both sides, and all replicas converge after the
+//! partition heals.
 
 use kvorum_client::{Client, Consistency, Error, GetOptions, Place, PutOptions, Retry};
 
@@ -12,7 +12,7 @@ const MAJORITY: [&str; 3] = ["n1", "n2", "n3"];
 const MINORITY: [&str; 2] = ["n4", "n5"];
 const KEYS: usize = 60;
 
-/// A client of one node that takes its first word.
+/// A client of one node that does not retry.
 fn client(cluster: &Cluster, node: &str, keyspace: &str) -> Client {
     Client::lazy(config(cluster, &[node]).keyspace(keyspace).retry(Retry::OnceAround)).unwrap()
 }
@@ -28,7 +28,7 @@ fn strictly() -> (PutOptions, GetOptions) {
     )
 }
 
-/// How many replicas of a key stand on the lesser side.
+/// The number of a key's replicas on the minority side.
 fn beyond(place: &Place) -> usize {
     place.replicas.iter().filter(|replica| MINORITY.contains(&replica.as_str())).count()
 }
@@ -37,8 +37,8 @@ async fn place(client: &Client, n: usize) -> Place {
     client.ring(Some(account(n).as_bytes())).await.unwrap().place.unwrap()
 }
 
-/// What a client that insists on replicas is told; none if it is refused, as it must be at once and
-/// for the right reason.
+/// Does a strict read. Returns `None` if it fails because replicas are down, and panics on any
+/// other error.
 async fn told(client: &Client, n: usize) -> Option<String> {
     match client.get_with(account(n), &strictly().1).await {
         Ok(got) => Some(String::from_utf8(got.value().unwrap().to_vec()).unwrap()),
@@ -50,12 +50,12 @@ async fn told(client: &Client, n: usize) -> Option<String> {
     }
 }
 
-/// Cuts the cluster, and waits until each side has given up the other.
+/// Partitions the cluster, and waits until each side sees the other as down.
 fn cut(cluster: &Cluster, network: &Network) {
     network.cut(&MAJORITY, &MINORITY);
     for (side, other) in [(&MAJORITY[..], &MINORITY[..]), (&MINORITY, &MAJORITY)] {
         for witness in side {
-            wait_for(&format!("{witness} gives up {other:?}"), || {
+            wait_for(&format!("{witness} sees {other:?} down"), || {
                 let states = cluster.states(witness)?;
                 let is_down =
                     |name: &&str| states.contains(&((*name).to_owned(), "down".to_owned()));
@@ -65,7 +65,7 @@ fn cut(cluster: &Cluster, network: &Network) {
     }
 }
 
-/// Heals it, and waits until the sides have told each other all they have kept.
+/// Heals the partition, and waits until all hints are delivered.
 fn heal(cluster: &Cluster, network: &Network) {
     network.heal();
     cluster.wait_until_up(5);
@@ -109,11 +109,11 @@ fn in_a_cluster_cut_in_two_both_sides_take_writes_of_those_who_do_not_insist_and
                 }
             }
         }
-        assert!(with_no_replica_here > 0, "some keys have no replica on the lesser side");
+        assert!(with_no_replica_here > 0, "some keys should have no replica on the minority side");
         let kept = hints(&sides[1][0]).await.unwrap();
         let holds =
             |name: &str| kept.queues.iter().any(|queue| queue.holder == name && queue.owed > 0);
-        assert!(holds("n4") && holds("n5"), "both stand in: {kept:?}");
+        assert!(holds("n4") && holds("n5"), "both nodes must act as fallbacks: {kept:?}");
     });
     heal(&cluster, &network);
     block_on(async {
@@ -122,8 +122,8 @@ fn in_a_cluster_cut_in_two_both_sides_take_writes_of_those_who_do_not_insist_and
         for n in 0..KEYS {
             let why = accounts.why(account(n)).await.unwrap();
             assert_equal_replicas(&account(n), &why, 3);
-            assert_eq!(why.replicas[0].versions.len(), 1, "one has won: {why:?}");
-            // The clocks of all are one machine's, and the lesser side wrote later.
+            assert_eq!(why.replicas[0].versions.len(), 1, "one write must win: {why:?}");
+            // All nodes share one machine's clock, and the minority side wrote later.
             let got = accounts.get(account(n)).await.unwrap();
             assert_eq!(got.value().map(|value| &value[..]), Some(&b"side 1"[..]), "{}", account(n));
 
@@ -134,12 +134,12 @@ fn in_a_cluster_cut_in_two_both_sides_take_writes_of_those_who_do_not_insist_and
             let mut siblings: Vec<_> =
                 got.versions.iter().map(|version| version.value.clone()).collect();
             siblings.sort_unstable();
-            assert_eq!(siblings, ["side 0", "side 1"], "{}: nothing is lost", account(n));
+            assert_eq!(siblings, ["{}: both writes must survive", "side 1"], "{}: nothing is lost", account(n));
         }
     });
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -175,7 +175,7 @@ mod long {
                         Err(error) => panic!("{}: {error}", account(n)),
                     }
                 }
-                // Whoever asks is told what was acknowledged, or nothing.
+                // A read returns the acknowledged value, or fails.
                 for (side, through) in sides.iter().enumerate() {
                     let expected = (side == keeper).then(|| format!("side {keeper}"));
                     assert_eq!(told(through, n).await, expected, "{} on side {side}", account(n));
@@ -188,12 +188,12 @@ mod long {
         });
         assert!(
             refused.len() > KEYS / 4 && refused.len() < KEYS,
-            "both sides keep some: {}",
+            "each side should have a quorum for some keys: {}",
             refused.len()
         );
         for (here, words) in [(0, "no replica of that key is up"), (1, "needs 2 of 3 replicas")] {
             let (n, _) =
-                refused.iter().find(|(_, beyond)| *beyond == here).expect("some keys lie so");
+                refused.iter().find(|(_, beyond)| *beyond == here).expect("a key should have this placement");
             let key = account(*n);
             for request in [
                 &["put", &key, "v", "--strict"][..],

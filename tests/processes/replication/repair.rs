@@ -1,5 +1,5 @@
-//! Repair over real processes: replicas are compared, and what one of them lacks comes by itself,
-//! without hints and without anybody reading it. Nothing else crosses.
+//! Anti-entropy repair: a replica receives its missing writes automatically, without hints or
+//! reads. No other data is transferred.
 
 use std::collections::BTreeMap;
 
@@ -22,18 +22,19 @@ fn fetched(cluster: &Cluster, node: &str) -> f64 {
     cluster.node(node).figure("kvorum_repair_keys_total")
 }
 
-/// Asserts that a node holds exactly these pairs: with all others gone, at level one it has nobody
-/// to ask but itself.
+/// Asserts that a node stores exactly these entries. Kills all other nodes, so that a scan with R =
+/// 1 is local.
 fn assert_holds_alone(cluster: &mut Cluster, name: &str, expected: &BTreeMap<String, String>) {
     for other in cluster.nodes.iter_mut().filter(|node| node.name != name) {
         other.kill();
     }
     let found = block_on(async { scan_one(&client(cluster, &[name])).await });
     assert_eq!(found.len(), expected.len());
-    assert!(BTreeMap::from_iter(found) == *expected, "every value is the newest");
+    assert!(BTreeMap::from_iter(found) == *expected, "a value is stale");
 }
 
-/// A node is away while so many pairs of many are written anew, and a tenth as many are deleted.
+/// While a node is down, overwrites `rewritten` of `pairs` entries and deletes a tenth as many.
+/// Asserts that repair transfers exactly these.
 fn gets_what_it_missed_and_nothing_else(pairs: usize, rewritten: usize) {
     let missed = (rewritten + rewritten / 10) as f64;
     let left = pairs - rewritten / 10;
@@ -48,10 +49,10 @@ fn gets_what_it_missed_and_nothing_else(pairs: usize, rewritten: usize) {
     }
     assert_eq!(cluster.node("n1").figure("kvorum_hints"), 0.0);
     cluster.node_mut("n3").restart();
-    wait_for("it has what it missed", || (fetched(&cluster, "n3") >= missed).then_some(()));
+    wait_for("n3 has its missed writes", || (fetched(&cluster, "n3") >= missed).then_some(()));
     cluster.run("n1", &["repair", "--watch"]);
-    assert_eq!(fetched(&cluster, "n3"), missed, "what it missed, once");
-    // Each write has reached two of them, and there are no hints for the third.
+    assert_eq!(fetched(&cluster, "n3"), missed, "each missed write must be transferred once");
+    // Each write reached at least two nodes, and there are no hints for the third.
     assert!(fetched(&cluster, "n1") + fetched(&cluster, "n2") < 100.0);
     assert_eq!(cluster.node("n3").figure("kvorum_partitions_in_step"), 256.0);
 
@@ -65,7 +66,7 @@ fn a_node_that_was_away_gets_what_it_missed_without_hints_or_reads_and_nothing_e
     gets_what_it_missed_and_nothing_else(3000, 2000);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -83,7 +84,7 @@ mod long {
         cluster.node_mut("n3").kill();
         std::fs::remove_dir_all(cluster.node("n3").data()).unwrap();
         cluster.node_mut("n3").restart();
-        wait_for("it is not in doubt any more", || {
+        wait_for("n3 has recovered", || {
             let is_back = cluster.node("n3").figure("kvorum_partitions_in_step") == 256.0;
             (is_back && cluster.node("n3").figure("kvorum_in_doubt") == 0.0).then_some(())
         });

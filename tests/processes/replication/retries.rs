@@ -1,5 +1,5 @@
-//! Writes that are asked for again when nobody knows what became of them, while their nodes are
-//! killed and hang: each takes effect once.
+//! Indeterminate writes are retried while nodes are killed and paused. Each write takes effect at
+//! most once.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -17,7 +17,7 @@ const KEYS: usize = 4;
 /// A key holds a bounded number of siblings, so each round has keys of its own.
 const ROUNDS: usize = 40;
 
-/// Of each key, the values that were acknowledged.
+/// The acknowledged values of each key.
 type Acknowledged = Arc<Mutex<BTreeMap<String, Vec<String>>>>;
 
 fn client(cluster: &Cluster) -> Client {
@@ -26,7 +26,8 @@ fn client(cluster: &Cluster) -> Client {
     Client::lazy(config.retry_indeterminate(true).retry_reserve(1000)).unwrap()
 }
 
-/// Adds a value to one key of each round: blindly, so that no value replaces another.
+/// Adds a value to one key in each round. The writes have no causal context, so no value replaces
+/// another.
 async fn work(
     client: Client,
     task: usize,
@@ -45,7 +46,7 @@ async fn work(
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -86,8 +87,8 @@ mod long {
         cluster.wait_until_up(3);
         let acknowledged = acknowledged.lock().unwrap();
         let count: usize = acknowledged.values().map(Vec::len).sum();
-        eprintln!("{count} acknowledged, {} in doubt", doubtful.lock().unwrap());
-        assert!(count > TASKS * ROUNDS / 2, "hardly anything was acknowledged: {count}");
+        eprintln!("{count} acknowledged, {} indeterminate", doubtful.lock().unwrap());
+        assert!(count > TASKS * ROUNDS / 2, "too few writes were acknowledged: {count}");
         block_on(async {
             let client = client(&cluster);
             wait_until_no_hints(&client).await;
@@ -101,7 +102,7 @@ mod long {
                 assert_eq!(held, once, "a write of {key} has taken effect twice");
                 assert!(
                     values.iter().all(|value| held.contains(value)),
-                    "{key} holds {held:?}, and {values:?} were promised"
+                    "{key} holds {held:?}, but {values:?} were acknowledged"
                 );
                 assert_equal_replicas(key, &client.why(key.clone()).await.unwrap(), 3);
             }

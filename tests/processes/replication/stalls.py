@@ -1,7 +1,7 @@
 """A stock gRPC client for stalls.rs: abandons writes to a stalled node, and checks their effect.
 
 Arguments: the stalled node's address, another node's address, the timeout in seconds, and cases of
-the form CALL/CONNECTION/GIVING_UP. It prints `stall` or `resume` and waits for a line in answer.
+the form CALL/CONNECTION/GIVING_UP. It prints `stall` or `resume` and waits for a line in reply.
 """
 
 import queue
@@ -15,10 +15,10 @@ import grpc
 kv, services = grpc.protos_and_services("kvorum/v1/kv.proto")
 stalled, other, timeout, *cases = sys.argv[1:]
 timeout = float(timeout)
-PATIENCE = 30
+WAIT_TIMEOUT = 30
 
 
-def tell(word):
+def signal_harness(word):
     print(word, flush=True)
     sys.stdin.readline()
 
@@ -26,7 +26,7 @@ def tell(word):
 def connect(address):
     # Otherwise all channels to one address share a connection.
     channel = grpc.insecure_channel(address, [("grpc.use_local_subchannel_pool", 1)])
-    grpc.channel_ready_future(channel).result(PATIENCE)
+    grpc.channel_ready_future(channel).result(WAIT_TIMEOUT)
     return services.KvStub(channel)
 
 
@@ -43,7 +43,7 @@ class Case:
 
     deadline    gRPC's own deadline passes
     timeout_ms  the timeout in the request passes; the node gets no other sign
-    asked_ms    the same, and the request says when it was sent
+    asked_ms    the same, and the request specifies when it was sent
     cancel      there is no deadline; the client cancels the call or closes the connection
     never       the client keeps waiting, and the write has to succeed
     """
@@ -51,7 +51,7 @@ class Case:
     def __init__(self, name):
         self.key = name.encode()
         self.call, self.connection, self.giving_up = name.split("/")
-        self.deadline = {"deadline": timeout, "never": PATIENCE}.get(self.giving_up)
+        self.deadline = {"deadline": timeout, "never": WAIT_TIMEOUT}.get(self.giving_up)
         self.fields = {"key": self.key, "consistency": kv.STRICT}
         if self.giving_up in ("timeout_ms", "asked_ms"):
             self.fields["timeout_ms"] = int(timeout * 1000)
@@ -67,7 +67,7 @@ class Case:
     def open(self):
         if self.call in ("plain", "http2"):
             host, port = stalled.rsplit(":", 1)
-            self.socket = socket.create_connection((host, int(port)), PATIENCE)
+            self.socket = socket.create_connection((host, int(port)), WAIT_TIMEOUT)
         if self.call == "plain":
             self.socket.sendall(b"KVORUM PLAIN SESSION\r\n\r\n" + frame(1, b""))
         elif self.call == "http2":
@@ -121,24 +121,24 @@ class Case:
 
 def write(stub, key, value):
     put = kv.PutRequest(key=key, value=value, consistency=kv.STRICT)
-    give_up = time.monotonic() + PATIENCE
+    give_up = time.monotonic() + WAIT_TIMEOUT
     while True:
         try:
-            return stub.Put(put, PATIENCE)
+            return stub.Put(put, WAIT_TIMEOUT)
         except grpc.RpcError:
             if time.monotonic() > give_up:
                 raise
 
 
 def value(stub, key):
-    found = stub.Get(kv.GetRequest(key=key, level=kv.Level(name=kv.Level.ALL)), PATIENCE)
+    found = stub.Get(kv.GetRequest(key=key, level=kv.Level(name=kv.Level.ALL)), WAIT_TIMEOUT)
     return [version.value for version in found.versions]
 
 
 healthy, idle = connect(other), connect(stalled)
 cases = [Case(name) for name in cases]
 abandoned = [case for case in cases if case.giving_up != "never"]
-tell("stall")
+signal_harness("stall")
 for case in cases:
     case.send()
 time.sleep(timeout + 0.1)
@@ -146,13 +146,13 @@ for case in abandoned:
     case.give_up()
 for case in abandoned:
     write(healthy, case.key, b"new")
-tell("resume")
+signal_harness("resume")
 for case in cases:
     if case not in abandoned:
         case.pending.result()
 # A write that must not happen gives nothing to wait for.
 time.sleep(1)
 # A connection that was idle throughout is not blamed for the stall.
-idle.Put(kv.PutRequest(key=b"idle", timeout_ms=int(timeout * 1000) + 900), PATIENCE)
+idle.Put(kv.PutRequest(key=b"idle", timeout_ms=int(timeout * 1000) + 900), WAIT_TIMEOUT)
 undone = [case.key.decode() for case in abandoned if value(idle, case.key) != [b"new"]]
 print("undone:", *undone, flush=True)

@@ -36,8 +36,8 @@ const IN_THE_LISTEN_BACKLOG: &[&str] = &[
     "plain/backlog/cancel",
 ];
 
-/// Abandons writes to n1 while `stall` holds it, and asserts that none undoes a later write.
-/// `stall` returns what resumes the node when it is dropped.
+/// Abandons writes to n1 while it is stalled, and asserts that none overwrites a later write.
+/// `stall` returns a guard that resumes the node when dropped.
 fn later_writes_stand<G>(
     nodes: usize,
     timeout: &str,
@@ -67,7 +67,7 @@ fn later_writes_stand<G>(
             python.wait().unwrap();
             return println!("skipped: pausing a thread needs permission for ptrace");
         }
-        // It does not wait for an answer to its verdict.
+        // The script does not wait for a reply to its verdict, so this write may fail.
         let _ = writeln!(python.stdin.as_ref().unwrap());
     }
     python.wait().unwrap();
@@ -85,7 +85,7 @@ impl Stopped {
     fn new(process: &Process, relapses: u64) -> Self {
         process.signal(Signal::STOP);
         let process = rustix::process::Pid::from_raw(process.id() as i32).unwrap();
-        // The signal is sent at once, but each thread stops only when it is scheduled.
+        // The signal is sent immediately, but each thread stops only when it is scheduled.
         let stopped = rustix::process::WaitOptions::UNTRACED;
         rustix::process::waitpid(Some(process), stopped).unwrap();
         Self { process, relapses }
@@ -127,7 +127,7 @@ fn abandoned_writes_that_waited_for_a_stalled_accept_loop_are_not_applied() {
     later_writes_stand(3, "0.5", &[IN_THE_LISTEN_BACKLOG], |node| PausedThreads::main(node.id()));
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

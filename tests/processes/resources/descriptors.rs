@@ -1,5 +1,5 @@
-//! File descriptors that run out: the store keeps some, clients beyond that are refused, and when
-//! they go all is well again.
+//! File descriptor exhaustion: some are reserved for the store, excess clients are rejected, and
+//! the node recovers when they disconnect.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use crate::harness::{Node, assert_success, kvctl, wait_for};
 
-/// What an HTTP/2 client sends first, with its settings.
+/// The HTTP/2 client preface, with an empty SETTINGS frame.
 const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
-/// The same command in a shell that has set this limit, as `ulimit` takes it.
+/// Wraps a command in a shell that passes `limit` to `ulimit` first.
 pub(crate) fn limited(command: &Command, limit: &str) -> Command {
     let mut shell = Command::new("sh");
     shell.args(["-c", &format!("ulimit {limit} && exec \"$0\" \"$@\"")]);
@@ -19,10 +19,11 @@ pub(crate) fn limited(command: &Command, limit: &str) -> Command {
     shell
 }
 
-/// Whether a client is let in that says nothing more: who is refused is told so at once.
+/// Sends only the preface, and returns whether the node accepted the connection. A rejection
+/// arrives immediately.
 fn is_let_in(mut client: &TcpStream) -> bool {
     client.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-    // It may be refused before it has said anything.
+    // The node may reject the connection before the write.
     let _ = client.write_all(GREETING);
     let mut answer = [0; 4096];
     let length = client.read(&mut answer).unwrap_or(0);
@@ -35,27 +36,27 @@ fn with_few_descriptors_idle_clients_are_refused_in_time_and_harm_the_store_neve
     let mut node = Node::unready(temp.path(), "n1", &["--memory", "64MiB", "--shards", "1"]);
     node.launch_as(|command| limited(command, "-n 64"));
     node.wait_until_ready();
-    wait_for("it serves", || node.http("/readyz").starts_with("HTTP/1.1 200").then_some(()));
+    wait_for("the node is ready", || node.http("/readyz").starts_with("HTTP/1.1 200").then_some(()));
     assert_eq!(node.figure("kvorum_files_limit"), 64.0);
 
     let come = |count| (0..count).map(|_| TcpStream::connect(&node.client).unwrap());
     let mut idle: Vec<TcpStream> = come(60).collect();
     let let_in = idle.iter().filter(|client| is_let_in(client)).count();
-    assert!((5..50).contains(&let_in), "{let_in} of 60 were let in");
-    // Those that say nothing for long are sent away: then others take their places.
-    wait_for("a client is refused", || {
+    assert!((5..50).contains(&let_in), "{let_in} of 60 were accepted");
+    // The node closes connections that stay idle, so keep opening new ones.
+    wait_for("a client is rejected", || {
         idle.extend(come(20));
         idle.iter().rev().take(20).for_each(|client| _ = is_let_in(client));
         let refused = kvctl(&node.client, &["put", "k", "v", "--timeout", "1s"], b"");
         (refused.status.code() == Some(3)).then_some(())
     });
-    assert!(node.http("/readyz").starts_with("HTTP/1.1 200"), "who looks after it is served");
+    assert!(node.http("/readyz").starts_with("the HTTP port must stay available"), "who looks after it is served");
     assert!(node.figure("kvorum_connections_refused_total") >= 1.0);
-    assert!(node.figure("kvorum_files_open") <= 48.0, "the store has 16 to itself");
+    assert!(node.figure("kvorum_files_open") <= 48.0, "16 descriptors are reserved for the store");
     assert_eq!(node.log().matches("are refused").count(), 1, "{}", node.log());
 
     drop(idle);
-    wait_for("clients are let in again", || {
+    wait_for("clients are accepted again", || {
         kvctl(&node.client, &["put", "k", "v", "--timeout", "1s"], b"")
             .status
             .success()

@@ -1,5 +1,5 @@
-//! Strangers on a node's ports: whatever they send, and however little they read, the node lives,
-//! its memory stays bounded, and others are served.
+//! Misbehaving clients on a node's ports. Whatever they send, and however little they read, the
+//! node stays up, its memory stays bounded, and it serves other clients.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -19,13 +19,12 @@ use v1::request::Operation;
 
 use crate::harness::{Cluster, assert_success, kvctl};
 
-/// What an attack may make a node hold, at its worst moment.
+/// The allowed growth of a node's peak memory under attack.
 const GROWTH: u64 = 64 << 20;
-/// What 64 sessions that ask for much may do: each may fill the windows of its stream, in both
-/// directions, and all together what a shard keeps for those who do not read.
+/// The allowed growth for 64 greedy sessions. Each may fill its stream's flow-control windows in
+/// both directions, and together they may fill a shard's buffer for unread responses.
 const SESSIONS_GROWTH: u64 = 192 << 20;
-/// How soon others must be served meanwhile; a process of `kvctl` has to start within it, on a busy
-/// machine.
+/// The latency bound for other clients. It includes starting `kvctl` on a busy machine.
 const PROMPTLY: Duration = Duration::from_secs(3);
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -36,7 +35,7 @@ const SETTINGS: &[u8] = &[0, 0, 0, 4, 0, 0, 0, 0, 0];
 struct Victim {
     cluster: Cluster,
     memory_before: u64,
-    /// Of what is put to see whether others are served.
+    /// Number of probe keys written to check that the node still serves.
     probes: usize,
 }
 
@@ -45,12 +44,12 @@ impl Victim {
         raise_file_limit();
         let cluster = Cluster::start(1, flags);
         let mut victim = Self { cluster, memory_before: u64::MAX - GROWTH, probes: 0 };
-        victim.assert_serves("nothing has happened");
+        victim.assert_serves("before any attack");
         victim.settle();
         victim
     }
 
-    /// What it holds now is not the attack's doing.
+    /// Takes the current peak memory as the baseline.
     fn settle(&mut self) {
         self.memory_before = self.peak();
     }
@@ -93,12 +92,12 @@ impl Victim {
     fn assert_holds_less_than(&mut self, bound: u64, by: &str) {
         self.assert_serves(by);
         let growth = self.peak().saturating_sub(self.memory_before);
-        println!("{by}: {} KiB more at the worst moment", growth >> 10);
-        assert!(growth < bound, "{by}: its memory has grown by {} MiB", growth >> 20);
+        println!("{by}: peak memory grew by {} KiB", growth >> 10);
+        assert!(growth < bound, "{by}: peak memory grew by {} MiB", growth >> 20);
     }
 }
 
-/// Thousands of connections are open files of this process too.
+/// Thousands of connections need file descriptors in this process too.
 fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
@@ -121,12 +120,12 @@ fn connect(address: &str) -> TcpStream {
     stream
 }
 
-/// Sends as much as the node takes: it may close the connection, or stop reading, at any time.
+/// Sends as much as the node accepts. It may close the connection, or stop reading, at any time.
 fn send(mut stream: &TcpStream, bytes: &[u8]) -> bool {
     bytes.chunks(4096).all(|chunk| stream.write_all(chunk).is_ok())
 }
 
-/// Bytes without any sense, the same in every run.
+/// Deterministic pseudo-random bytes.
 fn garbage(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed | 1;
     let next = |_| {
@@ -138,7 +137,7 @@ fn garbage(seed: u64, length: usize) -> Vec<u8> {
     (0..length).map(next).collect()
 }
 
-/// The first words that each port expects.
+/// A valid start of a connection to the port.
 fn greeting(port: &str) -> Vec<u8> {
     if port == "http" {
         b"GET / HTTP/1.1\r\nHost: x\r\n".to_vec()
@@ -153,7 +152,7 @@ fn garbage_on_any_port_harms_nobody() {
     for (port, address) in victim.ports() {
         for seed in 1..=30 {
             send(&connect(&address), &garbage(seed, 64 << 10));
-            // After a good beginning, too.
+            // Also after a valid start.
             let stream = connect(&address);
             send(&stream, &greeting(port));
             send(&stream, &garbage(seed, 64 << 10));
@@ -189,7 +188,7 @@ fn half_a_handshake_costs_the_node_no_time_while_it_waits() {
         .collect();
     let process = victim.cluster.node("n1").process.as_ref().unwrap();
     let (start, before) = (Instant::now(), process.cpu_time());
-    // The node is watched for a while: what it does in it is what is measured.
+    // This sleep is the measurement interval.
     std::thread::sleep(Duration::from_secs(2));
     let (passed, spent) = (start.elapsed(), process.cpu_time() - before);
     assert!(spent < passed / 4, "{} waiting connections cost {spent:?} of {passed:?}", held.len());
@@ -223,7 +222,7 @@ fn a_huge_frame_on_any_port_harms_nobody() {
             held.push(stream);
         }
     }
-    victim.assert_unharmed("requests without end on the http port");
+    victim.assert_unharmed("endless requests on the http port");
 }
 
 #[test]
@@ -243,8 +242,8 @@ fn a_million_idle_bytes_on_any_port_harm_nobody() {
             held.len()
         ));
 
-        // Frames that mean nothing: an unknown kind must be ignored (RFC 9113, section 5.5), so
-        // this is idle talk.
+        // Meaningless frames. An unknown frame type must be ignored (RFC 9113, section 5.5), so the
+        // connection stays open.
         let nothing = if port == "http" {
             b"x-idle: 123\r\n".to_vec()
         } else {
@@ -257,7 +256,7 @@ fn a_million_idle_bytes_on_any_port_harm_nobody() {
                 break;
             }
             if count % 1000 == 0 {
-                victim.assert_serves("idle talk");
+                victim.assert_serves("ignored frames");
                 if port == "http" {
                     break;
                 }
@@ -266,7 +265,7 @@ fn a_million_idle_bytes_on_any_port_harm_nobody() {
                 break;
             }
         }
-        victim.assert_unharmed(&format!("idle talk on the {port} port"));
+        victim.assert_unharmed(&format!("ignored frames on the {port} port"));
     }
 }
 
@@ -278,7 +277,7 @@ async fn channel(address: &str) -> Channel {
     Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
 }
 
-/// Stores pairs of the largest size.
+/// Stores entries of nearly the maximum size.
 fn load(victim: &Victim, pairs: usize) {
     let value = "v".repeat(10_000);
     let lines: String = (0..pairs).map(|n| format!("large-{n}\t{value}\n")).collect();
@@ -290,7 +289,7 @@ fn load(victim: &Victim, pairs: usize) {
 
 #[test]
 fn clients_that_ask_for_much_and_never_read_hold_bounded_memory_and_delay_nobody() {
-    // What this engine answers has memory of its own.
+    // With this engine, each response has its own copy of the value.
     let mut victim = Victim::start(&["--memory", "64MiB"]);
     load(&victim, 200);
     victim.settle();
@@ -306,7 +305,6 @@ fn clients_that_ask_for_much_and_never_read_hold_bounded_memory_and_delay_nobody
     let held = runtime.block_on(async {
         let mut held = Vec::new();
         for session in 0..64_u64 {
-            // Every fourth has a connection of its own, the others share it.
             let mut kv = KvClient::new(channel(&address).await);
             let (requests, stream) = mpsc::channel(1);
             let answers = kv.session(ReceiverStream::new(stream)).await.unwrap().into_inner();
@@ -317,7 +315,7 @@ fn clients_that_ask_for_much_and_never_read_hold_bounded_memory_and_delay_nobody
                 } else {
                     ids.map(get).collect()
                 };
-                // It ends when the node no longer reads: nothing more is taken in for a while.
+                // A timeout means that the node has stopped reading.
                 let patience = Duration::from_millis(300);
                 if requests
                     .send_timeout(v1::SessionRequest { requests: asked }, patience)
@@ -332,13 +330,13 @@ fn clients_that_ask_for_much_and_never_read_hold_bounded_memory_and_delay_nobody
         held
     });
     victim.assert_holds_less_than(SESSIONS_GROWTH, "sessions that never read");
-    // Nothing of it is left when they are gone.
+    // The bound must also hold after the sessions close.
     runtime.block_on(async { drop(held) });
     drop(runtime);
     victim.assert_holds_less_than(SESSIONS_GROWTH, "sessions that never read have ended");
 }
 
-/// A plain session that the node has accepted.
+/// Opens a raw TCP session.
 fn plain_session(address: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.write_all(&[&plain::SESSION[..], &[1, 0, 0, 0, 0]].concat()).unwrap();
@@ -367,14 +365,14 @@ fn plain_sessions_that_never_read_or_never_end_a_message_hold_bounded_memory() {
     };
     let message = v1::SessionRequest { requests: (0..200).map(get).collect() };
     let message = prost::Message::encode_to_vec(&message);
-    // Each asks for 40 MB.
+    // Each session requests 40 MB.
     let asked = [header(message.len()), message].concat().repeat(20);
     for _ in 0..16 {
         let mut stream = plain_session(&address);
         stream.write_all(&asked).unwrap();
         held.push(stream);
     }
-    victim.assert_holds_less_than(SESSIONS_GROWTH, "plain sessions that never read");
+    victim.assert_holds_less_than(SESSIONS_GROWTH, "raw TCP sessions that never read");
 }
 
 #[test]
@@ -388,22 +386,23 @@ fn batches_that_nobody_reads_hold_bounded_memory_and_delay_nobody() {
         .collect();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let calls = runtime.block_on(async {
-        // Each answer has 3.7 MB, and a kibibyte of it is taken.
+        // Each response is 3.7 MB, but the client's window admits only 1 KiB.
         let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
         let connection = endpoint.initial_stream_window_size(1024).connect().await.unwrap();
         let mut calls = tokio::task::JoinSet::new();
         for _ in 0..120 {
             let (mut kv, gets) = (KvClient::new(connection.clone()), gets.clone());
             calls.spawn(async move { kv.batch_get(v1::BatchGetRequest { gets }).await });
-            // One after the other, so that each finds the node free to read for it.
+            // Space the calls out, so that the node has capacity to execute each.
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         calls
     });
-    victim.assert_holds_less_than(SESSIONS_GROWTH, "batches that nobody reads");
+    victim.assert_holds_less_than(SESSIONS_GROWTH, "unread batches");
     runtime.block_on(async { drop(calls) });
     drop(runtime);
-    // What was kept for them counts no more: who reads gets more than would have been left.
+    // The budget for unread responses is released: a client that reads now gets more than was left
+    // of it.
     block_on(async {
         let connection = channel(&address).await;
         let mut calls = tokio::task::JoinSet::new();
@@ -444,14 +443,14 @@ fn streamed_scans_that_nobody_reads_hold_bounded_memory_and_delay_nobody() {
                     assert_eq!(status.code(), Code::ResourceExhausted, "{status}");
                     refused += 1;
                 }
-                // So many are open that the connection takes no more.
+                // The connection has reached its limit of concurrent streams.
                 Err(_) => break,
             }
         }
-        println!("{} scans are open, {refused} refused", held.len());
+        println!("{} scans are open, {refused} rejected", held.len());
         held
     });
-    victim.assert_unharmed("scans that nobody reads");
+    victim.assert_unharmed("unread scans");
     drop(held);
 }
 
@@ -489,7 +488,7 @@ fn a_message_that_is_too_large_is_refused() {
             tokio_stream::iter([v1::Frames { frames: vec![frame] }]),
             &[("kvorum-cluster", &cluster_id(&victim)), ("kvorum-node", &other)],
         );
-        // The stream opens before the message has come.
+        // The stream opens before the message arrives.
         let end = lane.lane(request).await.unwrap().into_inner().message().await;
         assert!(end.is_err(), "{end:?}");
     });
@@ -504,7 +503,7 @@ fn cluster_id(victim: &Victim) -> String {
     status(victim)["cluster"].as_str().unwrap().to_owned()
 }
 
-/// Has another node join, and tells its id: lanes are for members.
+/// Adds a second node and returns its id. Only members may open data connections.
 fn join(victim: &mut Victim) -> String {
     victim.cluster.join(&["--engine", "memory"]);
     victim.cluster.wait_until_up(2);
@@ -513,7 +512,7 @@ fn join(victim: &mut Victim) -> String {
     members.iter().find(|member| member["name"] == "n2").unwrap()["id"].as_str().unwrap().to_owned()
 }
 
-/// A request with the metadata of a peer, changed or completed; an empty value leaves one away.
+/// A request with a peer's metadata, modified by `changes`. An empty value removes the key.
 fn introduced<T>(message: T, changes: &[(&'static str, &str)]) -> Request<T> {
     let mut metadata = MetadataMap::new();
     let protocol = kvorum_wire::PEER_PROTOCOLS.end().to_string();
@@ -522,7 +521,7 @@ fn introduced<T>(message: T, changes: &[(&'static str, &str)]) -> Request<T> {
         ("kvorum-node", "deadbeef"),
         ("kvorum-shard", "0"),
     ];
-    // Like a real node, offer every version: a new cluster does not begin with the newest.
+    // Like a real node, offer every version: a new cluster does not start with the newest.
     if changes.iter().all(|(key, _)| *key != "kvorum-protocol") {
         metadata.insert("kvorum-protocol-least", (*kvorum_wire::PEER_PROTOCOLS.start()).into());
     }
@@ -561,7 +560,7 @@ fn the_peer_port_turns_away_whoever_does_not_belong() {
             assert_eq!(refused.code(), code, "{changes:?}: {refused}");
             assert!(refused.message().contains(word), "{changes:?}: {refused}");
         }
-        // Control lanes are open to nodes that have no cluster yet; frames of another cluster are
+        // Control connections are open to nodes without a cluster. Frames of another cluster are
         // ignored.
         let frame = |cluster| v1::ControlFrame {
             cluster,
@@ -589,7 +588,8 @@ fn the_peer_port_turns_away_whoever_does_not_belong() {
             tokio_stream::iter(vec![v1::ControlFrames { frames: unsealed.collect() }; 100]);
         let mut end = stranger.control(introduced(messages, &[])).await.unwrap().into_inner();
         assert!(matches!(end.message().await, Ok(None)));
-        // What is no frame, or is sealed though there is no key here, ends the lane.
+        // A malformed frame closes the connection, and so does a MAC if the node has no cluster
+        // key.
         for (frame, seal, word) in
             [(&[0xff; 40][..], &[][..], "understood"), (&[], &[7; 16], "has a cluster key")]
         {
@@ -609,11 +609,11 @@ fn the_peer_port_turns_away_whoever_does_not_belong() {
         assert!(sealed.message().contains("has a cluster key"), "{sealed}");
     });
     let states = victim.cluster.states("n1").unwrap();
-    assert_eq!(states, [("n1".to_owned(), "up".to_owned())], "nobody was let in");
-    victim.assert_unharmed("strangers on the peer port");
+    assert_eq!(states, [("n1".to_owned(), "up".to_owned())], "no other node may have joined");
+    victim.assert_unharmed("non-members on the peer port");
 }
 
-/// Frames that only a damaged, or a malicious, member of the cluster would send.
+/// Frames that only a faulty or malicious member would send.
 fn nonsense() -> Vec<v1::Frame> {
     use v1::frame::Message;
     let stored_key = |keyspace: u32, partition: u16, key: &[u8]| -> Bytes {
@@ -755,16 +755,16 @@ fn nonsense_on_a_lane_of_the_cluster_harms_nobody() {
                 assert!(matches!(ended, Ok(None)), "{ended:?}");
             }
         });
-        victim.assert_unharmed("nonsense on a lane");
+        victim.assert_unharmed("invalid frames on a peer connection");
         let exported = victim.cluster.run("n1", &["export", "--format", "jsonl"]);
         assert!(
             exported.lines().all(|line| line.contains("probe-")),
-            "something of it was stored: {exported}"
+            "an invalid frame was stored: {exported}"
         );
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -773,8 +773,8 @@ mod long {
     fn many_idle_connections_on_any_port_harm_nobody() {
         let mut victim = Victim::start(&["--engine", "memory"]);
         for (port, address) in victim.ports() {
-            // More than the HTTP port takes at a time; what comes beyond the limit of the others is
-            // tested in the server.
+            // More than the HTTP port's connection limit. The server crate tests the limits of the
+            // other ports.
             let silent: Vec<TcpStream> = (0..600).map(|_| connect(&address)).collect();
             victim.assert_unharmed(&format!(
                 "{} silent connections to the {port} port",

@@ -1,5 +1,4 @@
-//! What may be stored, and what is refused: sizes, and bytes of every kind through every command
-//! that carries them.
+//! Size limits for keys and values, and arbitrary bytes through every command that carries them.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -29,7 +28,7 @@ fn get(cluster: &Cluster, node: &str, key: &[u8]) -> Output {
     cluster.kvctl(node, &[bytes(b"get"), bytes(b"-r"), bytes(b"one"), bytes(b"--"), bytes(key)])
 }
 
-/// Refused as a limit is: exit code 4, one line.
+/// Asserts that a limit rejected the request: exit code 4, and one line that contains `why`.
 fn assert_refused(output: &Output, why: &str) {
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(4), "{message}");
@@ -40,7 +39,7 @@ fn assert_refused(output: &Output, why: &str) {
 fn assert_nowhere(cluster: &Cluster, key: &[u8]) {
     for node in &cluster.nodes {
         let found = get(cluster, &node.name, key);
-        assert_eq!(found.status.code(), Some(1), "{} holds what was refused", node.name);
+        assert_eq!(found.status.code(), Some(1), "{} has a key that should be absent", node.name);
     }
 }
 
@@ -48,7 +47,7 @@ fn assert_nowhere(cluster: &Cluster, key: &[u8]) {
 fn a_pair_may_have_10240_bytes_and_not_one_more() {
     let cluster = Cluster::start(3, MEMORY);
     let value = vec![b'v'; 10_240];
-    assert_success(&put(&cluster, "n1", b"k", &value[1..]), "a pair of 10 240 bytes");
+    assert_success(&put(&cluster, "n1", b"k", &value[1..]), "an entry of 10,240 bytes");
     for node in ["n1", "n2", "n3"] {
         assert_eq!(cluster.run(node, &["get", "k"]).len(), 10_239 + 1, "through {node}");
     }
@@ -64,7 +63,7 @@ fn a_pair_may_have_10240_bytes_and_not_one_more() {
     let key = [b'y'; 1000];
     assert_refused(&put(&cluster, "n2", &key, &value[..9241]), "10240");
     assert_nowhere(&cluster, &key);
-    // What is replaced stays when its successor is refused.
+    // A rejected overwrite leaves the old value.
     assert_refused(&put(&cluster, "n3", b"k", &value), "10240");
     assert_eq!(get(&cluster, "n1", b"k").stdout.len(), 10_239 + 1);
 }
@@ -73,7 +72,7 @@ fn a_pair_may_have_10240_bytes_and_not_one_more() {
 fn a_key_has_one_to_1024_bytes() {
     let cluster = Cluster::start(3, MEMORY);
     let longest = [b'k'; 1024];
-    assert_success(&put(&cluster, "n1", &longest, b"v"), "a key of 1 024 bytes");
+    assert_success(&put(&cluster, "n1", &longest, b"v"), "a key of 1,024 bytes");
     assert_eq!(get(&cluster, "n2", &longest).stdout, b"v\n");
     assert_success(&cluster.kvctl("n3", &[bytes(b"del"), bytes(&longest)]), "its deletion");
     assert_nowhere(&cluster, &longest);
@@ -83,14 +82,13 @@ fn a_key_has_one_to_1024_bytes() {
         assert_refused(&cluster.kvctl("n3", &[bytes(b"del"), bytes(key)]), "key");
     }
     let exported = cluster.run("n1", &["export"]);
-    assert_eq!(exported, "", "nothing of it is stored");
+    assert_eq!(exported, "", "no rejected key may be stored");
 }
 
 #[test]
 fn the_founders_limit_holds_on_every_node_whatever_that_was_given_itself() {
     let mut cluster = Cluster::found(2, &["--max-pair", "20KiB"], MEMORY);
-    // One that is there from the start, and one that comes later and forwards, with a wish of its
-    // own.
+    // n2 is an initial member without the flag. n3 joins later, with a different limit of its own.
     cluster.join(&["--engine", "memory", "--max-pair", "2KiB"]);
     cluster.wait_until_up(3);
     let value = vec![b'v'; 20 * 1024];
@@ -103,8 +101,8 @@ fn the_founders_limit_holds_on_every_node_whatever_that_was_given_itself() {
     assert_nowhere(&cluster, b"one-more");
 }
 
-/// Keys and values that something on their way might take for something else. An argument cannot
-/// hold NUL.
+/// Keys and values that a parser might misinterpret. The keys have no NUL, which an argument cannot
+/// contain.
 fn awkward() -> BTreeMap<Vec<u8>, Vec<u8>> {
     let every_byte: Vec<u8> = (0..=255).collect();
     let pairs: [(&[u8], &[u8]); 12] = [
@@ -124,7 +122,7 @@ fn awkward() -> BTreeMap<Vec<u8>, Vec<u8>> {
     pairs.into_iter().map(|(key, value)| (key.to_vec(), value.to_vec())).collect()
 }
 
-/// With those that no argument can name.
+/// Adds keys with NUL bytes, which cannot be passed as arguments.
 fn most_awkward() -> BTreeMap<Vec<u8>, Vec<u8>> {
     let mut pairs = awkward();
     pairs.insert(b"nul\0in key".to_vec(), b"\0".to_vec());
@@ -149,7 +147,7 @@ fn text(object: &serde_json::Value, field: &str, encoding: &str) -> Vec<u8> {
     match object.get(encoding).and_then(serde_json::Value::as_str) {
         Some("base64") => STANDARD.decode(text).unwrap(),
         Some("utf8") | None => text.as_bytes().to_vec(),
-        Some(other) => panic!("{other} is no encoding"),
+        Some(other) => panic!("unknown encoding {other}"),
     }
 }
 
@@ -240,7 +238,7 @@ fn any_bytes_are_listed_by_a_scan() {
         .map(|row| (text(row, "key", "key_encoding"), text(&row["values"][0], "value", "encoding")))
         .collect();
     assert_eq!(found, pairs);
-    // As text it is what a tsv export is.
+    // The text output of a scan equals a TSV export.
     let (scanned, exported) = (cluster.kvctl("n1", &["scan"]), cluster.kvctl("n1", &["export"]));
     assert_success(&scanned, "scan");
     assert!(scanned.stdout == exported.stdout, "{}", String::from_utf8_lossy(&scanned.stdout));

@@ -1,12 +1,12 @@
-//! What about a machine will hurt a node: it says so when it starts, and when it changes.
+//! Host problems: a node warns of them at startup, and when they arise later.
 
 use std::path::PathBuf;
 use std::process::Command;
 
 use crate::harness::{Node, SmallDisk, wait_for};
 
-/// A command in a container, as far as its memory is concerned: it sees the control groups of this
-/// machine with limits that stand in files of the test. They are mounted for the command alone.
+/// Wraps a command so that it sees a container's memory limit. The cgroup files are simulated on a
+/// tmpfs, in a mount namespace for this command only.
 fn contained(command: &Command, mebibytes: u64) -> Command {
     let mut shell = Command::new("unshare");
     let script = "
@@ -21,7 +21,7 @@ fn contained(command: &Command, mebibytes: u64) -> Command {
     shell
 }
 
-/// Whether this process may make such a container; says so if not.
+/// Whether this process may create such a container. Prints a skip notice if not.
 fn may_contain() -> bool {
     let may =
         contained(&Command::new("true"), 64).output().is_ok_and(|output| output.status.success());
@@ -62,7 +62,7 @@ fn in_a_container_a_node_takes_a_quarter_of_what_that_may_use_and_notices_when_i
     assert!(!node.log().contains("--memory"), "{}", node.log());
 
     std::fs::write(limit_of(node.process().id()), (110 << 20).to_string()).unwrap();
-    wait_for("it is told", || {
+    wait_for("the new limit is logged", || {
         node.log().contains("110 MiB of memory may be used here").then_some(())
     });
     assert_eq!(node.log().matches("this machine has changed").count(), 1);
@@ -82,7 +82,7 @@ fn a_node_says_in_a_line_each_what_about_its_machine_will_hurt() {
     node.launch_as(|command| crate::resources::descriptors::limited(command, "-n 1000"));
     node.wait_until_ready();
     for words in ["at most 1000 files may be open", "MiB free, and below 15", "(tmpfs) is memory"] {
-        wait_for("it is told", || node.log().contains(words).then_some(()));
+        wait_for("the warning is logged", || node.log().contains(words).then_some(()));
         let lines = node.log().lines().filter(|line| line.contains(words)).count();
         assert_eq!(lines, 1, "{words}: {}", node.log());
     }

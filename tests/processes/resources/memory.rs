@@ -1,8 +1,8 @@
-//! `--memory` holds: with far more data than that, the process stays within five quarters of it,
-//! whatever it does.
+//! With far more data than `--memory`, the process stays within 125% of that budget under every
+//! workload.
 //!
-//! Normally a node with the least memory gets three times as much data. `KVORUM_TEST_MEMORY` sets
-//! the memory in MiB, and then it is eight times as much.
+//! By default, the node has the minimum budget and stores three times as much data.
+//! `KVORUM_TEST_MEMORY` sets the budget in MiB, and raises the factor to eight.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,17 +14,17 @@ use tokio::task::JoinSet;
 use crate::harness::{Cluster, memory};
 
 const MIB: u64 = 1 << 20;
-/// The least that a node takes.
+/// The minimum memory budget of a node.
 const BUDGET_MIB: u64 = 64;
-/// So many times the budget are stored; and if it was chosen.
+/// The data size as a multiple of the budget: by default, and with `KVORUM_TEST_MEMORY`.
 const TIMES: u64 = 3;
 const CHOSEN_TIMES: u64 = 8;
 const VALUE_BYTES: usize = 4000;
-/// Operations under way, on so many connections.
+/// Number of operations in flight, and of the connections that they share.
 const WORKERS: u64 = 256;
 const CONNECTIONS: u64 = 4;
 
-/// Watches a process: the most memory that it has held since it was last asked.
+/// Samples a process's resident memory, and tracks its peak since the last check.
 struct Watch {
     most: Arc<AtomicU64>,
     done: Arc<AtomicBool>,
@@ -46,7 +46,7 @@ impl Watch {
         Self { most, done, thread: Some(thread), limit, began: Instant::now() }
     }
 
-    /// The phase that ends here has kept to the limit.
+    /// Asserts that the phase that ends here stayed within the limit.
     fn assert_kept(&self, phase: &str) {
         let most = self.most.swap(0, Ordering::Relaxed);
         println!(
@@ -72,7 +72,7 @@ impl Drop for Watch {
     }
 }
 
-/// Half of it can be compressed.
+/// A value that is half compressible.
 fn value(record: u64) -> Vec<u8> {
     let mut state = record.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut value = vec![b'.'; VALUE_BYTES];
@@ -85,7 +85,7 @@ fn value(record: u64) -> Vec<u8> {
     value
 }
 
-/// Does something with every record once, in an order that is as good as random.
+/// Runs `act` once for every record, in pseudo-random order.
 async fn each<F, T>(endpoint: &str, records: u64, act: F)
 where
     F: Fn(Client, u64) -> T + Clone + Send + 'static,
@@ -101,7 +101,7 @@ where
         let (client, act) = (clients[(worker % CONNECTIONS) as usize].clone(), act.clone());
         workers.spawn(async move {
             for turn in (worker..records).step_by(WORKERS as usize) {
-                // A prime that does not divide the number of records: every record has its turn.
+                // This prime does not divide the number of records, so the order is a permutation.
                 act(client.clone(), turn * 1_000_003 % records).await;
             }
         });
@@ -111,7 +111,7 @@ where
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -147,7 +147,7 @@ mod long {
             }));
             watch.assert_kept(phase);
         }
-        // A part is read often while the rest is overwritten.
+        // Read a hot subset while overwriting records.
         runtime.block_on(each(&node.client, records / 2, move |client, record| async move {
             client.put(key(record), value(record)).await.unwrap();
             let hot = record % 1000;
@@ -160,7 +160,7 @@ mod long {
                     .is_some_and(|found| *found == value(hot))
             );
         }));
-        watch.assert_kept("half of it overwritten while some is read often");
+        watch.assert_kept("half overwritten, with hot reads");
         let scanned = runtime.block_on(async {
             let client =
                 Client::connect(Config::new([node.client.clone()]).route(Route::Endpoints))

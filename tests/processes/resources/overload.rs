@@ -1,5 +1,4 @@
-//! A node that is asked for more than it can carry: it refuses the rest at once, and serves as ever
-//! when that is over.
+//! An overloaded node rejects excess requests immediately, and serves normally afterwards.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,13 +13,13 @@ use v1::request::Operation;
 
 use crate::harness::{Cluster, block_on};
 
-/// More than a node with the least memory takes on at once: what is reserved for its process, in
-/// pairs of the largest size, is some 4 000.
+/// More than a node with the minimum memory admits concurrently, which is about 4,000 entries of
+/// the maximum size.
 const REQUESTS: u64 = 12_000;
 const REQUESTS_OF_MESSAGE: u64 = 500;
 const SESSIONS: u64 = 3;
 
-/// Asks for a put that every replica must hold, so that one that hangs keeps it under way.
+/// A put with W = 3, which stays in flight while one replica is paused.
 fn put(id: u64) -> v1::Request {
     let all = v1::Level { level: Some(v1::level::Level::Number(3)) };
     let key = format!("key-{id}").into();
@@ -65,17 +64,17 @@ fn what_a_node_cannot_carry_is_refused_at_once_and_others_are_served_when_it_is_
         let mut is_held = true;
         while answered.len() < REQUESTS as usize {
             for (_, answers) in &mut sessions {
-                // A session with nothing to say must not keep the others from being heard.
+                // A session without responses must not block reading from the others.
                 let said = tokio::time::timeout(Duration::from_millis(20), answers.message()).await;
                 let Ok(message) = said else { continue };
-                for response in message.unwrap().expect("the session goes on").responses {
+                for response in message.unwrap().expect("the session should stay open").responses {
                     let kind = match response.result.unwrap() {
                         v1::response::Result::Error(error) => Some(error.kind()),
                         _ => None,
                     };
                     assert!(
                         answered.insert(response.id, kind).is_none(),
-                        "{} was answered twice",
+                        "request {} got two responses",
                         response.id
                     );
                     if kind == Some(v1::error::Kind::Overloaded) {
@@ -85,7 +84,7 @@ fn what_a_node_cannot_carry_is_refused_at_once_and_others_are_served_when_it_is_
             }
             assert!(
                 asked.elapsed() < Duration::from_secs(50),
-                "{} of {REQUESTS} were answered",
+                "only {} of {REQUESTS} requests got a response",
                 answered.len()
             );
             let refused = answered
@@ -94,12 +93,12 @@ fn what_a_node_cannot_carry_is_refused_at_once_and_others_are_served_when_it_is_
                 .count();
             if is_held && refused as u64 > REQUESTS / 4 {
                 eprintln!(
-                    "{refused} were refused within {:?}, the first within {refused_within:?}",
+                    "{refused} were rejected within {:?}, the first within {refused_within:?}",
                     asked.elapsed()
                 );
                 assert!(
                     asked.elapsed() < Duration::from_secs(10),
-                    "it refused only after {:?}",
+                    "the rejections took {:?}",
                     asked.elapsed()
                 );
                 cluster.node_mut("n3").process().signal(Signal::CONT);
@@ -110,10 +109,10 @@ fn what_a_node_cannot_carry_is_refused_at_once_and_others_are_served_when_it_is_
         for kind in answered.values() {
             *counts.entry(kind.map_or("done", |kind| kind.as_str_name())).or_insert(0) += 1;
         }
-        eprintln!("all were answered within {:?}: {counts:?}", asked.elapsed());
-        assert!(!is_held, "it took on all of them: {counts:?}");
+        eprintln!("all responses arrived within {:?}: {counts:?}", asked.elapsed());
+        assert!(!is_held, "the node rejected too few requests: {counts:?}");
     });
-    // Nothing is left of it.
+    // The overload has no lasting effect.
     let began = Instant::now();
     for node in ["n1", "n2", "n3"] {
         assert_eq!(cluster.run(node, &["get", "k"]), "v\n");
@@ -121,7 +120,7 @@ fn what_a_node_cannot_carry_is_refused_at_once_and_others_are_served_when_it_is_
     }
     assert!(
         began.elapsed() < Duration::from_secs(10),
-        "others were served after {:?}",
+        "later requests took {:?}",
         began.elapsed()
     );
 }

@@ -1,4 +1,4 @@
-//! Requests and files that exceed a limit are refused before they are decoded.
+//! Requests and files that exceed a limit are rejected before they are decoded.
 
 use kvorum_wire::v1::admin_client::AdminClient;
 use kvorum_wire::v1::kv_client::KvClient;
@@ -30,7 +30,7 @@ fn a_message_of_many_tiny_operations_is_refused_on_every_transport() {
     block_on(async {
         let mut kv = KvClient::new(connect(&cluster).await);
         let session = kv.session(tokio_stream::once(requests.clone())).await;
-        let status = session.unwrap().into_inner().message().await.expect_err("it is refused");
+        let status = session.unwrap().into_inner().message().await.expect_err("the message should be rejected");
         assert_rejected(&status, Code::InvalidArgument, "16384");
 
         let socket = plain::connect(&cluster.node("n1").client, PATIENCE).await.unwrap();
@@ -39,7 +39,7 @@ fn a_message_of_many_tiny_operations_is_refused_on_every_transport() {
             plain::Call::<v1::SessionResponse>::open(socket, plain::SESSION, &metadata, 16 << 20);
         let mut call = call.await.unwrap().unwrap().into_inner();
         let answer = call.answer(&mut tokio_stream::once(requests)).await;
-        let status = answer.expect_err("it is refused");
+        let status = answer.expect_err("the message should be rejected");
         assert!(status.message().contains("16384"), "{status}");
     });
     cluster.run("n1", &["put", "k", "v"]);

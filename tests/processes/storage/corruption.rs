@@ -1,5 +1,5 @@
-//! Table files whose bytes change on the disk: whoever reads them notices, nobody gets a wrong
-//! answer, and a node that has replicas elsewhere heals by itself.
+//! Corrupt table files: every reader detects the corruption, no client gets a wrong result, and a
+//! node repairs itself from other replicas.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -26,14 +26,15 @@ fn tables(node: &Node) -> Vec<PathBuf> {
     tables
 }
 
-/// What is in a node's log goes to tables when it starts after a crash. Gives the largest one.
+/// Kills and restarts a node, which flushes its write-ahead log to tables. Returns the largest
+/// table.
 fn restart_with_tables(node: &mut Node) -> PathBuf {
     node.kill();
     node.restart();
-    tables(node).pop().expect("it has a table")
+    tables(node).pop().expect("the node should have a table")
 }
 
-/// Turns over bits in the middle of a file, where it is.
+/// Flips bits in the middle of a file, in place.
 fn damage(table: &Path) {
     let file: File = OpenOptions::new().read(true).write(true).open(table).unwrap();
     let (mut bytes, middle) = ([0; 16], file.metadata().unwrap().len() / 2);
@@ -57,7 +58,7 @@ fn assert_sound(cluster: &Cluster, nodes: usize) {
     assert_eq!((&told["sound"], told["nodes"].as_array().unwrap().len()), (&true.into(), nodes));
 }
 
-/// The damaged file is beside the others, once, and the node has told.
+/// Asserts that the table was moved to `damaged/`, and that the node logged and counted this once.
 fn assert_set_aside(node: &Node, table: &Path) {
     let log = node.log();
     assert!(!table.exists() && table.with_file_name("damaged").join(name(table)).exists(), "{log}");
@@ -67,9 +68,9 @@ fn assert_set_aside(node: &Node, table: &Path) {
     assert_eq!(node.figure("kvorum_damaged_tables_total"), 1.0);
 }
 
-/// Waits until a node that has found damage has begun anew, and then until it has healed.
+/// Waits until a node has reopened its store after corruption, and then until it has recovered.
 fn wait_until_healed(cluster: &Cluster, name: &str) {
-    wait_for("it begins anew, in doubt", || {
+    wait_for("the node reopens its store and starts recovery", || {
         let is_anew = cluster.node(name).log().contains("in doubt: a table of its store");
         (is_anew && cluster.kvctl(name, &["status"]).status.success()).then_some(())
     });
@@ -84,7 +85,7 @@ fn verify_finds_damage_that_nobody_reads_and_the_node_heals() {
     let table = restart_with_tables(cluster.node_mut("n2"));
     cluster.wait_until_up(3);
     assert_sound(&cluster, 3);
-    wait_for("it has read all that it holds, to compare it", || {
+    wait_for("n2 has read all its data for anti-entropy", || {
         (cluster.node("n2").figure("kvorum_partitions_in_step") == 256.0).then_some(())
     });
     damage(&table);
@@ -103,7 +104,7 @@ fn verify_finds_damage_that_nobody_reads_and_the_node_heals() {
     assert_eq!((code, &told["silent"][0]), (Some(3), &"n3".into()), "{told}, {said}");
 }
 
-/// How many keys can be read, and how many cannot.
+/// Counts the readable and the unreadable keys.
 async fn read_each(client: &Client) -> (usize, usize) {
     let (mut read, mut damaged) = (0, 0);
     for n in 0..BALLAST {
@@ -129,7 +130,7 @@ fn a_node_alone_keeps_a_damaged_table_and_says_what_can_be_done() {
     for process in 1..=2 {
         let (code, told, said) = verify(&cluster, "n1");
         assert_eq!(code, Some(5), "{told}, {said}");
-        wait_for("each process says so once", || {
+        wait_for("each process logs the corruption once", || {
             let log = cluster.node("n1").log();
             (log.matches("no other node holds this data").count() == process).then_some(())
         });
@@ -146,7 +147,7 @@ fn a_node_alone_keeps_a_damaged_table_and_says_what_can_be_done() {
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -173,7 +174,7 @@ mod long {
         put_ballast(&cluster);
         let table = restart_with_tables(cluster.node_mut("n2"));
         damage(&table);
-        // One more table each time, until there are enough to compact them.
+        // Each restart adds a table, until there are enough for a compaction.
         for round in 0.. {
             let log = cluster.node("n2").log();
             if log.contains("the table is set aside") {
@@ -201,13 +202,13 @@ mod long {
         cluster.wait_until_up(3);
         let readers = Readers::start(&cluster, &["n1", "n2", "n3"], "v");
         damage(&table);
-        wait_for("a read comes upon it", || {
+        wait_for("a read hits the corruption", || {
             cluster.kvctl("n1", &["export", "-r", "all"]);
             cluster.node("n2").log().contains("the table is set aside").then_some(())
         });
         wait_until_healed(&cluster, "n2");
         let (answered, refused) = readers.end();
-        eprintln!("{answered} reads were answered, refused: {refused:?}");
+        eprintln!("{answered} reads succeeded, errors: {refused:?}");
         assert!(answered > 0);
         assert_set_aside(cluster.node("n2"), &table);
         assert_sound(&cluster, 3);

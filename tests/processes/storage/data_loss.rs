@@ -1,6 +1,6 @@
-//! Nodes whose data was lost, set back or exchanged: they are noticed, take writes, answer no reads
-//! from what they hold, pull what they may have lost from the others, and then count again. Whoever
-//! insists on replicas misses no write meanwhile.
+//! Nodes whose data was lost, rolled back or replaced. They detect it, accept writes but serve no
+//! reads from local data, and resync from the other replicas. Meanwhile, strict reads miss no
+//! acknowledged write.
 
 pub(crate) mod readers;
 
@@ -13,9 +13,9 @@ use crate::harness::{Cluster, assert_success, block_on, client, kvctl, scan_one,
 
 use readers::Readers;
 
-/// Written once and read all the time.
+/// Number of keys that are written once and read continuously.
 pub(crate) const KEYS: usize = 300;
-/// What makes pulling last.
+/// Number of large entries, which make a resync take longer.
 pub(crate) const BALLAST: usize = 1000;
 
 pub(crate) fn put_all(cluster: &Cluster, node: &str, value: &str) {
@@ -35,20 +35,20 @@ pub(crate) fn put_ballast(cluster: &Cluster) {
     );
 }
 
-/// What a node says of a member.
+/// The status of member `name`, as `witness` reports it.
 fn member(cluster: &Cluster, witness: &str, name: &str) -> Value {
     let status: Value =
-        serde_json::from_str(&cluster.run(witness, &["-o", "json", "status"])).expect("it is JSON");
+        serde_json::from_str(&cluster.run(witness, &["-o", "json", "status"])).expect("the output should be JSON");
     let members = status["members"].as_array().unwrap();
     let named: Vec<_> = members.iter().filter(|member| member["name"] == name).collect();
     assert_eq!(named.len(), 1, "{status}");
     named[0].clone()
 }
 
-/// Waits until a node's doubt has ended, and everybody knows; tells the progress that was seen.
+/// Waits until a node has recovered and all nodes know it. Prints the progress that it observed.
 pub(crate) fn wait_until_it_knows(cluster: &Cluster, name: &str) {
     let mut progress = Vec::new();
-    wait_for("its doubt ends", || {
+    wait_for("the node has recovered", || {
         let member = member(cluster, name, name);
         let (pulled, to_pull) =
             (member["pulled"].as_u64().unwrap(), member["to_pull"].as_u64().unwrap());
@@ -57,18 +57,18 @@ pub(crate) fn wait_until_it_knows(cluster: &Cluster, name: &str) {
         }
         (member["in_doubt"] == false).then_some(())
     });
-    eprintln!("{name} has pulled; progress seen: {progress:?}");
+    eprintln!("{name} has resynced; observed progress: {progress:?}");
     assert!(progress.is_sorted(), "{progress:?}");
     assert_eq!(cluster.node(name).figure("kvorum_in_doubt"), 0.0);
     let log = cluster.node(name).log();
     assert!(log.contains("no longer in doubt: what may have been lost is here"), "{log}");
     for witness in ["n1", "n2", "n3"] {
-        wait_for("everybody knows", || {
+        wait_for("all nodes see the recovery", || {
             (member(cluster, witness, name)["in_doubt"] == false).then_some(())
         });
     }
     assert!(!cluster.run("n1", &["status"]).contains("in doubt"));
-    // All count: this needs every one of them to answer.
+    // R = all needs every replica to be readable.
     assert_eq!(
         cluster
             .run("n1", &["export", "-r", "all"])
@@ -79,14 +79,14 @@ pub(crate) fn wait_until_it_knows(cluster: &Cluster, name: &str) {
     );
 }
 
-/// With all others gone, a node at level one has nobody to ask but itself.
+/// Asserts that a node stores all keys. Kills all other nodes, so that a scan with R = 1 is local.
 pub(crate) fn assert_holds_all_itself(cluster: &mut Cluster, name: &str, value: &str) {
     for other in cluster.nodes.iter_mut().filter(|node| node.name != name) {
         other.kill();
     }
     let found = block_on(async { scan_one(&client(cluster, &[name])).await });
     let right = found.iter().filter(|(key, found)| key.starts_with('k') && found == value).count();
-    assert_eq!(right, KEYS, "{name} lacks something that it held");
+    assert_eq!(right, KEYS, "{name} is missing keys that it had");
 }
 
 #[test]
@@ -100,14 +100,14 @@ fn a_node_whose_store_was_deleted_pulls_and_counts_again_and_no_acknowledged_wri
     node.kill();
     fs::remove_dir_all(node.data().join("lsm")).unwrap();
     node.restart();
-    // It serves all the same, through others.
+    // The recovering node still serves reads, from other replicas.
     let through_it = Readers::start(&cluster, &["n2"], "v");
     wait_until_it_knows(&cluster, "n2");
     for (readers, which) in [(readers, "n1 and n3"), (through_it, "n2")] {
         let (answered, refused) = readers.end();
-        eprintln!("{answered} reads through {which}, refused: {refused:?}");
+        eprintln!("{answered} reads through {which}, errors: {refused:?}");
         assert!(answered > 0, "nothing was read through {which}");
-        assert!(refused.is_empty(), "two replicas were there all the time: {refused:?}");
+        assert!(refused.is_empty(), "two replicas were readable throughout: {refused:?}");
     }
     assert!(
         cluster.node("n2").log().contains(" in doubt: its store is gone"),
@@ -141,11 +141,11 @@ fn nodes_that_a_power_cut_ended_all_at_once_serve_again_by_themselves() {
         node.kill();
     }
     for node in &mut cluster.nodes {
-        // As if the machine had started anew since.
+        // Simulate a reboot.
         let path = node.data().join("identity.toml");
         let identity = fs::read_to_string(&path).unwrap();
         let is_of_machine = |line: &&str| line.starts_with("machine = ");
-        let machine = identity.lines().find(is_of_machine).expect("it says on which boot it ran");
+        let machine = identity.lines().find(is_of_machine).expect("the file should record the boot id");
         fs::write(&path, identity.replace(machine, "machine = \"another\"")).unwrap();
         node.launch();
     }
@@ -154,7 +154,7 @@ fn nodes_that_a_power_cut_ended_all_at_once_serve_again_by_themselves() {
         let log = cluster.node(name).log();
         assert!(log.contains("in doubt: its machine went down"), "{log}");
     }
-    wait_for("no doubt is left", || {
+    wait_for("no node is recovering", || {
         let is_sound = |name| member(&cluster, name, name)["in_doubt"] == false;
         ["n1", "n2", "n3"].into_iter().all(is_sound).then_some(())
     });
@@ -164,7 +164,7 @@ fn nodes_that_a_power_cut_ended_all_at_once_serve_again_by_themselves() {
     cluster.run("n2", &["put", "k", "v", "-w", "all"]);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -178,11 +178,11 @@ mod long {
         let ceiling =
             |cluster: &Cluster| fs::read(cluster.node("n2").data().join("clock.ceiling")).unwrap();
         put_all(&cluster, "n2", "new");
-        // Its clock goes on, and its peers hear of it: of the first step at the latest when the
-        // second is made.
+        // Let the clock high-water mark advance twice. By the second step, the peers know of the
+        // first.
         for _ in 0..2 {
             let before = ceiling(&cluster);
-            wait_for("the clock's ceiling rises", || (ceiling(&cluster) != before).then_some(()));
+            wait_for("the clock high-water mark rises", || (ceiling(&cluster) != before).then_some(()));
         }
         let readers = Readers::start(&cluster, &["n1", "n3"], "new");
         let node = cluster.node_mut("n2");
@@ -195,7 +195,7 @@ mod long {
         wait_until_it_knows(&cluster, "n2");
         let ((answered, refused), (through_it, _)) = (readers.end(), through_it.end());
         eprintln!(
-            "{answered} reads through n1 and n3, {through_it} through n2, refused: {refused:?}"
+            "{answered} reads through n1 and n3, {through_it} through n2, errors: {refused:?}"
         );
         assert!(answered > 0 && through_it > 0 && refused.is_empty());
         cluster.wait_until_up(3);
@@ -213,10 +213,10 @@ mod long {
         }
         let node = cluster.node_mut("n2");
         fs::remove_dir_all(node.data().join("lsm")).unwrap();
-        // Over a restart, too.
+        // The recovering state survives a restart.
         for _ in 0..2 {
             cluster.node_mut("n2").restart();
-            wait_for("n1 knows that it is in doubt and has all to pull", || {
+            wait_for("n1 sees n2 recovering, with all partitions to resync", || {
                 let member = member(&cluster, "n1", "n2");
                 (member["in_doubt"] == true && member["pulled"] == 0 && member["to_pull"] == 256)
                     .then_some(())
@@ -228,11 +228,11 @@ mod long {
                 "{status}"
             );
             for node in ["n1", "n2"] {
-                wait_for("nobody waits for n3 any more", || {
+                wait_for("n3 is down", || {
                     let states = cluster.states(node)?;
                     states.iter().any(|(name, state)| name == "n3" && state == "down").then_some(())
                 });
-                // There is one replica whose word counts.
+                // Only one replica is readable.
                 for counting in ["--strict", "--sloppy"] {
                     let refused = cluster.kvctl(node, &["--timeout", "1s", "get", "k7", counting]);
                     let message = String::from_utf8(refused.stderr).unwrap();
@@ -242,9 +242,10 @@ mod long {
                     );
                 }
                 assert_eq!(cluster.run(node, &["get", "k8", "-r", "one"]), "v\n");
-                // A write is as safe on it as anywhere. One that has just started beside too few
-                // peers to judge its clock by may need some seconds before it coordinates any.
-                wait_for("it takes writes", || {
+                // A recovering node stores writes as safely as any other. But after a start with
+                // too few peers to check its clock, it may need a few seconds before it coordinates
+                // any.
+                wait_for("the node accepts writes", || {
                     cluster
                         .kvctl(node, &["put", "meanwhile", node, "-w", "two"])
                         .status
@@ -272,7 +273,7 @@ mod long {
         let node = cluster.node_mut("n2");
         node.kill();
         fs::remove_dir_all(node.data().join("lsm")).unwrap();
-        // It keeps the hint for n3, and does not get to deliver it.
+        // n1 stores the hint for n3, and cannot deliver it while paused.
         cluster.node_mut("n1").process().signal(Signal::STOP);
         for name in ["n2", "n3"] {
             cluster.node_mut(name).launch();
@@ -287,7 +288,7 @@ mod long {
                 assert_eq!(
                     output.status.code(),
                     Some(3),
-                    "n2 knows nothing, and n3 has missed it: {message}"
+                    "n2 lost the write, and n3 missed it: {message}"
                 );
                 if !message.contains("n2 is in doubt") {
                     return None;
@@ -296,7 +297,7 @@ mod long {
             Some(())
         };
         for node in ["n2", "n3"] {
-            wait_for("the reason is known", || refused(node));
+            wait_for("the error names the recovering node", || refused(node));
         }
         cluster.node_mut("n1").process().signal(Signal::CONT);
         wait_until_it_knows(&cluster, "n2");
@@ -315,7 +316,7 @@ mod long {
         let node = cluster.node_mut("n3");
         node.kill();
         fs::remove_dir_all(node.data()).unwrap();
-        // It waits until the others have found out that the member of its name is down.
+        // The node waits until the others see the member with its name as down.
         node.restart();
         assert!(
             cluster.node("n3").log().contains("takes its place"),
@@ -326,9 +327,9 @@ mod long {
         let (answered, refused) = readers.end();
         assert!(
             answered > 0 && refused.is_empty(),
-            "{answered} reads were answered, refused: {refused:?}"
+            "{answered} reads succeeded, errors: {refused:?}"
         );
-        assert_eq!(member(&cluster, "n1", "n3")["id"], before, "the layout stays as it was");
+        assert_eq!(member(&cluster, "n1", "n3")["id"], before, "the layout must not change");
         cluster.wait_until_up(3);
         assert_holds_all_itself(&mut cluster, "n3", "v");
     }
@@ -346,7 +347,7 @@ mod long {
         }
         cluster.wait_until_up(3);
         for name in ["n1", "n2", "n3"] {
-            wait_for("its doubt ends", || {
+            wait_for("the node has recovered", || {
                 (cluster.node(name).figure("kvorum_in_doubt") == 0.0).then_some(())
             });
             let log = cluster.node(name).log();

@@ -1,4 +1,4 @@
-//! A disk that fills up and then has room again: the node that stands on it goes on by itself.
+//! Full disks: a node resumes automatically once space is freed.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::harness::{
 
 const FLAGS: &[&str] = &["--memory", "64MiB"];
 
-/// A small file system; says so where there can be none.
+/// Mounts a small file system, or prints a skip notice if that is not possible.
 fn mount(at: &std::path::Path, mebibytes: usize) -> Option<SmallDisk> {
     let disk = SmallDisk::mount(at, mebibytes << 10);
     if disk.is_none() {
@@ -27,7 +27,7 @@ fn status(cluster: &Cluster, node: &str) -> serde_json::Value {
 
 fn wait_for_low(cluster: &Cluster, is_low: bool) {
     let wanted = f64::from(u8::from(is_low));
-    wait_for("the disk is noticed", || {
+    wait_for("the node detects the change in free space", || {
         (cluster.node("n1").figure("kvorum_disk_low") == wanted).then_some(())
     });
 }
@@ -57,13 +57,13 @@ fn while_its_disk_is_almost_full_a_node_serves_reads_says_so_everywhere_and_then
             ready.starts_with("HTTP/1.1 200")
                 && ready.contains("ready for reads: its disk is almost full")
         );
-        wait_for("its status says so", || {
+        wait_for("status reports the low disk space", || {
             (status(&cluster, "n1")["members"][0]["disk_low"] == true).then_some(())
         });
         assert!(cluster.run("n1", &["status"]).contains("warning: n1: its disk is almost full"));
 
         disk.make_room();
-        wait_for("it takes writes", || {
+        wait_for("the node accepts writes", || {
             cluster.kvctl("n1", &["put", "k", "v"]).status.success().then_some(())
         });
         wait_for_low(&cluster, false);
@@ -96,13 +96,13 @@ fn with_the_disk_of_one_node_full_the_others_take_writes_and_it_gets_them_when_t
     assert_eq!(
         cluster.run("n1", &["get", "k"]),
         "meanwhile\n",
-        "it serves reads, and what others hold"
+        "n1 must serve reads, including writes that it missed"
     );
     assert_eq!(cluster.kvctl("n1", &["put", "k", "here"]).status.code(), Some(3));
     let either = format!("{},{}", cluster.node("n1").client, cluster.node("n2").client);
     assert_success(
         &kvctl(&either, &["put", "k", "elsewhere"], b""),
-        "who knows another node writes there",
+        "a client with another endpoint writes there",
     );
     let is_told = || {
         status(&cluster, "n3")["members"]
@@ -112,7 +112,7 @@ fn with_the_disk_of_one_node_full_the_others_take_writes_and_it_gets_them_when_t
             .get("disk_low")?
             .as_bool()
     };
-    wait_for("any node tells of it", || is_told().filter(|low| *low));
+    wait_for("another node reports the low disk space", || is_told().filter(|low| *low));
 
     disk.make_room();
     block_on(async {
@@ -126,14 +126,13 @@ fn with_the_disk_of_one_node_full_the_others_take_writes_and_it_gets_them_when_t
     drop(disk);
 }
 
-/// A node whose store has failed on this disk, and there is room again.
+/// Starts a node, makes its store fail on a full disk, and then frees the space.
 fn after_a_failure(at: &std::path::Path, disk: &SmallDisk, flags: &[&str]) -> Cluster {
     let cluster = Cluster::alone_in(at, flags);
     cluster.run("n1", &["keyspace", "create", "old"]);
     cluster.run("n1", &["put", "-k", "old", "k", "v"]);
     cluster.run("n1", &["put", "k", "v"]);
-    // Somebody fills it almost to the last byte. To remove data the store must write more than
-    // that.
+    // Leave less space than the store must write to delete a keyspace.
     disk.fill(64);
     wait_for_low(&cluster, true);
     cluster.run("n1", &["keyspace", "drop", "old", "--yes"]);
@@ -155,8 +154,8 @@ fn a_store_that_failed_is_in_doubt_if_it_was_less_durable_than_always() {
     let Some(disk) = mount(temp.path(), 200) else { return };
     let flags = [FLAGS, &["--durability", "interval"]].concat();
     let cluster = after_a_failure(temp.path(), &disk, &flags);
-    wait_for("it is opened again, in doubt", || {
-        // The store tells that it has failed when it is written to.
+    wait_for("the store is reopened and recovers", || {
+        // The store reports its failure on the next write.
         cluster.kvctl("n1", &["put", "more", "v", "--timeout", "500ms"]);
         cluster.node("n1").log().contains("in doubt: its store had failed").then_some(())
     });
@@ -170,7 +169,7 @@ fn a_store_that_failed_for_want_of_room_is_opened_again_when_there_is_some() {
     let Some(disk) = mount(temp.path(), 200) else { return };
     let mut cluster = after_a_failure(temp.path(), &disk, FLAGS);
     let process = cluster.node_mut("n1").process().id();
-    wait_for("it takes writes", || {
+    wait_for("the node accepts writes", || {
         cluster.kvctl("n1", &["put", "more", "v"]).status.success().then_some(())
     });
     cluster.wait_until_up(1);
@@ -181,7 +180,7 @@ fn a_store_that_failed_for_want_of_room_is_opened_again_when_there_is_some() {
     drop(disk);
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 
@@ -197,7 +196,7 @@ mod long {
         let config = Config::new([node.client.clone()])
             .route(Route::Endpoints)
             .timeout(Duration::from_secs(5));
-        // What does not get smaller.
+        // Values that compress poorly.
         let value = |n: usize| {
             let mut state = n as u64 + 1;
             let letter = |_| {
@@ -220,13 +219,13 @@ mod long {
                             Err(error) => return (acknowledged, error),
                         }
                     }
-                    panic!("150 MiB took 900");
+                    panic!("900 MB fitted into 150 MiB");
                 });
             }
             let mut acknowledged = Vec::new();
             while let Some(ended) = writers.join_next().await {
                 let (mut of_writer, error) = ended.unwrap();
-                assert!(matches!(error, Error::Rejected { .. }), "nothing is in doubt: {error}");
+                assert!(matches!(error, Error::Rejected { .. }), "no write may be indeterminate: {error}");
                 acknowledged.append(&mut of_writer);
             }
             acknowledged
@@ -236,7 +235,7 @@ mod long {
         assert_eq!(node.figure("kvorum_store_failed"), 0.0);
 
         disk.make_room();
-        wait_for("it takes writes", || {
+        wait_for("the node accepts writes", || {
             cluster.kvctl("n1", &["put", "one", "more"]).status.success().then_some(())
         });
         let exported = cluster.run("n1", &["export"]);

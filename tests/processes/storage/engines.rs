@@ -1,4 +1,4 @@
-//! The stores below a node: which one it uses, and what it says when one cannot be opened.
+//! Storage engines: which one a node uses, and its errors when a store cannot be opened.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use crate::cli::mistakes::{OTHER, assert_node_refuses, node};
 use crate::harness::{Cluster, assert_success, kvctl};
 
-/// The files of a store whose names end so, oldest first.
+/// The files of a store whose names end with `end`, oldest first.
 fn files(directory: &Path, end: &str) -> Vec<PathBuf> {
     let paths = std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     let mut paths: Vec<PathBuf> =
@@ -27,7 +27,7 @@ fn a_node_keeps_its_data_in_lsm_without_a_warning_unless_told_otherwise() {
             .unwrap()
             .contains("engine = \"lsm\"")
     );
-    // What its machine lacks is not the engine's fault.
+    // Warnings about the host are unrelated to the engine.
     let warns = |line: &str| line.contains("WARN") && !line.contains("this machine");
     assert!(!node.log().lines().any(warns), "{}", node.log());
     let status = cluster.run("n1", &["status"]);
@@ -44,7 +44,7 @@ fn data_of_another_engine_are_not_touched_and_it_is_said_how_to_reach_them() {
     cluster.node_mut("n1").process().signal(Signal::TERM);
     assert!(cluster.node_mut("n1").process().wait().success());
     let directory = cluster.node("n1").data().to_owned();
-    // As somebody starts it who never chose an engine.
+    // Start with the default engine, as a user who omits `--engine` would.
     assert_node_refuses(
         node(&directory, &["--engine", "lsm"]),
         OTHER,

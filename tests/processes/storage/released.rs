@@ -1,5 +1,5 @@
-//! Today's nodes open the data of released commits with nothing lost. `tests/released` holds the
-//! data, and its README describes the state in which each cluster was stopped.
+//! The current version opens the data of released commits with nothing lost. `tests/released` holds
+//! the data, and its README describes the state in which each cluster was stopped.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -26,7 +26,8 @@ impl Release {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("released").join(self.commit).join(name)
     }
 
-    /// The nodes on a copy of their data, not yet started; none if one of their ports is taken.
+    /// The nodes on a copy of their data, not yet started. Returns `None` if one of their ports is
+    /// taken.
     fn unpack(&self) -> Option<Cluster> {
         let address =
             |node: u16, offset| format!("127.0.0.1:{}", self.first_port + 10 * node + offset);
@@ -120,7 +121,7 @@ fn data_directories_of_commit_632ad12_open_whole() {
     }
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

@@ -1,4 +1,4 @@
-//! Files beyond a limit are refused with a short message that names the limit.
+//! Files that exceed a limit are rejected with a short message that names the limit.
 
 use super::{Desk, ONE, assert_words, said, zstd};
 

@@ -1,4 +1,4 @@
-//! Files that could be taken for something else: each is read as it is meant, or gets a message.
+//! Ambiguous files: each is read as intended, or produces a message.
 
 use super::{Desk, ONE, TWO, assert_success, assert_words, gzip, said, zstd};
 

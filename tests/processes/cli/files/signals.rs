@@ -13,18 +13,19 @@ fn start(desk: &Desk, mut command: Command, arguments: &[&str]) -> Child {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// An import from a pipe that has stored its first line, and its keyspace.
+/// Starts an import from a pipe and waits until its first line is stored. Returns the process and
+/// its keyspace.
 fn importing(desk: &Desk, command: Command) -> (Child, String) {
     let keyspace = desk.keyspace(&[]);
     let mut child = start(desk, command, &["-k", &keyspace, "import", "-"]);
     child.stdin.as_mut().unwrap().write_all(b"a\tb\n").unwrap();
-    wait_for("the first pair is stored", || (desk.export(&keyspace) == ONE).then_some(()));
+    wait_for("the first entry is stored", || (desk.export(&keyspace) == ONE).then_some(()));
     (child, keyspace)
 }
 
 fn assert_stops(mut child: Child, signal: Signal, words: &str) {
     kill_process(Pid::from_child(&child), signal).unwrap();
-    wait_for("kvctl ends", || child.try_wait().unwrap());
+    wait_for("kvctl exits", || child.try_wait().unwrap());
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(5), "{}", said(&output));
     assert_words(&output, &[words]);

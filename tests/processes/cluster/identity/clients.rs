@@ -8,7 +8,7 @@ use super::cluster_id;
 use crate::harness::{Cluster, Node, assert_success, binary, block_on, finish, kvctl, wait_for};
 
 const MEMORY: &[&str] = &["--engine", "memory"];
-/// Enough for sessions to move to plain streams.
+/// Enough requests for sessions to switch to the raw TCP transport.
 const KEYS: usize = 200;
 
 fn count(cluster: &Cluster) -> usize {
@@ -108,13 +108,13 @@ fn a_session_with_a_node_that_joins_another_cluster_later_is_not_used() {
     let mut founder = Node::unready(temp.path(), "b1", MEMORY);
     let mut late = Node::unready(temp.path(), "b2", &["--seeds", &founder.peer]);
     late.launch();
-    wait_for("its ports are open", || late.answers("/livez").then_some(()));
+    wait_for("the node's ports are open", || late.answers("/livez").then_some(()));
     let config = Config::new([&late.client, &home.node("n1").client]).route(Route::InOrder);
     block_on(async {
         let client = Client::lazy(config.timeout(Duration::from_secs(20))).unwrap();
         client.put("before", "v").await.unwrap();
         founder.restart();
-        wait_for("the other cluster takes writes through it", || {
+        wait_for("the other cluster accepts writes through the node", || {
             kvctl(&late.client, &["put", "probe", "v"], b"").status.success().then_some(())
         });
         client.put("after", "v").await.unwrap();

@@ -6,10 +6,11 @@ use crate::harness::{Cluster, Node, wait_for};
 const TAKEOVER: &str = "this node takes its place";
 const REFUSAL: &str = "another member has this node's name";
 
-/// Waits until the duplicate has refused twice more, five seconds apart, and has not taken over.
+/// Waits until the duplicate has logged the name conflict twice more, five seconds apart, and
+/// asserts that it has not taken over.
 fn keeps_refusing(duplicate: &Node) {
     let before = duplicate.log().matches(REFUSAL).count();
-    wait_for("the duplicate refuses again", || {
+    wait_for("the duplicate logs the conflict again", || {
         let log = duplicate.log();
         assert!(!log.contains(TAKEOVER), "{log}");
         (log.matches(REFUSAL).count() >= before + 2).then_some(())
@@ -43,7 +44,7 @@ fn a_duplicate_does_not_take_over_while_the_member_restarts() {
     assert!(duplicate.http("/readyz").contains("another --name"));
 }
 
-/// Tests that take long: `cargo test` leaves them out, and `cargo xtask ci` runs them.
+/// Slow tests: `cargo test` skips them, and `cargo xtask ci` runs them.
 mod long {
     use super::*;
 

@@ -30,7 +30,7 @@ struct Pods {
 }
 
 impl Pods {
-    /// None if this machine does not allow private mounts.
+    /// Returns `None` if this machine does not allow private mounts.
     fn new(flags: &[&str]) -> Option<Self> {
         let directory = tempfile::tempdir().unwrap();
         let port = free_port();
@@ -84,9 +84,9 @@ impl Pods {
     fn assert_one_cluster(&self) {
         for node in &self.nodes {
             let started = Instant::now();
-            wait_for("it has a cluster", || {
+            wait_for("the node has a cluster", || {
                 let logs = || self.nodes.iter().map(Node::log).collect::<Vec<_>>().join("\n");
-                assert!(started.elapsed() < PATIENCE / 2, "{} has none:\n{}", node.name, logs());
+                assert!(started.elapsed() < PATIENCE / 2, "{} has no cluster:\n{}", node.name, logs());
                 (node.answers("/livez") && !cluster_id(node).is_empty()).then_some(())
             });
         }
@@ -115,7 +115,7 @@ fn a_name_for_all_nodes_bootstraps_one_cluster() {
         pods.launch(pod);
     }
     for node in &pods.nodes {
-        wait_for("all replicas take writes", || {
+        wait_for("all replicas accept writes", || {
             kvctl(&node.client, &["put", "-w", "all", "--strict", "k", "v"], b"")
                 .status
                 .success()

@@ -1,5 +1,5 @@
-//! Clients that insist on replicas, and read and write all the time while nodes lose their data:
-//! they notice any acknowledged write that is missed.
+//! Strict clients that read and write continuously while nodes lose data. They detect any read that
+//! misses an acknowledged write.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,18 +10,18 @@ use kvorum_client::{Client, Consistency, Error, GetOptions, PutOptions};
 use super::KEYS;
 use crate::harness::{Cluster, block_on, client};
 
-/// Each reader writes some keys of its own, again and again.
+/// Number of private keys that each reader overwrites repeatedly.
 const OWN_KEYS: usize = 20;
 
-/// Reads and writes all the time through some nodes, and insists on replicas: nothing that was
-/// acknowledged may be missed.
+/// Background clients that do strict reads and writes, and panic if an acknowledged write is
+/// missed.
 pub(crate) struct Readers {
     over: Arc<AtomicBool>,
     threads: Vec<JoinHandle<(usize, Vec<String>)>>,
 }
 
 impl Readers {
-    /// One reader through each node. Each reads `k0`, `k1` and so on, which all hold this value.
+    /// Starts one reader per node. Each reads `k0`, `k1` and so on, which must all hold `value`.
     pub(crate) fn start(cluster: &Cluster, through: &[&'static str], value: &'static str) -> Self {
         let over = Arc::new(AtomicBool::new(false));
         let start = |node: &&'static str| {
@@ -32,7 +32,7 @@ impl Readers {
         Self { over, threads }
     }
 
-    /// Ends them. Gives how many reads were answered, and what the refusals said.
+    /// Stops the readers. Returns the number of successful reads, and the error messages.
     pub(crate) fn end(self) -> (usize, Vec<String>) {
         self.over.store(true, Ordering::Relaxed);
         let ended = self.threads.into_iter().map(|thread| thread.join().unwrap());
@@ -50,7 +50,7 @@ async fn read_until(
     let (get, put) = (GetOptions::new().consistency(Consistency::Strict), PutOptions::new());
     let put = put.consistency(Consistency::Strict);
     let (mut answered, mut refused) = (0, Vec::new());
-    // Of each of its own keys what was acknowledged last, and what was written last.
+    // For each private key, the last acknowledged and the last attempted version.
     let mut own = [(0, 0); OWN_KEYS];
     for round in 1_u64.. {
         for n in 0..KEYS {
@@ -92,10 +92,10 @@ async fn read_until(
             }
         }
     }
-    unreachable!("rounds do not end")
+    unreachable!("the loop is infinite")
 }
 
-/// Where too few replicas can answer, nothing is told.
+/// Asserts that an error is of a kind that unavailable replicas cause, and returns its message.
 fn refusal(error: &Error) -> String {
     let fits = matches!(
         error,
